@@ -29,6 +29,7 @@ import { addLinkCommands } from './link/link-commands.ts'
 import { addLockCommands } from './lock/lock-commands.ts'
 import { addMaelstromCommand } from './maelstrom/maelstrom-command.ts'
 import { addMemberCommand } from './member/member-command.ts'
+import { addMigrateCommand } from './migrate/migrate-command.ts'
 import { addNodeCommand } from './node/node-command.ts'
 import { addNodeControlCommands } from './node/node-control-commands.ts'
 import { addGlobalOptions } from './options.ts'
@@ -135,6 +136,7 @@ export function createProgram(context: CommandContext, version: string, args: re
   addServiceCommands(program, context)
   addTraceCommands(program, context)
   addDatabaseCommand(program, context)
+  addMigrateCommand(program, context)
   program.commandsGroup('Backups:')
   addBackupCommand(program, context)
   addRestoreCommand(program, context)

@@ -128,6 +128,8 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     does: 'works on the directories of stopped nodes',
   },
   dashboard: anyStore,
+  migrate: ({ sql }) =>
+    sql ? noStore : { uses: ['postgres'], harmless: ['kafka'], does: 'works on PostgreSQL' },
   'database status': (_own, urls) => (urls.length > 0 ? noStore : anyStore),
   backup: ({ verify, http }) => {
     if (verify) return noStore

@@ -102,7 +102,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
   })
 
   test('a write without an answer in a transaction of the caller may have happened', async () => {
-    const tx = { query: () => new Promise<never>(() => {}) }
+    const tx = { getTransactionStatus: () => 'T', query: () => new Promise<never>(() => {}) }
     const options = { tx, timeoutMs: 50 } as object
     const commit = store.commit({ operations: [{ kind: 'delete', key: utf8('a') }] }, options)
     await expect(commit).rejects.toMatchObject({ code: 'timeout', outcome: 'unknown' })

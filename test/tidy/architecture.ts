@@ -48,7 +48,13 @@ export const folders: readonly Folder[] = [
   { path: 'src/engines/core', may: base },
   {
     path: 'src/engines/postgres',
-    may: [...base, 'src/engines/core', 'src/sql/check-url.ts', 'src/sql/dialects/postgres/server-errors.ts'],
+    may: [
+      ...base,
+      'src/engines/core',
+      'src/sql/check-url.ts',
+      'src/sql/dialects/postgres/connection',
+      'src/sql/dialects/postgres/server-errors.ts',
+    ],
   },
   // Engines never import one another.
   { path: 'src/engines/*', may: [...base, 'src/engines/core'] },
@@ -104,6 +110,8 @@ export const operatorTools = {
     'src/blocks/topic/stored-log/stored-event-log.ts',
     'src/sql/dialects/*/replicas/replicated-*.ts',
     'src/sql/replicas/sql-sessions.ts',
+    // Commands show and check the addresses that they are given.
+    'src/sql/dialects/postgres/connection/postgres-url.ts',
     // Work that a node or a command performs for a block.
     'src/blocks/link/replicate-changes.ts',
     'src/blocks/link/fenced-peer.ts',
@@ -180,6 +188,7 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   lmdb: ['src/cluster/storage/table/lmdb'],
   '@platformatic/kafka': ['src/engines/kafka'],
   mysql2: ['src/sql/dialects/mariadb'],
+  'pg-connection-string': ['src/sql/dialects/postgres'],
   pg: ['src/engines/postgres', 'src/sql/dialects/postgres'],
 }
 

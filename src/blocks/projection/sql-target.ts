@@ -6,6 +6,13 @@ import type { Checkpoint, ProjectionBatch, ProjectionTarget } from './projection
 /** The table that holds the checkpoint of each version of each projection. */
 const TABLE = 'dure_projection'
 
+/**
+ * Puts the version's schema ($1) and `public` before the connection's own search path. The live schema ($2) is removed from
+ * that path, so that a version under construction cannot change the tables of the live one.
+ */
+const ENTER_SCHEMA_SQL = `select set_config('search_path', array_to_string(array[quote_ident($1), 'public'] ||
+  array(select quote_ident(name) from unnest(current_schemas(false)) as name where name <> $2), ', '), true)`
+
 export type Create = (sql: SqlTransaction) => unknown
 
 /**
@@ -49,14 +56,14 @@ export class SqlTarget implements ProjectionTarget<SqlTransaction> {
         if ((await sql.query(statement, rowKey)).rows.length === 0) return false
         await sql.query(`create schema "${this.#schemaOf(version, false)}"`, [])
       }
-      const statement = `select position, is_live from ${TABLE} where name = $1 and version = $2 for update`
+      const statement = `select position, is_live::text, current_setting('search_path') as path from ${TABLE} where name = $1 and version = $2 for update`
       const [row] = (await sql.query(statement, rowKey)).rows
       if (row === undefined || row.position !== (after.token ?? '')) return false
-      const schema = this.#schemaOf(version, row.is_live === true)
-      await sql.query(`set local search_path = "${schema}", public`, [])
+      const schema = this.#schemaOf(version, row.is_live === 'true')
+      await sql.query(ENTER_SCHEMA_SQL, [schema, this.#schemaOf(version, true)])
       if (after.token === undefined) await this.#create(sql)
       await handle(sql)
-      await sql.query('set local search_path to default', [])
+      await sql.query(`select set_config('search_path', $1, true)`, [row.path])
       await sql.query(`update ${TABLE} set position = $3 where name = $1 and version = $2`, [
         ...rowKey,
         positionToText(position),

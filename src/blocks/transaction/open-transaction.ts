@@ -21,19 +21,29 @@ export interface PrismaTransaction {
   $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>
 }
 
-/** An open SQL transaction: a `pg` client, or the transaction object of Kysely, Drizzle or Prisma. */
-export type OpenTransaction = SqlTransaction | KyselyTransaction | DrizzleTransaction | PrismaTransaction
+export interface PostgresJsTransaction {
+  unsafe(text: string, values?: never[]): PromiseLike<readonly unknown[]>
+}
+
+/** An open SQL transaction: a `pg` client, or the transaction object of postgres.js, Kysely, Drizzle or Prisma. */
+export type OpenTransaction =
+  | SqlTransaction
+  | PostgresJsTransaction
+  | KyselyTransaction
+  | DrizzleTransaction
+  | PrismaTransaction
 
 /** Distinguishes the `tx` of `dure.transact` from an SQL transaction. */
 export const isDureTx = (tx: unknown): tx is { readonly confirm: unknown; readonly publish: unknown } =>
   has(tx, 'confirm') && has(tx, 'publish')
 
 const ADVICE =
-  'pass a pg client after BEGIN, a Kysely, Drizzle or Prisma transaction, or { query(text, values) }'
+  'pass a pg client after BEGIN, a postgres.js, Kysely, Drizzle or Prisma transaction, or { query(text, values) }'
 
 /**
  * Adapts the application's SQL transaction to the store's interface. Throws `invalid` if it can detect that no
- * transaction is open, because the write would then commit immediately and survive a rollback.
+ * transaction is open, because the write would then commit immediately and survive a rollback. If the result has no
+ * `getTransactionStatus`, the store asks the server before it writes.
  */
 export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueStore): SqlTransaction {
   if (guarantees.sqlTransactions !== true) {
@@ -45,9 +55,10 @@ export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueSt
   }
   if (has<PrismaTransaction>(tx, '$queryRawUnsafe')) {
     if (has(tx as unknown, '$connect')) refuseClosed()
-    return {
+    return adapterOf(tx, {
+      ...KNOWN_OPEN,
       query: async (text, values = []) => ({ rows: (await tx.$queryRawUnsafe(text, ...values)) as Rows }),
-    }
+    })
   }
   if (has<KyselyTransaction>(tx, 'executeQuery')) {
     if (!tx.isTransaction) refuseClosed()
@@ -55,23 +66,40 @@ export function sqlTransactionOf(tx: OpenTransaction, { guarantees }: KeyValueSt
     const plain = has<{ withoutPlugins(): KyselyTransaction }>(tx, 'withoutPlugins')
       ? tx.withoutPlugins()
       : tx
-    return {
+    return adapterOf(tx, {
+      ...KNOWN_OPEN,
       async query(sql, parameters = []) {
         // This is what `CompiledQuery.raw` returns. It is built here because Dure does not depend on Kysely.
         const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] }
         const compiled = { sql, parameters, query, queryId: { queryId: 'dure' } }
         return { rows: (await plain.executeQuery(compiled as never)).rows as Rows }
       },
-    }
+    })
   }
-  // Drizzle keeps its `pg` client in its session.
+  // Drizzle keeps its client in its session.
   const client: unknown = (tx as { _?: { session?: { client?: unknown } } } | null)?._?.session?.client ?? tx
+  if (has<PostgresJsTransaction>(client, 'unsafe')) {
+    return adapterOf(client, {
+      query: async (text, values) => ({ rows: (await client.unsafe(text, values as never[])) as Rows }),
+    })
+  }
   if (!has<SqlTransaction>(client, 'query')) refuseArgument(`tx is ${described(tx)}`, ADVICE)
   const isIdle =
     has<{ getTransactionStatus(): string }>(client, 'getTransactionStatus') &&
     client.getTransactionStatus() === 'I'
   if (isIdle || 'idleCount' in client) refuseClosed()
   return client
+}
+
+/** Kysely and Prisma have a separate object for an open transaction. */
+const KNOWN_OPEN = { getTransactionStatus: () => 'T' }
+
+const adapters = new WeakMap<object, SqlTransaction>()
+
+/** Returns the same adapter for the same transaction each time, because the store orders statements by that object. */
+function adapterOf(tx: object, adapter: SqlTransaction): SqlTransaction {
+  if (!adapters.has(tx)) adapters.set(tx, adapter)
+  return adapters.get(tx)!
 }
 
 const has = <Kind>(value: unknown, method: string): value is Kind =>

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { shellQuote } from '../../foundation/shell-quote.ts'
+import { serverNameOf, withoutSecrets } from '../../sql/dialects/postgres/connection/postgres-url.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
@@ -55,11 +56,9 @@ function describeStore({ postgres, etcd }: GlobalOptions) {
       'which store? Say --postgres or --etcd. Nodes of Dure serve their page themselves, and dure up prints its address',
     )
   }
-  const { username, host, pathname } = new URL(URL.canParse(postgres) ? postgres : 'postgres://')
-  const address = host + pathname
   return {
     engine: 'PostgreSQL',
-    address,
-    where: ` --postgres ${shellQuote(`postgres://${username && `${username}@`}${address}`)}`,
+    address: serverNameOf(postgres),
+    where: ` --postgres ${shellQuote(withoutSecrets(postgres))}`,
   }
 }

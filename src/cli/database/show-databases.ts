@@ -63,6 +63,7 @@ const reasons: Readonly<Record<NonNullable<DatabaseServer['leftOut']>, string>> 
   away: 'does not answer',
   'another-database': 'is no replica of this primary',
   'another-epoch': 'has not followed the new primary yet',
+  'no-position': 'serves no reads, because the WAL functions are denied',
   behind: 'too far behind to answer reads',
 }
 

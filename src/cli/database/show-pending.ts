@@ -4,6 +4,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { JoinableDatabase } from '../../ports/sql/sql-database.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
+import { isWellFormed } from '../../sql/dialects/postgres/connection/postgres-url.ts'
 import { listPending, type PendingTransaction } from '../../sql/two-phase/inspect.ts'
 import { finishInherited, finishPending } from '../../sql/two-phase/pending-branches.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
@@ -96,7 +97,7 @@ export async function showPending(
 
 function databaseFrom(word: string, password: string | undefined): readonly [string, JoinableDatabase] {
   const [, name, address] = /^([a-z][a-z0-9-]{0,30})=(.+)$/.exec(word) ?? []
-  if (name === undefined || !URL.canParse(address!)) {
+  if (name === undefined || !(URL.canParse(address!) || isWellFormed(address!))) {
     throw new DureError(
       'invalid',
       `a database is given as ${described(word)}: write shop=postgres://app@db1/shop`,

@@ -1,47 +1,44 @@
-import type { Client, Pool } from 'pg'
+import type { Client } from 'pg'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import {
   isConnectionRejected,
+  isLockTimeout,
   isTransientServerError,
   isUserError,
 } from '../../sql/dialects/postgres/server-errors.ts'
 import type { Call } from '../core/call.ts'
 import { DURABILITY_COLUMNS, durabilityOf } from './durability.ts'
-import { FORMAT, REVISION, schemaSql } from './schema/schema-sql.ts'
+import type { EngineOptions } from './options.ts'
+import { explainPrivileges, migrate, type RunSql } from './schema/migration.ts'
+import { FORMAT } from './schema/schema-sql.ts'
+import { CONNECT_MS, openServers, type Row, runStatement, type Server } from './server.ts'
 
-const CONNECTIONS_MAX = 10
-const CONNECT_MS = 2_000
 const PREPARE_MS = 30_000
 const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }
-
-type Row = Readonly<Record<string, unknown>>
+/** Fails with 25P01 outside a transaction block. Inside one, it takes a lock that nothing waits for. */
+const REQUIRE_TRANSACTION_SQL = 'lock table pg_catalog.pg_am in access share mode'
 
 interface Query {
   readonly text: string
   readonly values?: readonly unknown[]
-  /** Whether it may have changed something when there is no answer. */
+  /** Whether the statement may have changed something if no response arrives. */
   readonly hasEffect?: boolean
 }
 
-interface Server {
-  readonly pool: Pool
-  readonly newClient: () => Client
-}
-
-/** The primary, through restarts and failovers: a query is tried again for as long as its call has time. */
+/** Sends statements to the primary. Through restarts and failovers, a statement is retried until its call times out. */
 export class Connections {
   readonly #servers: readonly Server[]
-  /** Counts failures: the server in turn is taken for the primary until it fails. */
+  /** Selects the server that is assumed to be the primary: each failure moves on to the next one. */
   #failures = 0
-  /** By the settings of the primary, once it has answered. */
+  /** Follows the settings of the primary, once it has responded. */
   durability: Guarantees['durability'] = 'synced'
-  /** Quoted. */
+  /** The schema as a quoted identifier. */
   readonly schema: string
   readonly #name: string
-  #isReady: Promise<void> | undefined
+  #prepared: Promise<number> | undefined
 
   private constructor(servers: readonly Server[], schema: string) {
     this.#servers = servers
@@ -49,77 +46,77 @@ export class Connections {
     this.schema = `"${schema}"`
   }
 
-  static async open(urls: readonly string[], schema: string): Promise<Connections> {
-    const { default: pg } = await import('pg').catch((cause: unknown) => {
-      throw new DureError('unsupported', 'the engine for PostgreSQL needs the package pg: npm install pg', {
-        cause,
-      })
-    })
-    const servers = urls.map((connectionString) => {
-      const settings = {
-        connectionString,
-        connectionTimeoutMillis: CONNECT_MS,
-        application_name: 'dure',
-        keepAlive: true,
-      }
-      const pool = new pg.Pool({ ...settings, max: CONNECTIONS_MAX, allowExitOnIdle: true })
-      // An idle connection that breaks is replaced; without a listener it would end the process.
-      pool.on('error', () => undefined)
-      return { pool, newClient: () => new pg.Client(settings) }
-    })
-    return new Connections(servers, schema)
+  static async open(options: EngineOptions): Promise<Connections> {
+    return new Connections(await openServers(options), options.schema ?? 'dure')
   }
 
   get #server(): Server {
     return this.#servers[this.#failures % this.#servers.length]!
   }
 
-  /** What is told by `notify`. */
-  get channel(): string {
-    return this.#name
-  }
-
-  async query(call: Call, query: Query, tx?: SqlTransaction): Promise<readonly Row[]> {
-    await this.#attempt(call, false, () => this.#prepare())
-    if (tx !== undefined) return this.#queryInTransaction(call, query, tx)
-    return this.#attempt(call, query.hasEffect ?? false, () => this.#send(query, call.remainingMs))
-  }
-
-  /** A connection of its own: for what takes long, and for notifications. The caller ends it. */
-  async connect(call: Call): Promise<Client> {
-    await this.#attempt(call, false, () => this.#prepare())
-    return this.#attempt(call, false, async () => {
-      const client = this.#server.newClient()
-      client.on('error', () => undefined)
-      await client.connect()
-      return client
+  /** Creates or upgrades the schema, unless that is already done. Returns the revision that it found. */
+  prepare(call: Call): Promise<number> {
+    return this.#attempt(call, false, () => {
+      this.#prepared ??= this.#prepareSchema().catch((error: unknown) => {
+        this.#prepared = undefined
+        throw error
+      })
+      return this.#prepared
     })
   }
 
-  async close(): Promise<void> {
-    await Promise.all(this.#servers.map(({ pool }) => pool.end()))
+  /**
+   * Runs a statement, which must leave no session state: the connection may belong to the application's pool. With `tx`
+   * it must take and return only text, because the application's driver converts other types in its own way.
+   */
+  async query(call: Call, query: Query, tx?: SqlTransaction): Promise<readonly Row[]> {
+    await this.prepare(call)
+    const { text, values = [], hasEffect = false } = query
+    if (tx === undefined) {
+      return this.#attempt(call, hasEffect, () => runStatement(this.#server, text, values, call.remainingMs))
+    }
+    // Outside a transaction the write would commit immediately, and survive the application's rollback.
+    if (hasEffect && !('getTransactionStatus' in tx)) {
+      await this.#queryInTransaction(call, { text: REQUIRE_TRANSACTION_SQL }, tx)
+    }
+    return this.#queryInTransaction(call, query, tx)
   }
 
-  /** An error ends the transaction that the caller has opened, so nothing is tried again. */
+  /** Opens a dedicated connection, for notifications and long range reads. The caller ends it. */
+  async connect(call: Call): Promise<Client> {
+    await this.prepare(call)
+    let pending: Promise<Client> | undefined
+    try {
+      return await this.#attempt(call, false, () => (pending = this.#server.connect()))
+    } catch (error) {
+      // The connection may arrive after the call has ended. If it fails instead, the caller has the call's error.
+      pending?.then((client) => client.end()).catch(() => undefined)
+      throw error
+    }
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#servers.map((server) => server.close()))
+  }
+
+  /** Never retries, because an error aborts the application's transaction. */
   async #queryInTransaction(
     call: Call,
     { text, values = [], hasEffect = false }: Query,
     tx: SqlTransaction,
   ): Promise<readonly Row[]> {
-    // Without an answer it is a part of the transaction all the same, if the caller goes on to commit.
+    // Even without a response, the statement is part of the transaction if the application goes on to commit.
     call.isOutcomeUnknown = hasEffect
     const ended = await call.waitForShared(tx.query(text, [...values]))
     if (ended === undefined) throw call.timeoutError()
     call.isOutcomeUnknown = false
     if ('value' in ended) return ended.value.rows
-    const message = ended.error instanceof Error ? ended.error.message : String(ended.error)
-    throw call.error('unavailable', `PostgreSQL, in your transaction: ${message}`, { cause: ended.error })
-  }
-
-  async #send({ text, values = [] }: Query, timeoutMs: number): Promise<readonly Row[]> {
-    // The type lacks it, the client has it.
-    const config = { text, values: [...values], query_timeout: Math.max(1, Math.ceil(timeoutMs)) }
-    return (await this.#server.pool.query<Row>(config)).rows
+    const { error: cause } = ended
+    if (text === REQUIRE_TRANSACTION_SQL && (cause as { readonly code?: unknown } | null)?.code === '25P01') {
+      throw call.error('invalid', 'tx has no open transaction: run BEGIN on its connection first', { cause })
+    }
+    const message = cause instanceof Error ? cause.message : String(cause)
+    throw call.error('unavailable', `PostgreSQL, in your transaction: ${message}`, { cause })
   }
 
   async #attempt<Value>(call: Call, hasEffect: boolean, attempt: () => Promise<Value>): Promise<Value> {
@@ -144,52 +141,36 @@ export class Connections {
           ? error
           : call.error(code, `PostgreSQL: ${message}`, { cause: error })
       }
-      // A wrong password on the primary tells more than that the others are replicas.
+      // A wrong password on the primary is more informative than the news that the other servers are replicas.
       if (hasOthers || refusing.size === 0) call.problem = `PostgreSQL: ${message}`
       call.isOutcomeUnknown ||= hasEffect
-      this.#failOver(failures)
+      // A server that reports a lock timeout is the primary, and is working.
+      if (!isLockTimeout(error)) this.#failOver(failures)
       await call.pause(backoffMs(RETRY_BACKOFF, retry) / length)
     }
   }
 
-  /** Many calls fail together, and only the first one turns. An address may lead to another server now, so its settings are read again. */
+  /** Many calls fail together, and only the first one moves on. An address may now lead to another server, so the schema and the settings are checked again. */
   #failOver(failuresBefore: number): void {
     if (failuresBefore !== this.#failures) return
     this.#failures++
-    this.#isReady = undefined
+    this.#prepared = undefined
   }
 
-  #prepare(): Promise<void> {
-    this.#isReady ??= this.#createSchema().catch((error: unknown) => {
-      this.#isReady = undefined
-      throw error
-    })
-    return this.#isReady
-  }
-
-  async #createSchema(): Promise<void> {
+  async #prepareSchema(): Promise<number> {
     const { schema } = this
-    const text = `select coalesce(obj_description(to_regprocedure($1), 'pg_proc'), '1')::int as revision, to_regclass($2) as state`
-    const values = [`${schema}.commit(uuid, bigint, jsonb)`, `${schema}.state`]
-    const [there] = await this.#send({ text, values }, PREPARE_MS)
-    if (there?.state === null || Number(there?.revision) < REVISION) {
-      // Statements of one text are one transaction.
-      const lock = `select pg_advisory_xact_lock(hashtextextended('dure ${this.#name}', 0));`
-      await this.#send(
-        {
-          text: `set transaction isolation level read committed; ${lock}${schemaSql(schema, `'${this.#name}'`)}`,
-        },
-        PREPARE_MS,
-      )
-    }
-    const [state] = await this.#send(
-      { text: `select format, ${DURABILITY_COLUMNS} from ${schema}.state where ${schema}.leads()` },
-      PREPARE_MS,
-    )
+    const server = this.#server
+    const run: RunSql = (text, values = []) => runStatement(server, text, values, PREPARE_MS)
+    const revision = await migrate(run, this.#name)
+    const text = `select format, ${DURABILITY_COLUMNS} from ${schema}.state where ${schema}.leads()`
+    const [state] = await run(text).catch((error: unknown) => {
+      throw explainPrivileges(error, this.#name)
+    })
     if (state?.format !== FORMAT) {
       const message = `the schema ${schema} has format ${String(state?.format)}, and this release knows ${FORMAT}: use a newer one`
       throw new DureError('data-directory', message)
     }
     this.durability = durabilityOf(state, this.#servers.length - 1)
+    return revision
   }
 }

@@ -1,17 +1,17 @@
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 
-/** Columns that every user may read. */
+/** The settings that determine durability. Every role may read them. */
 export const DURABILITY_COLUMNS = `current_setting('fsync') as fsync, current_setting('synchronous_commit') as level,
   current_setting('synchronous_standby_names') as standbys, (select count(*) from pg_stat_replication) as following`
 
-/** Where a commit is when the server answers. `named`: how many replicas the options name. */
+/** How durable a commit is when the server acknowledges it. `named` is the number of replicas in the options. */
 export function durabilityOf(
   { fsync, level, standbys, following }: Readonly<Record<string, unknown>>,
   named: number,
 ): Guarantees['durability'] {
   if (fsync === 'off' || level === 'off') return 'memory'
   const list = String(standbys).trim()
-  // With `local` and `remote_write` no replica has synced it.
+  // With `local` and `remote_write` no replica has synced the commit.
   if (list === '' || (level !== 'on' && level !== 'remote_apply')) return 'synced'
   const awaited = Number(/^(?:(?:any|first)\s+)?(\d+)\s*\(/i.exec(list)?.[1] ?? 1)
   const replicas = Math.max(named, Number(following), list.split(',').length)

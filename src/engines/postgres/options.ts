@@ -2,43 +2,81 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { checkPasswordIsEscaped } from '../../sql/check-url.ts'
+import { isPostgresUrl } from '../../sql/dialects/postgres/connection/postgres-url.ts'
 
-export interface PostgresOptions {
-  /** As `psql` takes it: `postgres://user:password@host:5432/database`. */
-  readonly url: string
-  /** Its replicas. They answer nothing, but after a failover the promoted one is found among them. */
-  readonly replicas?: readonly string[]
-  /** Where the tables of Dure stand; `dure` by default. It is made when it is not there. */
+/** A `Pool` of pg. Only its shape is declared here, so that Dure's types do not need those of pg. */
+interface ApplicationPool {
+  readonly totalCount: number
+  readonly idleCount: number
+  connect(): Promise<unknown>
+}
+
+interface SchemaOption {
+  /** The schema that holds Dure's tables; `dure` by default. The first call creates or upgrades it. */
   readonly schema?: string
 }
 
-const names: Names<PostgresOptions> = {
-  url: 'give the address, for example "postgres://app@127.0.0.1/shop"',
-  replicas: true,
-  schema: true,
+export interface PostgresOptions extends SchemaOption {
+  /** A URL as `psql` reads it: `postgres://user:password@host:5432/database`. It may list several hosts. */
+  readonly url: string
+  /** The URLs of the replicas. They serve no calls, but after a failover the promoted one is found among them. */
+  readonly replicas?: readonly string[]
+  readonly pool?: undefined
 }
 
-export function checkOptions(options: PostgresOptions): void {
+export interface PostgresPoolOptions extends SchemaOption {
+  /**
+   * The application's own `pg.Pool`. Dure borrows a client for one statement at a time, and never ends the pool. While
+   * the pool is exhausted, Dure opens up to 4 connections with the same settings. Notifications and long range reads
+   * always use connections of their own.
+   */
+  readonly pool: ApplicationPool
+  readonly url?: undefined
+  readonly replicas?: undefined
+}
+
+export type EngineOptions = PostgresOptions | PostgresPoolOptions
+
+const URL_ADVICE = 'give a URL such as "postgres://app@127.0.0.1/shop", or a pool of pg as pool'
+
+const names: Names<EngineOptions> = { url: true, pool: true, replicas: true, schema: true }
+
+export function checkOptions(options: EngineOptions): void {
   checkNames('the options of postgres', options, names, { connectionString: { meant: 'url' } })
-  const { url, replicas = [], schema } = options
-  // Without its value: there may be a password in it.
-  if (!isAddress(url)) {
-    refuseArgument(
-      `url is ${typeof url === 'string' ? 'no address of PostgreSQL' : described(url)}`,
-      names.url as string,
-    )
+  if (options.pool === undefined) checkUrls(options)
+  else checkPool(options)
+  if (options.schema !== undefined) checkSchemaName(options.schema)
+}
+
+export function checkSchemaName(schema: string): void {
+  if (/^[a-z_][a-z0-9_]{0,50}$/.test(schema)) return
+  refuseArgument(`schema is ${described(schema)}`, 'use up to 51 of a-z, 0-9 and "_", a letter first')
+}
+
+/** The messages omit the URLs, because they may contain passwords. */
+function checkUrls({ url, replicas = [] }: PostgresOptions): void {
+  if (!isPostgresUrl(url)) {
+    refuseArgument(`url is ${typeof url === 'string' ? 'not a PostgreSQL URL' : described(url)}`, URL_ADVICE)
   }
-  if (!Array.isArray(replicas) || !replicas.every(isAddress)) {
-    refuseArgument(
-      'replicas is no list of addresses of PostgreSQL',
-      'give one for each replica, in the form of url',
-    )
+  if (!Array.isArray(replicas) || !replicas.every(isPostgresUrl)) {
+    refuseArgument('replicas is not an array of PostgreSQL URLs', 'give one URL for each replica')
   }
   checkPasswordIsEscaped('url', url)
   for (const [i, replica] of replicas.entries()) checkPasswordIsEscaped(`replicas[${i}]`, replica)
-  if (schema !== undefined && !/^[a-z_][a-z0-9_]{0,50}$/.test(schema)) {
-    refuseArgument(`schema is ${described(schema)}`, 'use up to 51 of a-z, 0-9 and "_", a letter first')
-  }
 }
 
-const isAddress = (url: unknown): boolean => typeof url === 'string' && /^postgres(ql)?:\/\//.test(url)
+function checkPool({ pool, url, replicas }: PostgresPoolOptions): void {
+  if (url !== undefined || replicas !== undefined) {
+    refuseArgument('pool is given together with url or replicas', 'give either the pool or the URLs')
+  }
+  if (typeof pool?.connect !== 'function' || typeof pool.idleCount !== 'number' || !('options' in pool)) {
+    refuseArgument('pool is not a pool of pg', 'pass the result of new pg.Pool(…), or give url instead')
+  }
+  // Only the routed pools of `dure.databases` define their counts on the instance.
+  if (Object.hasOwn(pool, 'idleCount')) {
+    refuseArgument(
+      'pool belongs to dure.databases, and may read from replicas',
+      'give url and replicas instead',
+    )
+  }
+}

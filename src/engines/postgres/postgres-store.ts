@@ -47,7 +47,7 @@ import { Expiry } from './expiry.ts'
 import { Feed } from './feed.ts'
 import { cursorOf, END_OF_COMMIT } from './feed-position.ts'
 import { Leases } from './leases.ts'
-import type { PostgresOptions } from './options.ts'
+import type { EngineOptions } from './options.ts'
 import { PostgresWatch } from './postgres-watch.ts'
 import { readRange } from './range.ts'
 import { Reads } from './reads.ts'
@@ -99,8 +99,8 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
     this.#expiry = new Expiry(connections, this.#writes)
   }
 
-  static async open({ url, replicas = [], schema = 'dure' }: PostgresOptions): Promise<PostgresStore> {
-    return new PostgresStore(await Connections.open([url, ...replicas], schema))
+  static async open(options: EngineOptions): Promise<PostgresStore> {
+    return new PostgresStore(await Connections.open(options))
   }
 
   async get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {

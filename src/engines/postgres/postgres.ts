@@ -1,8 +1,8 @@
 import type { Engine } from '../../ports/key-value/engine.ts'
-import { checkOptions, type PostgresOptions } from './options.ts'
+import { checkOptions, type PostgresOptions, type PostgresPoolOptions } from './options.ts'
 
 /**
- * A PostgreSQL, 13 or later, as the engine of a store: all of it stands in one schema, beside your own tables.
+ * An engine that stores everything in one schema of a PostgreSQL database, version 13 or later, beside your own tables.
  *
  * ```ts
  * import { open } from 'dure'
@@ -10,13 +10,15 @@ import { checkOptions, type PostgresOptions } from './options.ts'
  * await using dure = await open({ engine: postgres({ url: 'postgres://app@127.0.0.1/shop' }) })
  * ```
  *
- * Guarantee: strong reads, commits in one order, once however often they are retried, watches and leases. A write is durable as the server's `synchronous_commit`
- * makes it: see `docs/engines/postgres.md`.
+ * To share the application's connections, pass its `pg.Pool` instead: `postgres({ pool })`.
  *
- * Errors: `invalid` for options that make no sense, wrong passwords and missing rights. Nothing is asked of the server yet: an unreachable one shows at the first
- * call, as `unavailable` or `timeout`.
+ * Guarantee: strong reads, totally ordered commits, idempotent retries, watches and leases. A write is as durable as the
+ * server's `synchronous_commit` makes it: see `docs/engines/postgres.md`.
+ *
+ * Errors: `invalid` for invalid options, wrong passwords and missing privileges. This function does not connect, so an
+ * unreachable server fails the first call, as `unavailable` or `timeout`.
  */
-export function postgres(options: PostgresOptions): Engine {
+export function postgres(options: PostgresOptions | PostgresPoolOptions): Engine {
   checkOptions(options)
   return {
     name: 'postgres',

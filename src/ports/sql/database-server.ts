@@ -22,11 +22,12 @@ export interface DatabaseServer {
   readonly waited?: number
   /**
    * Why the server is currently excluded from reads: it is unreachable (`away`), belongs to a different database
-   * (`another-database`) or to an epoch that ended with a failover (`another-epoch`), or lags too much (`behind`).
+   * (`another-database`) or to an epoch that ended with a failover (`another-epoch`), lags too much (`behind`), or its lag cannot be
+   * measured because the functions that report log positions are denied (`no-position`).
    */
   readonly leftOut?: LeftOut
   /** The error from the most recent request to the server. */
   readonly problem?: string
 }
 
-export type LeftOut = 'away' | 'another-database' | 'another-epoch' | 'behind'
+export type LeftOut = 'away' | 'another-database' | 'another-epoch' | 'behind' | 'no-position'

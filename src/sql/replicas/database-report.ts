@@ -1,5 +1,6 @@
 import { BackgroundTask } from '../../blocks/core/background-task.ts'
 import type { BlockContext } from '../../blocks/core/block-context.ts'
+import { logOf } from '../../blocks/core/monitor.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 
@@ -24,6 +25,13 @@ export class DatabaseReporter {
 
   report(database: string, servers: readonly DatabaseServer[]): void {
     const { store, runtime } = this.#context
+    if (servers.some(({ leftOut }) => leftOut === 'no-position')) {
+      const where = `database ${database}`
+      logOf(this.#context).warnOnce(
+        { event: 'replicas-unused', where },
+        `${where}: the functions that report WAL positions are denied, as they are on Aurora, so replication lag cannot be measured and reads go to the primary. Grant EXECUTE on them, or remove the replicas from the options`,
+      )
+    }
     const nowMs = runtime.clock.monotonicMs()
     if (nowMs - this.#reportedAtMs < REPORT_INTERVAL_MS) return
     this.#reportedAtMs = nowMs

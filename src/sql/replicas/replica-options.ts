@@ -39,7 +39,7 @@ export const limitsFrom = (
 interface Expected {
   /** Of the database, as people write it. */
   readonly database: string
-  readonly scheme: RegExp
+  readonly isAddress: (url: string) => boolean
   readonly advice: string
   /** Names in `pool` that say where a server is. */
   readonly addressOptions: readonly string[]
@@ -47,7 +47,7 @@ interface Expected {
 
 export function checkReplicaOptions(
   options: ReplicaOptions & { readonly pool?: object },
-  { database, scheme, advice, addressOptions }: Expected,
+  { database, isAddress, advice, addressOptions }: Expected,
 ): void {
   const { primary, replicas = [], pool = {}, lagMs = LAG_MS, waitMs = WAIT_MS } = options
   if (!Array.isArray(replicas)) {
@@ -58,7 +58,7 @@ export function checkReplicaOptions(
     const name = i === 0 ? 'primary' : `replicas[${i - 1}]`
     if (typeof url === 'string') checkPasswordIsEscaped(name, url)
     // Without its value: there may be a password in it.
-    if (typeof url === 'string' && scheme.test(url) && URL.canParse(url)) continue
+    if (typeof url === 'string' && isAddress(url)) continue
     refuseArgument(
       `${name} is ${typeof url === 'string' ? `no address of ${database}` : described(url)}`,
       advice,
@@ -66,7 +66,7 @@ export function checkReplicaOptions(
   }
   const twice = urls.find((url, i) => urls.indexOf(url) < i)
   if (twice !== undefined) {
-    refuseArgument(`${new URL(twice).host} is given twice`, 'name each server once')
+    refuseArgument(`${/\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(twice)?.[1]} is given twice`, 'name each server once')
   }
   if (typeof pool !== 'object' || addressOptions.some((name) => name in pool)) {
     refuseArgument(

@@ -133,6 +133,9 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
           this.#recordFailure(server, error)
         }
       }
+      // The lag of such replicas cannot be measured, so `lagMs` could not be guaranteed on them.
+      const isUnmeasured = this.all.some((_, index) => this.exclusionReason(index) === 'no-position')
+      if (isUnmeasured) return this.connectPrimary()
       if (performance.now() >= untilMs || this.#closing !== undefined) break
       await pause(RETRY_DELAY_MS)
       await this.pollNow()
@@ -224,8 +227,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       return {
         name,
         role: report === undefined ? 'unknown' : report.isPrimary ? 'primary' : 'replica',
-        ...(report && this.describe(report.position)),
-        ...(!isPrimary && Number.isFinite(lagMs) && { lagMs: Math.round(lagMs) }),
+        ...(report && !report.hidesPosition && this.describe(report.position)),
+        ...(!isPrimary &&
+          leftOut !== 'no-position' &&
+          Number.isFinite(lagMs) && { lagMs: Math.round(lagMs) }),
         ...{ reads, failed, tooOld, waited },
         ...(leftOut && { leftOut }),
         ...(problem && { problem: problem.message }),

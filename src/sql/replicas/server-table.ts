@@ -16,6 +16,8 @@ export interface ServerReport {
   readonly lineage?: readonly string[]
   /** Its epoch names a primary, and does not say which of two was promoted later. */
   readonly isUnordered?: true
+  /** The server denies the functions that report its log position, so `system` and `position` are placeholders. */
+  readonly hidesPosition?: true
 }
 
 interface Server {
@@ -87,6 +89,7 @@ export class ServerTable {
     const { report, isUnreachable, mismatch } = this.#servers[index]!
     if (isUnreachable || report === undefined) return 'away'
     const primary = this.primaryReport
+    if (report.hidesPosition || primary?.hidesPosition) return 'no-position'
     // Nobody can tell how old it is. Old answers are better than none while there is no primary, too.
     if (primary === undefined) return undefined
     if (mismatch !== undefined) return mismatch
@@ -103,13 +106,14 @@ export class ServerTable {
   #choosePrimary(): void {
     const before = this.#primary
     if (this.primaryReport?.isPrimary === false) this.#primary = undefined
+    const hasEpochs = this.#servers.every(({ report }) => report?.hidesPosition !== true)
     const rank = (index: number | undefined): number => {
       const { report, isUnreachable } = this.#servers[index ?? -1] ?? {
         report: undefined,
         isUnreachable: true,
       }
       if (report?.isPrimary !== true) return -1
-      return (report.isUnordered ? 0 : 2 * report.position.epoch) + (isUnreachable ? 0 : 1)
+      return (report.isUnordered || !hasEpochs ? 0 : 2 * report.position.epoch) + (isUnreachable ? 0 : 1)
     }
     for (const index of this.#servers.keys()) {
       if (rank(index) > rank(this.#primary)) this.#primary = index

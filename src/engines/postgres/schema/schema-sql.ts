@@ -4,19 +4,17 @@ import { idempotencyNameSql } from './idempotency-name.ts'
 import { tablesSql } from './tables.ts'
 import { timelineSql } from './timeline.ts'
 
-/**
- * Everything that Dure has in a database: one schema with these tables and functions. `drop schema dure cascade` removes it.
- *
- * All commits go through one function, which takes one lock: so they have one order, and a commit sees all before it. Its number is the
- * version of what it puts.
- */
+/** The layout of the stored data. A release refuses a schema with another format. */
 export const FORMAT = 1
-/** Of the function `commit`, which a newer release replaces in a schema that is there. Add one with each change of it. */
+/** The revision of the tables and functions, stored as the comment of `commit`. Increment it in each release that changes them. */
 export const REVISION = 4
 
-/** `schema` is quoted, `name` is a text. */
+/**
+ * Creates or upgrades everything that Dure has in a database. Every statement is idempotent. `schema` is a quoted
+ * identifier, and `name` is the same as a string literal.
+ */
 export const schemaSql = (schema: string, name: string): string => `
--- "if not exists" would ask for the right to create one also when it is there.
+-- "if not exists" would require the CREATE privilege even if the schema exists.
 do $schema$ begin
   if to_regnamespace('${schema}') is null then create schema ${schema}; end if;
 end $schema$;

@@ -1,12 +1,12 @@
-/** Versions and fencing tokens leap by so much after a failover: more than the old primary can have given out unseen. */
+/** Versions and fencing tokens advance by this much after a failover: more than the old primary can have issued without replicating them. */
 export const FAILOVER_LEAP = 10_000_000_000
 
 /** Failover detection. `schema` is a quoted identifier, and `name` is the same as a string literal. */
 export const timelineSql = (schema: string, name: string): string => `
--- A row for each primary. Commits between the two numbers were lost, or never happened.
+-- One row for each primary. Commits between "after" and "until" were lost in a failover, or never existed.
 create table if not exists ${schema}.timeline (id int not null, after bigint not null, until bigint primary key);
 
--- Reads call it, because a replica would answer them with old rows.
+-- Fails on a replica. Every read calls it, because a replica could return stale rows.
 create or replace function ${schema}.leads() returns boolean language plpgsql stable as $function$
 begin
   if pg_is_in_recovery() then raise read_only_sql_transaction using message = 'this server is a replica'; end if;
@@ -14,7 +14,7 @@ begin
 end
 $function$;
 
--- Called before a version or a token is given out.
+-- Called before a version or a fencing token is issued.
 create or replace function ${schema}.enter_timeline() returns boolean language plpgsql as $function$
 declare
   present int;
@@ -25,7 +25,7 @@ begin
   begin
     present := ('x' || left(pg_walfile_name(pg_current_wal_lsn()), 8))::bit(32)::int;
   exception when feature_not_supported or insufficient_privilege or object_not_in_prerequisite_state then
-    -- A hosted server may keep its log to itself.
+    -- Managed servers such as Aurora deny the WAL functions.
     return true;
   end;
   select id into known from ${schema}.timeline order by until desc limit 1;

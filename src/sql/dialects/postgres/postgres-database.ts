@@ -9,9 +9,12 @@ import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts
 import type { SqlDatabase } from '../../../ports/sql/sql-database.ts'
 import { whileOpen } from '../../../ports/sql/while-open.ts'
 import { checkPasswordIsEscaped } from '../../check-url.ts'
-import { checkOut } from './check-out.ts'
+import { checkOut } from './connection/check-out.ts'
+import { urlPool } from './connection/url-pool.ts'
 import { preparedBranches } from './prepared-branches.ts'
 import { isTransientServerError } from './server-errors.ts'
+
+const CONNECT_MS = 5_000
 
 /**
  * A PostgreSQL of your own, by its address or by a pool of `pg` that you have.
@@ -81,15 +84,7 @@ async function openPool(url: string): Promise<Pool> {
       cause,
     })
   })
-  const pool = new pg.Pool({
-    connectionString: url,
-    max: 4,
-    connectionTimeoutMillis: 5_000,
-    allowExitOnIdle: true,
-  })
-  // An idle connection that breaks is replaced; without a listener it would end the process.
-  pool.on('error', () => undefined)
-  return pool
+  return urlPool(pg, url, { max: 4, connectionTimeoutMillis: CONNECT_MS }, CONNECT_MS).pool
 }
 
 function rethrowTranslated(error: unknown): never {

@@ -3,7 +3,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
 import { HeldConnections } from '../held-connections.ts'
 import { pooledOrSpare } from '../pooled-or-spare.ts'
-import { type CheckedOutClient, checkOut, checkOutSpare } from './check-out.ts'
+import { type CheckedOutClient, checkOut, checkOutSpare } from './connection/check-out.ts'
 import { LazyTransaction } from './lazy-transaction.ts'
 
 /** `undefined_object`: there is no prepared transaction of that name. */

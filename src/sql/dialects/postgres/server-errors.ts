@@ -16,6 +16,8 @@ export const isTransientServerError = (error: unknown): boolean =>
   TRANSIENT_CODES.test(codeOf(error)) ||
   (codeOf(error) === '' && TRANSIENT_MESSAGES.test(String((error as Error | undefined)?.message)))
 
+export const isLockTimeout = (error: unknown): boolean => codeOf(error) === '55P03'
+
 export const isUserError = (error: unknown): boolean => USER_ERROR_CODES.test(codeOf(error))
 
 export const isConnectionRejected = (error: unknown): boolean => REJECTED_CONNECTION_CODES.test(codeOf(error))

@@ -101,6 +101,7 @@ export const en = {
     leftOut: {
       away: 'does not answer',
       'another-database': 'belongs to another database',
+      'no-position': 'WAL functions are denied',
       'another-epoch': 'has not followed the new primary',
       behind: 'is too far behind',
     },

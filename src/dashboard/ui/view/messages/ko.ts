@@ -89,6 +89,7 @@ export const ko: Messages = {
     leftOut: {
       away: '응답 없음',
       'another-database': '다른 데이터베이스의 서버',
+      'no-position': 'WAL 함수를 사용할 수 없음',
       'another-epoch': '새 주 서버를 따르지 않음',
       behind: '너무 뒤처짐',
     },

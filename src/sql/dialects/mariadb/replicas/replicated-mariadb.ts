@@ -58,7 +58,7 @@ export class ReplicatedMariadb implements AsyncDisposable {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
       database: options.kind === 'mysql' ? 'MySQL' : 'MariaDB',
-      scheme: /^(mariadb|mysql):\/\//,
+      isAddress: (url) => /^(mariadb|mysql):\/\//.test(url) && URL.canParse(url),
       advice: names.primary as string,
       addressOptions: ['uri', 'host', 'socketPath'],
     })

@@ -1,11 +1,11 @@
-import type pg from 'pg'
-import type { Client, Pool, PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg'
+import type { Pool, PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg'
 import { forwardEvents } from '../../../replicas/forward-events.ts'
 import type { Limits, StatusListener } from '../../../replicas/replicated-servers.ts'
 import type { SqlSessions } from '../../../replicas/sql-sessions.ts'
+import { serverNameOf, splitHosts } from '../connection/postgres-url.ts'
+import { type Driver, urlPool } from '../connection/url-pool.ts'
 import { PostgresServer } from './postgres-server.ts'
 import { PostgresServers } from './postgres-servers.ts'
-import { probeOf } from './probe-queries.ts'
 import { type OwnershipCheck, type Route, RoutedClient, readWithOwnershipCheck } from './routed-client.ts'
 import { promiseOrCallback, readArguments, type Statement } from './statement.ts'
 
@@ -14,9 +14,6 @@ type CheckOutCallback = (
   client?: PoolClient,
   release?: (error?: Error | boolean) => void,
 ) => void
-
-/** What `pg` exports. */
-export type Driver = typeof pg
 
 export interface OpenServers {
   readonly driver: Driver
@@ -36,25 +33,15 @@ export function openServers({
   limits,
   onStatus,
 }: OpenServers): PostgresServers {
-  const servers = urls.map((url) => {
-    const common = { ...settings, connectionString: url, connectionTimeoutMillis: limits.connectMs }
-    /** The limit is for connecting. For a pool it would be a timer for each statement, too: only those who ask for that get it. */
-    class TimedClient extends driver.Client {
-      constructor(own: PoolConfig) {
-        super({ ...own, connectionTimeoutMillis: limits.connectMs })
-      }
-    }
-    // A program ends when nothing else keeps it, as it would with no database.
-    const pool = new driver.Pool({
-      allowExitOnIdle: true,
-      ...settings,
-      connectionString: url,
-      Client: TimedClient as unknown as NonNullable<PoolConfig['Client']>,
-    })
-    // An idle connection that breaks is replaced; without a listener it would end the process.
-    pool.on('error', () => undefined)
-    const newClient = (own: PoolConfig): Client => new driver.Client({ ...common, ...own })
-    return new PostgresServer(nameOf(url), pool, probeOf(newClient))
+  // The roles are discovered, so a host that several host lists name is one server.
+  const hosts = urls.flatMap((url) => splitHosts(url).map((each) => ({ url: each, isListed: each !== url })))
+  const distinct = hosts.filter(
+    ({ url, isListed }, i) =>
+      !isListed || hosts.findIndex((other) => serverNameOf(other.url) === serverNameOf(url)) === i,
+  )
+  const servers = distinct.map(({ url }) => {
+    const { pool, connect } = urlPool(driver, url, settings, limits.connectMs)
+    return new PostgresServer(serverNameOf(url), pool, connect)
   })
   return new PostgresServers(servers, { sessions, limits, onStatus })
 }
@@ -131,9 +118,4 @@ export function delegatingPool(
     idleCount: sum(({ idleCount }) => idleCount),
     waitingCount: sum(({ waitingCount }) => waitingCount),
   })
-}
-
-function nameOf(url: string): string {
-  const { host, pathname } = new URL(url)
-  return host + pathname
 }

@@ -1,21 +1,27 @@
 import type { Pool, PoolClient } from 'pg'
 import { type Done, PooledServer } from '../../../replicas/pooled-server.ts'
-import type { Probe } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
-import { REPORT_SQL, readReport } from './probe-queries.ts'
+import type { UrlPool } from '../connection/url-pool.ts'
+import { probeOf, ReportQuery, readReport } from './probe-queries.ts'
 
 export class PostgresServer extends PooledServer<PoolClient> {
   readonly pool: Pool
+  readonly #report: ReportQuery
 
-  constructor(name: string, pool: Pool, probe: Probe) {
-    super(name, probe)
+  constructor(name: string, pool: Pool, connect: UrlPool['connect']) {
+    const report = new ReportQuery()
+    super(name, probeOf(connect, report))
+    this.#report = report
     this.pool = pool
-    pool.on('connect', (client) => {
-      // One that breaks while nothing runs on it would end the process; the next statement finds out.
-      client.on('error', () => undefined)
+    pool.on('connect', () => {
       // Its answers may be older than those of the server that was there before.
-      probe.resetPosition()
+      this.probe.resetPosition()
     })
+  }
+
+  /** The methods of pg's client that need no connection. */
+  get driverClient(): Pick<PoolClient, 'escapeIdentifier' | 'escapeLiteral'> {
+    return this.pool.options.Client!.prototype
   }
 
   release(client: PoolClient, isToEnd = false): void {
@@ -27,7 +33,7 @@ export class PostgresServer extends PooledServer<PoolClient> {
   }
 
   protected async identify(client: PoolClient): Promise<ServerReport> {
-    return readReport((await client.query(REPORT_SQL)).rows[0])
+    return readReport((await this.#report.rows(client))[0]!)
   }
 
   protected end(): Promise<void> {

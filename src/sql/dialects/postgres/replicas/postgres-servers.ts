@@ -127,7 +127,12 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   }
 
   async positionOf(client: PoolClient, isAsync = false): Promise<bigint> {
-    return BigInt((await client.query(positionSql(isAsync))).rows[0].at)
+    return this.hidesPosition ? 0n : BigInt((await client.query(positionSql(isAsync))).rows[0].at)
+  }
+
+  /** Whether the primary denies the WAL functions. It then serves all reads, so the positions of writes do not matter. */
+  get hidesPosition(): boolean {
+    return this.table.primaryReport?.hidesPosition === true
   }
 
   protected describe({ epoch, at }: Position) {

@@ -1,20 +1,46 @@
-import type { Client, ClientConfig } from 'pg'
+import type { Client, ClientBase, ClientConfig } from 'pg'
 import { PROBE_TIMEOUT_MS, Probe, type Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
 import type { ExtraStatement } from '../pipeline.ts'
+
+const ROLE_COLUMNS = `(extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint::text as started,
+  pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version`
 
 /**
  * A role that may not see the receiver learns of a new timeline when the replica writes it into its own records, within `checkpoint_timeout`.
  * Clones share the system identifier, so the time of the start tells them apart. A timeline has eight hexadecimal digits in the names of files.
  */
-export const REPORT_SQL = `
-select system_identifier as system, (extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint as started,
-  pg_is_in_recovery() as is_replica, current_setting('server_version_num') as version,
+const REPORT_SQL = `
+select system_identifier::text as system, ${ROLE_COLUMNS},
   pg_wal_lsn_diff(case when pg_is_in_recovery() then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end, '0/0') as at,
   case when pg_is_in_recovery() then greatest(
     (select received_tli from pg_stat_wal_receiver), (select timeline_id from pg_control_checkpoint()), (select min_recovery_end_timeline from pg_control_recovery()))
   else ('x' || left(pg_walfile_name(pg_current_wal_flush_lsn()), 8))::bit(32)::int end as epoch
 from pg_control_system()`
+
+/** For a server that denies the WAL functions, as Aurora does. */
+const ROLE_REPORT_SQL = `select '0' as system, ${ROLE_COLUMNS}, '0' as at, 0 as epoch, 'true' as hides_position`
+
+function isDenied(error: unknown): boolean {
+  const { code, message } = error as { readonly code?: unknown; readonly message?: unknown }
+  // Aurora answers 0A000 for the functions of replicas, and 55000 with a remark on `wal_level` for those of the primary.
+  return code === '42501' || code === '0A000' || (code === '55000' && /wal_level/.test(String(message)))
+}
+
+/** Asks one server about itself, on any of its connections. Once the WAL functions were denied, it asks only for the role. */
+export class ReportQuery {
+  #text = REPORT_SQL
+
+  async rows(client: ClientBase): Promise<readonly Row[]> {
+    try {
+      return (await client.query(this.#text)).rows
+    } catch (error) {
+      if (!isDenied(error)) throw error
+      this.#text = ROLE_REPORT_SQL
+      return (await client.query(this.#text)).rows
+    }
+  }
+}
 
 const POSITION_SQL = `select pg_wal_lsn_diff(pg_last_wal_replay_lsn(), '0/0') as at`
 
@@ -44,12 +70,13 @@ interface ProbeClient extends Client {
 export const readReport = (row: Row): ServerReport => ({
   system: BigInt(row.system as string).toString(36),
   instance: BigInt(row.started as string).toString(36),
-  isPrimary: row.is_replica !== true,
+  isPrimary: row.is_replica !== 'true',
+  ...(row.hides_position !== undefined && { hidesPosition: true }),
   // A replica that has replayed nothing yet says null.
   position: { epoch: Number(row.epoch), at: BigInt((row.at as string | null) ?? 0) },
 })
 
-export const probeOf = (newClient: (settings: ClientConfig) => Client): Probe =>
+export const probeOf = (connect: (settings: ClientConfig) => Promise<Client>, report: ReportQuery): Probe =>
   new Probe(
     {
       report: REPORT_SQL,
@@ -62,18 +89,16 @@ export const probeOf = (newClient: (settings: ClientConfig) => Client): Probe =>
           : undefined,
     },
     async (onEnd) => {
-      const client = newClient({
+      const client = (await connect({
         connectionTimeoutMillis: PROBE_TIMEOUT_MS,
         query_timeout: PROBE_TIMEOUT_MS,
-      }) as ProbeClient
-      client.on('error', () => undefined)
+      })) as ProbeClient
       client.on('end', onEnd)
-      await client.connect()
       return {
         async rows(text) {
           // An idle connection keeps no program from ending.
           client.ref()
-          const { rows } = await client.query(text)
+          const rows = text === REPORT_SQL ? await report.rows(client) : (await client.query(text)).rows
           client.unref()
           return rows
         },

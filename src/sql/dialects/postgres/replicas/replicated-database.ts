@@ -2,7 +2,6 @@
 /** @ts-ignore: without the types of pg it is `any`; only users of databases need them */
 import type { Pool, PoolConfig } from 'pg'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
-import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
@@ -11,7 +10,9 @@ import {
   limitsFrom,
   type ReplicaOptions,
 } from '../../../replicas/replica-options.ts'
-import { type Driver, openServers, routedPool } from './open-servers.ts'
+import { isWellFormed } from '../connection/postgres-url.ts'
+import type { Driver } from '../connection/url-pool.ts'
+import { openServers, routedPool } from './open-servers.ts'
 import type { PostgresServers } from './postgres-servers.ts'
 
 export interface ReplicatedDatabaseOptions extends ReplicaOptions {
@@ -49,18 +50,12 @@ export class ReplicatedDatabase implements AsyncDisposable {
     checkNames('the options of databases', options, names)
     checkReplicaOptions(options, {
       database: 'PostgreSQL',
-      scheme: /^postgres(ql)?:\/\//,
+      isAddress: isWellFormed,
       advice: names.primary as string,
       addressOptions: ['connectionString', 'host'],
     })
     const { primary, replicas = [], pool = {} } = options
     const driver = (options.pg ?? loadDriver()) as Driver
-    if (!('getTransactionStatus' in driver.Client.prototype)) {
-      throw new DureError(
-        'unsupported',
-        'databases need a pg that tells whether a transaction is open, and this one is older: npm install pg@latest',
-      )
-    }
     const limits = limitsFrom(options, pool.connectionTimeoutMillis ?? CONNECT_MS)
     sessions.keepFor(limits.lagMs)
     this.#servers = openServers({

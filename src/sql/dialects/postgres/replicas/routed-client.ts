@@ -106,6 +106,19 @@ export class RoutedClient extends EventEmitter {
     return this.#held?.getTransactionStatus() ?? 'I'
   }
 
+  /** The backend process of the connection that this client holds. It is null until a statement has taken one, as `begin` does. */
+  get processID(): number | null {
+    return (this.#held as { readonly processID?: number } | undefined)?.processID ?? null
+  }
+
+  escapeIdentifier(text: string): string {
+    return this.#servers.all[0]!.driverClient.escapeIdentifier(text)
+  }
+
+  escapeLiteral(text: string): string {
+    return this.#servers.all[0]!.driverClient.escapeLiteral(text)
+  }
+
   async #run(statement: Statement): Promise<QueryResult> {
     if (this.#isReleased) throw new Error('Client was released to the pool and is not queryable')
     if (this.#holding === undefined && this.#route === 'by-statement') {
@@ -221,6 +234,7 @@ export class RoutedClient extends EventEmitter {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
     try {
+      if (report.hidesPosition) return await client.query('commit')
       const results = await client.query(`commit; ${positionSql(this.#isAsync)}`)
       const [committed, position] = results as unknown as [QueryResult, QueryResult]
       this.#servers.recordWrite(report, session, BigInt(position.rows[0].at))

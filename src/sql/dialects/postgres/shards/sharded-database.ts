@@ -17,9 +17,10 @@ import {
 } from '../../../shards/shard-options.ts'
 import type { ShardResult } from '../../../shards/shard-result.ts'
 import { type MoveContext, type ShardDependencies, ShardRouter } from '../../../shards/shard-router.ts'
-import { type Driver, delegatingPool, searchPool } from '../replicas/open-servers.ts'
+import type { Driver } from '../connection/url-pool.ts'
+import { delegatingPool, searchPool } from '../replicas/open-servers.ts'
 import type { PostgresServers } from '../replicas/postgres-servers.ts'
-import { REPORT_SQL, readReport } from '../replicas/probe-queries.ts'
+import { ReportQuery, readReport } from '../replicas/probe-queries.ts'
 import { ReplicatedDatabase, type ReplicatedDatabaseOptions } from '../replicas/replicated-database.ts'
 import { type OwnershipCheck, RoutedClient } from '../replicas/routed-client.ts'
 import { postgresGrammar } from './grammar.ts'
@@ -273,5 +274,5 @@ const names: Names<ShardedDatabaseOptions> = {
 
 /** Replicas that are earlier know nothing of the move. */
 async function positionOf(client: PoolClient): Promise<Position> {
-  return readReport((await client.query(REPORT_SQL)).rows[0]).position
+  return readReport((await new ReportQuery().rows(client))[0]!).position
 }

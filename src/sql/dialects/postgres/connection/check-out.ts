@@ -20,12 +20,16 @@ export async function checkOut(pool: Pool): Promise<CheckedOutClient> {
   }
 }
 
-/** Opens a connection with the settings and the `connect` listeners of a pool, beyond its limit. Releasing it closes it. */
-export async function checkOutSpare(pool: Pool): Promise<CheckedOutClient> {
+/** A second pool with the settings and the `connect` listeners of `pool`. */
+export function clonePool(pool: Pool, overrides: PoolConfig): Pool {
   const SamePool = pool.constructor as new (options: PoolConfig) => Pool
   // The password is not enumerable.
-  const spare = new SamePool({ ...pool.options, password: pool.options.password, maxUses: 1 })
-  spare.on('connect', (client) => pool.emit('connect', client))
-  spare.on('error', ignore)
-  return checkOut(spare)
+  const clone = new SamePool({ ...pool.options, password: pool.options.password, ...overrides })
+  clone.on('connect', (client) => pool.emit('connect', client))
+  clone.on('error', ignore)
+  return clone
 }
+
+/** Opens a connection like those of a pool, beyond its limit. Releasing it closes it. */
+export const checkOutSpare = (pool: Pool, overrides?: PoolConfig): Promise<CheckedOutClient> =>
+  checkOut(clonePool(pool, { ...overrides, maxUses: 1 }))

@@ -1,0 +1,44 @@
+import type { Command } from 'commander'
+import { DureError } from '../../foundation/errors.ts'
+import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+
+interface MigrateOptions extends GlobalOptions {
+  readonly sql?: true
+  readonly schema: string
+  readonly role?: string
+}
+
+export function addMigrateCommand(program: Command, context: CommandContext): void {
+  withExamples(program.command('migrate'), [
+    ['dure migrate --engine postgres://owner@127.0.0.1/shop', 'create or upgrade the schema'],
+    ['dure migrate --sql --role app > dure.sql', 'for your own migration tool'],
+  ])
+    .description("create or upgrade Dure's schema in PostgreSQL, or print its SQL")
+    .option('--sql', 'print the SQL instead of running it')
+    .option('--schema <name>', 'the name of the schema', 'dure')
+    .option('--role <name>', 'also grant this role the privileges to use the store')
+    .action((_own, command) => migrate(context, command.optsWithGlobals()))
+}
+
+async function migrate(context: CommandContext, options: MigrateOptions): Promise<void> {
+  const { postgres: url, schema, role, timeoutMs, json } = options
+  const { applyMigration, migrationSql } = await import('../../engines/postgres/migrate.ts')
+  if (options.sql) {
+    const sql = migrationSql({ schema, role })
+    return json ? writeJson(context, { sql }) : writeData(context, sql)
+  }
+  if (url === undefined) {
+    const advice = 'name one with --engine postgres://…, or print the SQL with --sql'
+    throw new DureError('invalid', `migrate needs a PostgreSQL database: ${advice}`)
+  }
+  const { before, revision } = await applyMigration(url, { schema, role }, timeoutMs)
+  if (json) return writeJson(context, { schema, before, revision })
+  const verb = before === 0 ? 'created' : before < revision ? 'upgraded' : 'unchanged'
+  const grants = role === undefined ? '' : `, and ${role} may use it`
+  say(
+    context,
+    `${context.styles.stderr('good', verb)}  the schema ${schema} has revision ${revision}${grants}`,
+  )
+}

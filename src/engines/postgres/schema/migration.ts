@@ -1,0 +1,118 @@
+import { DureError } from '../../../foundation/errors.ts'
+import { REVISION, schemaSql } from './schema-sql.ts'
+
+/** Runs one statement, or several in one transaction if there are no values. */
+export type RunSql = (
+  text: string,
+  values?: readonly unknown[],
+) => Promise<readonly Readonly<Record<string, unknown>>[]>
+
+const LOCK_NOT_AVAILABLE = '55P03'
+const INSUFFICIENT_PRIVILEGE = '42501'
+
+const lockKey = (name: string): string => `hashtextextended('dure ${name}', 0)`
+
+/** 0 if the schema is missing. The first revision had no comment. */
+const revisionSql = (name: string): string => `case when to_regclass('"${name}".state') is null then 0
+  else coalesce(obj_description(to_regprocedure('"${name}".commit(uuid, bigint, jsonb)'), 'pg_proc'), '1')::int end`
+
+/**
+ * Takes the locks of a migration:
+ * 1. A lock on each table that blocks no reads or writes. Waiting for it longer than `deadlock_timeout` (1 s by default)
+ *    cancels a running autovacuum.
+ * 2. The commit lock, so that no commit runs during the migration.
+ *
+ * Later waits for table locks block other statements, so they are short. They also end before `deadlock_timeout`, so
+ * that the migration yields in a deadlock.
+ */
+const lockSql = (name: string, commitLockMs: number, tableLockMs: number): string =>
+  `set local lock_timeout = ${commitLockMs};
+do $lock$ declare target regclass; begin
+  for target in select oid from pg_class where relnamespace = to_regnamespace('"${name}"') and relkind = 'r' order by oid loop
+    execute format('lock table %s in share update exclusive mode', target);
+  end loop;
+end $lock$;
+select pg_advisory_xact_lock(${lockKey(name)});
+set local lock_timeout = ${tableLockMs};`
+
+/** What `dure migrate --sql` prints. `name` is a validated schema name. */
+export const migrationScript = (name: string, role: string | undefined): string =>
+  `-- Creates the schema "${name}" of Dure, or upgrades it to revision ${REVISION}. It is safe to run again.
+-- Run it in one transaction (psql --single-transaction). After a lock timeout, run it again.
+${lockSql(name, 10_000, 500)}
+${schemaSql(`"${name}"`, `'${name}'`)}${role === undefined ? '' : grantsSql(name, role)}`
+
+/** The privileges of a role that uses the store without owning it. They extend to the tables of later revisions. */
+export function grantsSql(name: string, role: string): string {
+  const [schema, to] = [`"${name}"`, `to "${role.replaceAll('"', '""')}"`]
+  const privileges = {
+    tables: 'select, insert, update, delete',
+    sequences: 'usage, update',
+    functions: 'execute',
+  }
+  const grants = Object.entries(privileges).map(
+    ([objects, list]) => `grant ${list} on all ${objects} in schema ${schema} ${to};
+alter default privileges in schema ${schema} grant ${list} on ${objects} ${to};`,
+  )
+  return `\ngrant usage on schema ${schema} ${to};\n${grants.join('\n')}\n`
+}
+
+/**
+ * Creates or upgrades the schema if necessary, and returns the revision that it found. If another session holds a lock
+ * that it needs, it throws a transient error that names the session.
+ */
+export async function migrate(run: RunSql, name: string): Promise<number> {
+  const [row] = await run(`select ${revisionSql(name)} as revision`).catch((error: unknown) => {
+    throw explainPrivileges(error, name)
+  })
+  const found = Number(row!.revision)
+  if (found >= REVISION) return found
+  // The revision is read again under the lock, because another process may have migrated in the meantime.
+  const text = `set transaction isolation level read committed; ${lockSql(name, 1_500, 100)}
+    do $migration$ begin
+      if (${revisionSql(name)}) < ${REVISION} then execute $script$${schemaSql(`"${name}"`, `'${name}'`)}$script$; end if;
+    end $migration$`
+  try {
+    await run(text)
+    return found
+  } catch (cause) {
+    const state = found === 0 ? 'is missing' : `has revision ${found}, and this release needs ${REVISION}`
+    if (codeOf(cause) === LOCK_NOT_AVAILABLE) {
+      const message = `the schema "${name}" ${state}, and the migration is waiting for ${await findBlocker(run, name)}`
+      throw Object.assign(new Error(message, { cause }), { code: LOCK_NOT_AVAILABLE })
+    }
+    if (codeOf(cause) !== INSUFFICIENT_PRIVILEGE) throw cause
+    const problem = `the schema "${name}" ${state}, but this role may not change it (${(cause as Error).message})`
+    throw new DureError('invalid', `${problem}: ${adviceFor(name)}`, { cause })
+  }
+}
+
+/** Adds advice to a "permission denied" of the first statements on a schema. Other errors are returned as they are. */
+export function explainPrivileges(error: unknown, name: string): unknown {
+  if (codeOf(error) !== INSUFFICIENT_PRIVILEGE) return error
+  const problem = `this role may not use the schema "${name}" (${(error as Error).message})`
+  return new DureError('invalid', `${problem}: ${adviceFor(name)}`, { cause: error })
+}
+
+const adviceFor = (name: string): string =>
+  `have its owner apply the output of dure migrate --sql${name === 'dure' ? '' : ` --schema ${name}`} --role ROLE`
+
+/** Describes the oldest transaction that holds the commit lock or a lock on one of the schema's tables. */
+async function findBlocker(run: RunSql, name: string): Promise<string> {
+  const [row] = await run(`
+    select pid, application_name, state, round(extract(epoch from now() - xact_start)) as seconds
+    from pg_locks left join pg_stat_activity using (pid)
+    where granted and pid <> pg_backend_pid() and database = (select oid from pg_database where datname = current_database())
+      and (relation in (select oid from pg_class where relnamespace = to_regnamespace('"${name}"'))
+        or (locktype = 'advisory' and (classid::bigint << 32 | objid::bigint) = ${lockKey(name)}))
+    order by locktype = 'advisory' desc, xact_start nulls first limit 1`)
+  if (row === undefined) return 'a lock that another session held'
+  // The state and the age of another role's session are hidden.
+  const details = [row.application_name, row.state, row.seconds && `open for ${row.seconds} s`].filter(
+    Boolean,
+  )
+  const described = details.length === 0 ? '' : ` (${details.join(', ')})`
+  return `the transaction of session ${row.pid}${described}: let it end, or run select pg_terminate_backend(${row.pid})`
+}
+
+const codeOf = (error: unknown): unknown => (error as { readonly code?: unknown } | undefined)?.code

@@ -1,0 +1,97 @@
+import type { Client, Pool, PoolConfig } from 'pg'
+import { DureError } from '../../foundation/errors.ts'
+import {
+  type CheckedOutClient,
+  checkOut,
+  checkOutSpare,
+  clonePool,
+} from '../../sql/dialects/postgres/connection/check-out.ts'
+import { splitHosts } from '../../sql/dialects/postgres/connection/postgres-url.ts'
+import { urlPool } from '../../sql/dialects/postgres/connection/url-pool.ts'
+import { columnTypes } from './column-types.ts'
+import type { EngineOptions } from './options.ts'
+
+const CONNECTIONS_MAX = 10
+/** Enough for a commit that waits for the lock, a read, a lease renewal and one more statement. */
+const RESERVE_MAX = 4
+export const CONNECT_MS = 2_000
+
+export type Row = Readonly<Record<string, unknown>>
+
+/** The source of connections to one server. */
+export interface Server {
+  checkOut(): Promise<CheckedOutClient>
+  /** Opens a dedicated connection. The caller ends it. */
+  connect(): Promise<Client>
+  close(): Promise<void>
+}
+
+/** One `Server` for each host that the options name. Nothing is connected yet. */
+export async function openServers(options: EngineOptions): Promise<readonly Server[]> {
+  if (options.pool !== undefined) return [borrowedServer(options.pool as Pool)]
+  const { default: pg } = await import('pg').catch((cause: unknown) => {
+    throw new DureError('unsupported', 'the engine for PostgreSQL needs the package pg: npm install pg', {
+      cause,
+    })
+  })
+  const settings = { application_name: 'dure', keepAlive: true, types: columnTypes, max: CONNECTIONS_MAX }
+  return [options.url, ...(options.replicas ?? [])].flatMap(splitHosts).map((url) => {
+    const { pool, connect } = urlPool(pg, url, settings, CONNECT_MS)
+    return { checkOut: () => checkOut(pool), connect: () => connect(), close: () => pool.end() }
+  })
+}
+
+/**
+ * Borrows a client of the application's pool for one statement at a time, and never waits for one: every client may be
+ * in a transaction that is itself waiting for Dure. While the pool is exhausted, a small reserve with the same settings
+ * is used.
+ */
+function borrowedServer(pool: Pool): Server {
+  const own: PoolConfig = {
+    connectionTimeoutMillis: pool.options.connectionTimeoutMillis || CONNECT_MS,
+    min: 0,
+    idleTimeoutMillis: 10_000,
+    allowExitOnIdle: true,
+  }
+  const reserve = clonePool(pool, { ...own, max: RESERVE_MAX })
+  return {
+    async checkOut() {
+      const free = pool.idleCount + pool.options.max - pool.totalCount
+      if (free <= pool.waitingCount) return checkOut(reserve)
+      const borrowed = await checkOut(pool)
+      // The application released this client inside a transaction, so a write on it would not be committed.
+      if ((borrowed.client.getTransactionStatus?.() ?? 'I') === 'I') return borrowed
+      borrowed.release()
+      return checkOut(reserve)
+    },
+    connect: async () => (await checkOutSpare(pool, { ...own, types: columnTypes })).client,
+    close: () => reserve.end(),
+  }
+}
+
+/** Runs a statement on a pooled connection. After an error or a timeout the connection is closed, because it may be busy or lead to a former primary. */
+export async function runStatement(
+  server: Server,
+  text: string,
+  values: readonly unknown[],
+  timeoutMs: number,
+): Promise<readonly Row[]> {
+  const deadlineMs = performance.now() + timeoutMs
+  const { client, release } = await server.checkOut()
+  const leftMs = deadlineMs - performance.now()
+  let timer: NodeJS.Timeout | undefined
+  let isBroken = leftMs > 0
+  try {
+    if (leftMs <= 0) throw new Error('timeout while waiting for a connection')
+    // Older versions of pg ignore the `query_timeout` of a single query.
+    const { rows } = await new Promise<{ readonly rows: readonly Row[] }>((resolve, reject) => {
+      timer = setTimeout(() => reject(new Error('timeout while waiting for a response')), Math.ceil(leftMs))
+      client.query({ text, values: [...values], types: columnTypes }).then(resolve, reject)
+    })
+    isBroken = false
+    return rows
+  } finally {
+    clearTimeout(timer)
+    release(isBroken)
+  }
+}

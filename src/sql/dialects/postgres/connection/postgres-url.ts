@@ -1,0 +1,64 @@
+import { type ConnectionOptions, parse } from 'pg-connection-string'
+
+/** The user information ends at the last `@` before the path, as it does for `pg`. */
+const PARTS = /^(postgres(?:ql)?:\/\/(?:[^/?#]*@)?)([^/?#]*)([^?#]*)(?:\?([^#]*))?/
+
+export const isPostgresUrl = (url: unknown): url is string => typeof url === 'string' && PARTS.test(url)
+
+/**
+ * Splits a libpq URL into one URL for each of its hosts. Hosts are listed as `//a:5432,b:5433/` or as
+ * `?host=a,b&port=5432,5433`.
+ */
+export function splitHosts(url: string): readonly string[] {
+  const [, start = '', authority = ''] = PARTS.exec(url) ?? []
+  const hosts = parameterOf(url, 'host')?.split(',') ?? []
+  const ports = parameterOf(url, 'port')?.split(',') ?? []
+  const authorities = authority.split(',')
+  if (hosts.length <= 1 && authorities.length === 1) return [url]
+  const rest = url.slice(start.length + authority.length)
+  return Array.from({ length: hosts.length || authorities.length }, (_, i) =>
+    withParameters(`${start}${authorities[i] ?? authorities[0]}${rest}`, {
+      host: hosts[i],
+      port: ports[i] ?? ports[0],
+    }),
+  )
+}
+
+/** The hosts, ports and database of a URL, without the user and the password. */
+export function serverNameOf(url: string): string {
+  const [, , authority = '', path = ''] = PARTS.exec(url) ?? []
+  const [host, port] = [parameterOf(url, 'host'), parameterOf(url, 'port')]
+  return `${host ?? authority}${port === undefined ? '' : `:${port}`}${path}`
+}
+
+/** The URL without its password and its parameters, which may contain another one. */
+export function withoutSecrets(url: string): string {
+  const [, start = '', authority = '', path = ''] = PARTS.exec(url) ?? []
+  return `${start.replace(/(\/\/[^:]*):.*@$/s, '$1@')}${authority}${path}`
+}
+
+export const parameterOf = (url: string, name: string): string | undefined =>
+  new URLSearchParams(PARTS.exec(url)?.[4]).getAll(name).at(-1) || undefined
+
+/** Whether every host of the URL can be parsed. It reads no certificate files. */
+export const isWellFormed = (url: string): boolean =>
+  isPostgresUrl(url) && splitHosts(url).every((each) => URL.canParse(each.replace('@/', '@localhost/')))
+
+/** The client settings for a URL with one host, with `sslmode` in the meaning that libpq gives it. Reads the certificate files. */
+export function clientSettingsOf(url: string, sslmode: string | undefined): ConnectionOptions {
+  const sslrootcert = parameterOf(url, 'sslrootcert') === 'system' && { sslrootcert: undefined }
+  return parse(withParameters(url, { sslmode, uselibpqcompat: undefined, ...sslrootcert }), {
+    useLibpqCompat: true,
+  })
+}
+
+/** Replaces or removes parameters, and leaves the escaping of all others as it is. */
+function withParameters(url: string, changes: Readonly<Record<string, string | undefined>>): string {
+  const [, start, authority, path, query = ''] = PARTS.exec(url)!
+  const kept = query.split('&').filter((pair) => pair !== '' && !Object.hasOwn(changes, pair.split('=')[0]!))
+  const added = Object.entries(changes).flatMap(([name, value]) =>
+    value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`],
+  )
+  const pairs = [...kept, ...added]
+  return `${start}${authority}${path}${pairs.length === 0 ? '' : `?${pairs.join('&')}`}`
+}

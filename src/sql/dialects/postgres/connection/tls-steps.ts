@@ -1,0 +1,51 @@
+import { parameterOf } from './postgres-url.ts'
+
+/** One way to connect to a host. A later step is tried only if the previous one failed in the way that it expects. */
+export interface TlsStep {
+  /** In libpq's meaning. Undefined leaves the decision to the `ssl` setting of pg. */
+  readonly sslmode: string | undefined
+  readonly follows?: (error: unknown) => boolean
+  /** Logged when this step succeeds, because pg alone would have refused the connection. */
+  readonly warning?: string
+}
+
+const messageOf = (error: unknown): string => String((error as Error | undefined)?.message)
+
+const isUntrusted = (error: unknown): boolean =>
+  /CERT|UNABLE_TO_VERIFY|INVALID_(CA|PURPOSE)/.test(String((error as { code?: unknown } | undefined)?.code))
+const lacksTls = (error: unknown): boolean => /does not support SSL/.test(messageOf(error))
+/** Both come from `pg_hba.conf`. Before PostgreSQL 14 the words were "SSL on" and "SSL off". */
+const refusesTls = (error: unknown): boolean => /pg_hba.*SSL (encryption|on)/.test(messageOf(error))
+const refusesPlaintext = (error: unknown): boolean => /pg_hba.*(no encryption|SSL off)/.test(messageOf(error))
+
+/**
+ * The ways to connect that the `sslmode` of a URL allows, the most secure first.
+ *
+ * libpq verifies no certificate for `prefer` and `require`, and no host name for `verify-ca`, whereas pg verifies both
+ * in all these modes. So full verification is tried first, and libpq's weaker meaning is a fallback with a warning.
+ * `uselibpqcompat=true`, which pg defines, selects libpq's meaning without the warning.
+ */
+export function tlsStepsOf(url: string, hasSslSetting: boolean): readonly TlsStep[] {
+  const isDecided = hasSslSetting || /[?&]ssl(cert|key|rootcert|negotiation)?=/.test(url)
+  const mode = parameterOf(url, 'sslmode') ?? (isDecided ? undefined : process.env.PGSSLMODE || undefined)
+  const root = parameterOf(url, 'sslrootcert')
+  const verified: TlsStep = { sslmode: 'verify-full' }
+  if (mode === undefined) {
+    const onDemand = isDecided ? [] : [{ sslmode: 'prefer', follows: refusesPlaintext }]
+    return [{ sslmode: undefined }, ...onDemand]
+  }
+  if (mode === 'disable') return [{ sslmode: mode }]
+  if (mode === 'no-verify') return [{ sslmode: 'prefer' }]
+  const isOptional = mode === 'prefer' || mode === 'allow'
+  const hasWeakerMeaning = isOptional || mode === 'require' || (mode === 'verify-ca' && root !== undefined)
+  if (!hasWeakerMeaning || root === 'system') return [verified]
+  // With a root certificate, `require` verifies the chain but not the host name.
+  const unverified: TlsStep = { sslmode: 'require', follows: isUntrusted }
+  const plaintext: TlsStep = { sslmode: 'disable', follows: (error) => lacksTls(error) || refusesTls(error) }
+  const weaker = isOptional ? [unverified, plaintext] : [unverified]
+  if (parameterOf(url, 'uselibpqcompat') === 'true') return weaker
+  const advice = `as sslmode=${mode} allows. Use sslmode=verify-full with sslrootcert to refuse this, or add uselibpqcompat=true to accept it`
+  const found = (step: TlsStep): string =>
+    step === plaintext ? 'is not encrypted' : "does not fully verify the server's certificate"
+  return [verified, ...weaker.map((step) => ({ ...step, warning: `${found(step)}, ${advice}` }))]
+}

@@ -1,0 +1,161 @@
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { REVISION } from '../../src/engines/postgres/schema/schema-sql.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
+import { postgres } from '../../src/entries/postgres.ts'
+import { openRelease } from '../promises/release/release.ts'
+import { PostgresServer, requirePostgres } from './postgres-server.ts'
+
+const PATIENT = { timeoutMs: 30_000 }
+
+describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
+  const server = new PostgresServer()
+  beforeAll(() => server.start())
+  afterAll(() => server[Symbol.asyncDispose]())
+
+  async function connect(application_name?: string): Promise<pg.Client> {
+    const client = new pg.Client({ connectionString: server.url, application_name })
+    await client.connect()
+    onTestFinished(() => client.end())
+    return client
+  }
+
+  /** A process of df238f8, which creates the schema in its revision. */
+  async function openOld(schema: string): Promise<Dure> {
+    const release = openRelease('df238f8')
+    const engine = (await release.loadPostgres()).postgres({ url: server.url, schema })
+    const dure = await (await release.load()).open({ engine })
+    await dure.cursor(PATIENT)
+    return dure
+  }
+
+  const migrate = (...args: readonly string[]) => runInProcess(['migrate', ...args])
+
+  test.each(['missing', 'old'])(
+    'a role without DDL rights is told what to do about a schema that is %s',
+    async (schema) => {
+      const [owner, role] = [await connect(), `user_of_${schema}`]
+      await owner.query(`create role ${role} login`)
+      if (schema === 'old') {
+        await (await openOld(schema)).close()
+        await owner.query(`grant usage on schema old to ${role}`)
+      }
+      await using dure = await open({
+        engine: postgres({ url: server.url.replace('app@', `${role}@`), schema }),
+      })
+      const state = schema === 'old' ? 'has revision 3' : 'is missing'
+      await expect(dure.cursor()).rejects.toMatchObject({
+        code: 'invalid',
+        message: expect.stringMatching(`${state}.*dure migrate --sql --schema ${schema} --role`),
+      })
+
+      const { stdout: script } = await migrate('--sql', '--schema', schema, '--role', role)
+      for (let run = 0; run < 2; run++) await owner.query(script)
+      const jobs = dure.queue<number, number>('jobs')
+      await using _worker = await jobs.work(({ data }) => data + 1)
+      await dure.lock('lock', () => dure.keyspace('keys').put('a', 1, { ttlMs: 100, idempotencyKey: '주문' }))
+      expect(await (await jobs.add(1)).result({ waitMs: 20_000 })).toBe(2)
+      const tx = await connect()
+      await tx.query(`set role ${role}; begin`)
+      await jobs.add(2, { tx })
+      await tx.query('commit')
+      await expect.poll(() => jobs.count(), { timeout: 20_000 }).toMatchObject({ waiting: 0, running: 0 })
+    },
+  )
+
+  test('dure migrate creates and upgrades the schema of an engine address', async () => {
+    await (await openOld('upgraded')).close()
+    const run = async (schema: string) =>
+      JSON.parse(
+        (await migrate('--engine', server.url, '--schema', schema, '--role', 'app', '--json')).stdout,
+      )
+    expect(await run('created')).toEqual({ schema: 'created', before: 0, revision: REVISION })
+    expect(await run('created')).toMatchObject({ before: REVISION })
+    expect(await run('upgraded')).toMatchObject({ before: 3, revision: REVISION })
+    expect(await migrate()).toMatchObject({ code: 64, stderr: expect.stringContaining('--sql') })
+    expect(await migrate('--sql', '--schema', 'a"b')).toMatchObject({ code: 64, stdout: '' })
+  })
+
+  test('the schema of df238f8 is upgraded under load, without a failed call or a deadlock', async () => {
+    const schema = 'loaded'
+    await using old = await openOld(schema)
+    await using otherOld = await openOld(schema)
+    const handled: string[] = []
+    await using _worker = await old.queue<string>('jobs').work(({ data }) => void handled.push(data))
+    const added: string[] = []
+    let isStopped = false
+    async function load(dure: Dure, name: string, tx?: pg.Client): Promise<void> {
+      const [keys, jobs] = [dure.keyspace<number>('keys'), dure.queue<string>('jobs')]
+      for (let i = 0; !isStopped; i++) {
+        await tx?.query('begin')
+        await dure.transact(
+          async (step) => {
+            expect((await step.get(keys, name)).value ?? 0).toBe(i)
+            step.put(keys, name, i + 1)
+            step.add(jobs, `${name} ${i}`)
+          },
+          { ...PATIENT, ...(tx && { tx }) },
+        )
+        await tx?.query('commit')
+        added.push(`${name} ${i}`)
+        if (tx === undefined) await dure.lock(name, () => keys.get(name, PATIENT))
+      }
+    }
+    const progress = (count: number) => {
+      const target = added.length + count
+      return expect.poll(() => added.length, { timeout: 30_000 }).toBeGreaterThan(target)
+    }
+    const [first, second] = [await connect(), await connect()]
+    const loads = Promise.all([
+      load(old, 'a'),
+      load(otherOld, 'b'),
+      load(old, 'c', first),
+      load(otherOld, 'd', second),
+    ])
+    const upgrade = async () => {
+      await progress(40)
+      await using one = await open({ engine: postgres({ url: server.url, schema }) })
+      await using two = await open({ engine: postgres({ url: server.url, schema }) })
+      await Promise.all([
+        load(one, 'e'),
+        load(two, 'f'),
+        (async () => {
+          await Promise.all([one.cursor(PATIENT), two.cursor(PATIENT)])
+          await progress(80)
+          isStopped = true
+        })(),
+      ])
+    }
+    await Promise.all([loads, upgrade()]).finally(() => (isStopped = true))
+    await expect.poll(() => handled.toSorted(), { timeout: 30_000 }).toEqual(added.toSorted())
+    const { rows } = await first.query('select sum(deadlocks)::int as deadlocks from pg_stat_database')
+    expect(rows).toEqual([{ deadlocks: 0 }])
+  })
+
+  test.each([
+    ['the commit lock', 'held_commit'],
+    ['a table lock', 'held_table'],
+  ])('an upgrade behind a transaction with %s names its session, and then completes', async (_, schema) => {
+    await using old = await openOld(schema)
+    const keys = old.keyspace<number>('keys')
+    const tx = await connect('checkout')
+    const { pid } = (await tx.query('select pg_backend_pid() as pid')).rows[0]
+    await tx.query('begin')
+    if (schema === 'held_commit') await old.transact((step) => step.put(keys, 'a', 1), { tx })
+    else await tx.query(`select from ${schema}.state; delete from ${schema}.lease where false`)
+
+    await using dure = await open({ engine: postgres({ url: server.url, schema }) })
+    const read = () => dure.keyspace<number>('keys').get('a', { timeoutMs: 2_500 })
+    await expect
+      .poll(() => read().then(() => 'no error', String), { timeout: 30_000 })
+      .toMatch(
+        `the migration is waiting for the transaction of session ${pid} (checkout, idle in transaction`,
+      )
+    // The waiting migration does not stop the old process.
+    await keys.get('a')
+    if (schema === 'held_table') await keys.put('a', 1)
+    await tx.query('commit')
+    expect((await dure.keyspace('keys').get('a', PATIENT)).value).toBe(1)
+  })
+})
