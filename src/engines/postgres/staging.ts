@@ -8,7 +8,7 @@ import { callInTransaction } from './serialized-transaction.ts'
 import type { Writes } from './writes.ts'
 
 /** The delay between polls. It grows while no further transaction stages anything. */
-const POLL_BACKOFF: Backoff = { firstMs: 10, maxMs: 50, factor: 1.05 }
+const POLL_BACKOFF: Backoff = { firstMs: 10, maxMs: 25, factor: 1.05 }
 /** A transaction that stays open for longer is left to the expiry poll. */
 const FOLLOW_MS = 60_000
 const CALL_MS = 5_000
