@@ -393,22 +393,29 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
       expect(await mails.count()).toMatchObject({ waiting: 6 })
     })
 
-    test('write nothing once a ROLLBACK has overtaken them', async () => {
-      const dure = await openStore()
-      const client = await connect('begin')
-      const mails = dure.queue('mails')
-      let isFirst = true
-      const tx = {
-        async query(text: string, values?: unknown[]) {
-          const result = await client.query(text, values)
-          if (isFirst) await client.query('rollback')
-          isFirst = false
-          return result
-        },
-      }
-      const added = await Promise.allSettled([1, 2, 3].map((data) => mails.add(data, { tx })))
-      expect(added.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected'])
-      expect(await mails.count()).toMatchObject({ waiting: 0 })
-    })
+    test.for([true, false])(
+      'write nothing after a ROLLBACK has overtaken them (status: %s)',
+      async (hasStatus) => {
+        const dure = await openStore()
+        const client = await connect('begin')
+        const mails = dure.queue('mails')
+        let isFirst = true
+        const tx = {
+          ...(hasStatus && { getTransactionStatus: () => 'T' }),
+          async query(text: string, values?: unknown[]) {
+            const result = await client.query(text, values)
+            if (isFirst) await client.query('rollback')
+            isFirst = false
+            return result
+          },
+        }
+        const added = await Promise.allSettled([1, 2, 3].map((data) => mails.add(data, { tx })))
+        expect(added.slice(1)).toMatchObject([
+          { reason: { code: 'invalid' } },
+          { reason: { code: 'invalid' } },
+        ])
+        expect(await mails.count()).toMatchObject({ waiting: 0 })
+      },
+    )
   })
 })

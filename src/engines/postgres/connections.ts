@@ -18,8 +18,6 @@ import { CONNECT_MS, openServers, type Row, runStatement, type Server } from './
 
 const PREPARE_MS = 30_000
 const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }
-/** Fails with 25P01 outside a transaction block. Inside one, it takes a lock that nothing waits for. */
-const REQUIRE_TRANSACTION_SQL = 'lock table pg_catalog.pg_am in access share mode'
 
 interface Query {
   readonly text: string
@@ -75,10 +73,6 @@ export class Connections {
     if (tx === undefined) {
       return this.#attempt(call, hasEffect, () => runStatement(this.#server, text, values, call.remainingMs))
     }
-    // Outside a transaction the write would commit immediately, and survive the application's rollback.
-    if (hasEffect && !('getTransactionStatus' in tx)) {
-      await this.#queryInTransaction(call, { text: REQUIRE_TRANSACTION_SQL }, tx)
-    }
     return this.#queryInTransaction(call, query, tx)
   }
 
@@ -112,9 +106,6 @@ export class Connections {
     call.isOutcomeUnknown = false
     if ('value' in ended) return ended.value.rows
     const { error: cause } = ended
-    if (text === REQUIRE_TRANSACTION_SQL && (cause as { readonly code?: unknown } | null)?.code === '25P01') {
-      throw call.error('invalid', 'tx has no open transaction: run BEGIN on its connection first', { cause })
-    }
     const message = cause instanceof Error ? cause.message : String(cause)
     throw call.error('unavailable', `PostgreSQL, in your transaction: ${message}`, { cause })
   }

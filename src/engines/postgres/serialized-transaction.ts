@@ -20,9 +20,7 @@ const lastTurns = new WeakMap<SqlTransaction, Promise<Turn>>()
  * queued statement is dropped if `call` has ended, or if the one before it failed and so aborted the transaction.
  */
 export function serialized(tx: SqlTransaction, call?: Call): SqlTransaction {
-  const { getTransactionStatus } = tx as { getTransactionStatus?: () => string }
   return {
-    ...(getTransactionStatus && { getTransactionStatus: () => getTransactionStatus.call(tx) }),
     query(text, values = []) {
       let xid: unknown = null
       const send = async () =>
@@ -63,13 +61,18 @@ export async function callInTransaction<Result>(
   tx: SqlTransaction,
   { expression, values }: { readonly expression: string; readonly values: readonly unknown[] },
 ): Promise<{ readonly result: Result; readonly xid: string }> {
+  const inTurn = serialized(tx, call)
+  const current = 'select pg_current_xact_id()::text as xid'
+  // A client that reports its status has been checked. Any other has an open transaction only if two statements share an id.
+  const [before] =
+    'getTransactionStatus' in tx ? [] : await connections.query(call, { text: current }, inTurn)
   const text = `select xid, case when xid = coalesce($1::text, xid) then ${connections.schema}.${expression}::text end as result
-    from (select pg_current_xact_id()::text as xid) as current`
-  const query = { text, values: [EXPECTED_XID, ...values], hasEffect: true }
-  const [row] = await connections.query(call, query, serialized(tx, call))
+    from (${current}) as current`
+  const query = { text, values: [before?.xid ?? EXPECTED_XID, ...values], hasEffect: true }
+  const [row] = await connections.query(call, query, inTurn)
   if (row!.result !== null) return { result: JSON.parse(row!.result as string), xid: row!.xid as string }
   throw new DureError(
     'invalid',
-    'nothing was written: the SQL transaction ended before this call could run. Await every call that uses `tx` before COMMIT or ROLLBACK',
+    'tx has no open transaction: run BEGIN on its connection first, and await every call that uses `tx` before COMMIT or ROLLBACK',
   )
 }
