@@ -166,7 +166,7 @@ export class Registrations {
 }
 
 /** The longest run of up to two whole segments with which all keys of the range start. */
-export function prefixOf({ from, to }: KeyRange): Uint8Array {
+function prefixOf({ from, to }: KeyRange): Uint8Array {
   let length = 0
   for (let segment = 0; segment < PREFIX_SEGMENTS && to !== undefined; segment++) {
     const end = from.indexOf(0, length) + 1

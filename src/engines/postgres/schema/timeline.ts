@@ -1,5 +1,5 @@
 /** Versions and fencing tokens advance by this much after a failover: more than the old primary can have issued without replicating them. */
-export const FAILOVER_LEAP = 10_000_000_000
+const FAILOVER_LEAP = 10_000_000_000
 
 /** Failover detection. `schema` is a quoted identifier, and `name` is the same as a string literal. */
 export const timelineSql = (schema: string, name: string): string => `
