@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import { spawnSync } from 'node:child_process'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest'
@@ -212,6 +213,27 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await until(async () =>
       expect(await count(`dure.expirer where rank = 0 and client <> '${dead}'`)).toBe(1),
     )
+  })
+
+  test('a lock is handed over without a read, but not on the deletion of an earlier row of its holder', async () => {
+    const store = await open()
+    const [holder, waiter] = [cleanup.use(new Dure(await open())), cleanup.use(new Dure(store))]
+    // As if the waiter's row had been written late, after it took its cursor.
+    vi.spyOn(store, 'cursor').mockResolvedValueOnce(await store.cursor())
+    const [watch, range] = [vi.spyOn(store, 'watch'), vi.spyOn(store, 'range')]
+    await holder.lock('l', () => undefined)
+    let isHeld = false
+    // Bound outside the holder's lock, so that the wait does not count as nested.
+    const wait = AsyncResource.bind(() => waiter.lock('l', () => void (isHeld = true), { waitMs: 30_000 }))
+    const { waiting } = await holder.lock('l', async () => {
+      const waiting = wait()
+      await until(() => expect(isHeld || watch.mock.calls.length > 1).toBe(true))
+      expect(isHeld).toBe(false)
+      range.mockClear()
+      return { waiting }
+    })
+    await waiting
+    expect(range).not.toHaveBeenCalled()
   })
 
   test('long ranges reuse one connection, and replace it when it has broken', async () => {

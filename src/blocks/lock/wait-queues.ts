@@ -8,10 +8,11 @@ import type {
   KeyValueStore,
   RangeComparison,
   ReadOptions,
+  StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { absent } from '../../ports/key-value/version.ts'
+import { absent, isNewer, type Version } from '../../ports/key-value/version.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
@@ -243,13 +244,19 @@ export class WaitQueues {
     // With one permit, the direct predecessor must leave first. With several, any deletion may free a permit.
     const watched =
       request.permits === 1 ? singleKeyRange(ahead.at(-1)!.key) : queueRange(this.#namespace, name)
-    progress.hasPredecessorLeft = await this.#untilDeletion(watched, cursor, request, lease)
+    const deletion = await this.#untilDeletion(watched, cursor, request, lease)
+    if (request.permits === 1 && deletion !== undefined && hasHolderLeft(ahead.at(-1)!, deletion)) {
+      // The only holder was first in the queue, so its successor is first now.
+      request.signal?.throwIfAborted()
+      return this.#promote(waiter, request, lease)
+    }
+    progress.hasPredecessorLeft = deletion !== undefined
     if (request.isNested && !progress.hasPredecessorLeft) await this.#checkDeadlock(waiter, progress)
     return undefined
   }
 
   /**
-   * The fast path after a predecessor has left, when this waiter is usually first. An eventual read is enough: a waiter
+   * After a waiter or one of several holders has left, this waiter may be first. An eventual read is enough: a waiter
    * that is first stays first, and the commit verifies that its row still exists.
    */
   async #acquireIfFirst(
@@ -276,13 +283,13 @@ export class WaitQueues {
     return result.committed ? { rows: [{ key, version: result.version }], lease } : undefined
   }
 
-  /** Returns true after a deletion in the range, and false on abort, lease expiry or when a deadlock check is due. */
+  /** Returns the first deletion in the range, or undefined on abort, lease expiry or when a deadlock check is due. */
   async #untilDeletion(
     range: KeyRange,
     cursor: Cursor,
     request: LockRequest,
     lease: Lease,
-  ): Promise<boolean> {
+  ): Promise<Deletion | undefined> {
     const ended = new AbortController()
     const end = (): void => ended.abort()
     const timer = request.isNested ? this.#context.runtime.timer(DEADLOCK_CHECK_MS, end) : undefined
@@ -291,9 +298,11 @@ export class WaitQueues {
       signal?.addEventListener('abort', end, { once: true })
       if (signal?.aborted) end()
     }
+    let lastPut: StoredRow | undefined
     try {
       for await (const change of this.#store.watch(range, { from: cursor, signal: ended.signal })) {
-        if (change.kind === 'delete') return true
+        if (change.kind === 'delete') return { version: change.version, lastPut }
+        lastPut = change
       }
     } catch (error) {
       if (!ended.signal.aborted) throw error
@@ -301,7 +310,7 @@ export class WaitQueues {
       timer?.cancel()
       for (const signal of signals) signal?.removeEventListener('abort', end)
     }
-    return false
+    return undefined
   }
 
   /** A cycle that is identical in two consecutive checks is a real deadlock. */
@@ -354,6 +363,19 @@ interface WaitState {
   /** Whether a predecessor has just left the queue. */
   hasPredecessorLeft: boolean
 }
+
+interface Deletion {
+  readonly version: Version
+  /** The put that the watch delivered before the deletion, if any. */
+  readonly lastPut: StoredRow | undefined
+}
+
+/**
+ * Whether the predecessor held the lock when its row was deleted. The watch starts before the queue was read and keys
+ * are reused, so an older deletion is that of an earlier row.
+ */
+const hasHolderLeft = (predecessor: Waiter, { version, lastPut }: Deletion): boolean =>
+  isNewer(version, predecessor.version) && (lastPut ? decodeWaiter(lastPut) : predecessor).state === 'holds'
 
 const singleKeyRange = (key: Uint8Array): KeyRange => ({
   from: key,
