@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
+import { ASYNCHRONOUS_COMMIT } from './schema/clients.ts'
 
 const CALL_MS = 5_000
 const RECONNECT_MS = 1_000
@@ -91,7 +92,8 @@ export class Listener {
   async #probe(): Promise<boolean> {
     const call = new Call(CALL_MS)
     const arrived = new Promise<void>((resolve) => (this.#onProbe = resolve))
-    await this.#connections.query(call, { text: 'select pg_notify($1, $2)', values: [this.channel, PROBE] })
+    const text = `select pg_notify($1, $2), ${ASYNCHRONOUS_COMMIT}`
+    await this.#connections.query(call, { text, values: [this.channel, PROBE] })
     return (await call.waitForShared(arrived)) !== undefined
   }
 

@@ -2,6 +2,8 @@
 export const REGISTRATION_TTL_MS = 180_000
 /** The term of the expirer and of its standby. Each renews it when half has passed. */
 const TERM_MS = 3_000
+/** Even a transaction that writes only unlogged tables waits for synchronous replicas if it prunes a page that it reads. */
+export const ASYNCHRONOUS_COMMIT = "set_config('synchronous_commit', 'off', true)"
 
 /**
  * What the server knows about running clients: the ranges that they watch, and which of them expires rows. Both tables
@@ -28,7 +30,7 @@ create unlogged table if not exists ${schema}.expirer (rank int primary key, cli
 create or replace function ${schema}.register_ranges(listener text, added jsonb, removed jsonb, is_renewal boolean)
 returns boolean language plpgsql set lock_timeout = '1s' as $function$
 begin
-  perform ${schema}.leads();
+  perform ${schema}.leads(), ${ASYNCHRONOUS_COMMIT};
   if is_renewal then
     delete from ${schema}.watcher where ctid = any(array(
       select ctid from ${schema}.watcher where due < now() limit 5000 for update skip locked));
@@ -57,7 +59,7 @@ declare
   vacant int;
   next_due timestamptz;
 begin
-  perform ${schema}.leads();
+  perform ${schema}.leads(), ${ASYNCHRONOUS_COMMIT};
   select rank, due into own_rank, own_due from ${schema}.expirer where rank >= 0 and client = caller order by rank limit 1;
   select min(wanted) into vacant from generate_series(0, coalesce(own_rank, 2) - 1) as wanted
     where not exists (select from ${schema}.expirer where rank = wanted and due > now());
