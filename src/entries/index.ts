@@ -122,6 +122,7 @@ export type {
   DrizzleTransaction,
   KyselyTransaction,
   OpenTransaction,
+  PostgresJsTransaction,
   PrismaTransaction,
 } from '../blocks/transaction/open-transaction.ts'
 export type { TransactOptions } from '../blocks/transaction/transact.ts'

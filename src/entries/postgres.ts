@@ -5,5 +5,5 @@
  * import { postgres } from 'dure/engines/postgres'
  * ```
  */
-export type { PostgresOptions, PostgresPoolOptions } from '../engines/postgres/options.ts'
+export type { ApplicationPool, PostgresOptions, PostgresPoolOptions } from '../engines/postgres/options.ts'
 export { postgres } from '../engines/postgres/postgres.ts'

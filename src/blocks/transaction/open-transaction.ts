@@ -22,7 +22,7 @@ export interface PrismaTransaction {
 }
 
 export interface PostgresJsTransaction {
-  unsafe(text: string, values?: never[]): PromiseLike<readonly unknown[]>
+  readonly unsafe: (text: string, values?: never[]) => PromiseLike<readonly unknown[]>
 }
 
 /** An open SQL transaction: a `pg` client, or the transaction object of postgres.js, Kysely, Drizzle or Prisma. */

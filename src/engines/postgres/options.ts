@@ -5,10 +5,10 @@ import { checkPasswordIsEscaped } from '../../sql/check-url.ts'
 import { isPostgresUrl } from '../../sql/dialects/postgres/connection/postgres-url.ts'
 
 /** A `Pool` of pg. Only its shape is declared here, so that Dure's types do not need those of pg. */
-interface ApplicationPool {
+export interface ApplicationPool {
   readonly totalCount: number
   readonly idleCount: number
-  connect(): Promise<unknown>
+  readonly connect: () => Promise<unknown>
 }
 
 interface SchemaOption {
