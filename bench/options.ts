@@ -19,10 +19,8 @@ Benchmarks
   policies      deadline, bulkhead, retries and breaker around a function, beside cockatiel
   spans         processor time of a span, and the memory of a node that collects 2,000 a second
   traces        orders of the shop with spans and without
-  postgres-jobs   on PostgreSQL, beside pg-boss and graphile-worker
-  postgres-locks  on PostgreSQL, beside advisory locks
-  postgres-sagas  on PostgreSQL, beside DBOS
-  postgres-soak   on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)
+  postgres      jobs, locks and sagas on PostgreSQL, beside graphile-worker, pg-boss, advisory locks and DBOS
+  postgres-soak on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)
   events        events published at fixed rates and handled by a group, beside Kafka
   kafka         the Kafka engine beside its bare client
   decide        decisions of an event store beside plain commits
@@ -43,8 +41,8 @@ Options
   --only etcd|dure         measure one of the two alone
   --in-flight 1,64         calls in flight, for speed
   --operations put,get     kinds of call, for speed
-  --rounds N               rounds of each (speed, watch, leases, coordination, queue, events, verify), kills (failover), seeds (simulator)
-  --seconds N              length of a round (speed, watch, leases, coordination, queue, events), of the load (stall, postgres-soak), of all seeds (simulator)
+  --rounds N               rounds of each (speed, watch, leases, coordination, queue, postgres, events, verify), kills (failover), seeds (simulator)
+  --seconds N              length of a round (speed, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs for a first look; the lengths of the written goals
   --directory PATH         where data directories go (the system's temporary directory)

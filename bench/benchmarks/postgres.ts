@@ -1,55 +1,88 @@
-import pg from 'pg'
 import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import type { PostgresStore, Work } from '../contenders/coordinator.ts'
+import type { JobLibrary } from '../contenders/job-queues.ts'
+import { execute } from '../contenders/postgres/execute.ts'
 import { LoadGenerator } from '../load/load-generator.ts'
+import { formatNumber, formatTable } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
-import { formatCalls } from './calls-table.ts'
 import { type Case, measureSubjects, type Subject } from './measure-subjects.ts'
-import { JOB_CASES } from './queue.ts'
+import { type Figure, measureJobs } from './postgres-jobs.ts'
+import { SAGA_CASES } from './sagas.ts'
+
+const JOB_LIBRARIES: readonly JobLibrary[] = ['Dure', 'graphile-worker', 'pg-boss']
 
 const CASES: readonly Case[] = [
-  ...JOB_CASES,
   { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false },
   { name: 'lock and unlock', work: 'lock', inFlight: 64, isContended: false },
-  { name: 'a saga of three steps', work: 'saga', inFlight: 1, isContended: false },
-  { name: 'a saga of three steps', work: 'saga', inFlight: 64, isContended: false },
+  ...SAGA_CASES,
 ]
 
-const ON_POSTGRES: readonly {
-  readonly name: string
-  readonly store: PostgresStore
-  readonly does: readonly Work[]
-}[] = [
-  { name: 'dure, PostgreSQL', store: 'dure-postgres-jobs', does: ['add', 'job'] },
-  { name: 'pg-boss', store: 'pg-boss', does: ['add', 'job'] },
-  { name: 'graphile-worker', store: 'graphile-worker', does: ['add', 'job'] },
-  { name: 'dure, PostgreSQL', store: 'dure-postgres-locks', does: ['lock'] },
-  { name: 'advisory locks', store: 'advisory-locks', does: ['lock'] },
-  { name: 'dure, PostgreSQL', store: 'dure-postgres-sagas', does: ['saga'] },
-  { name: 'dbos', store: 'dbos', does: ['saga'] },
-]
+const COORDINATORS: readonly { readonly name: string; readonly store: PostgresStore; readonly work: Work }[] =
+  [
+    { name: 'Dure', store: 'dure-postgres-locks', work: 'lock' },
+    { name: 'advisory locks', store: 'advisory-locks', work: 'lock' },
+    { name: 'Dure', store: 'dure-postgres-sagas', work: 'saga' },
+    { name: 'DBOS', store: 'dbos', work: 'saga' },
+  ]
 
-/** Dure on PostgreSQL beside others on the same server, each in a database of its own. */
-export const postgresJobs = (settings: Settings) => compare('postgres-jobs', ['add', 'job'], settings)
-export const postgresLocks = (settings: Settings) => compare('postgres-locks', ['lock'], settings)
-export const postgresSagas = (settings: Settings) => compare('postgres-sagas', ['saga'], settings)
+/** Jobs, locks and sagas of Dure on PostgreSQL, compared with their peers. */
+export async function postgres(settings: Settings): Promise<Report> {
+  const figures: Figure[] = []
+  for (const library of JOB_LIBRARIES) {
+    // A server for each library, so that none pays for the vacuum or the checkpoint of another.
+    await using server = await startServer()
+    figures.push(...(await measureJobs({ library, url: server.urls[0]! }, settings)))
+  }
+  figures.push(...(await measureLocksAndSagas(settings)))
+  return { benchmark: 'postgres', data: figures, text: formatFigures(figures) }
+}
 
-async function compare(benchmark: string, works: readonly Work[], settings: Settings): Promise<Report> {
+/** A test server with PostgreSQL's default buffer size, in which a backlog fits. */
+async function startServer() {
   await using cleanup = new AsyncDisposableStack()
   const server = cleanup.use(await testPostgres())
-  const [url] = server.urls as [string]
-  const client = new pg.Client(url)
-  await client.connect()
+  await execute(server.urls[0]!, "alter system set shared_buffers = '128MB'")
+  await server.stop('1')
+  await server.start('1')
+  cleanup.move()
+  return server
+}
+
+async function measureLocksAndSagas(settings: Settings): Promise<Figure[]> {
+  await using cleanup = new AsyncDisposableStack()
+  const url = cleanup.use(await startServer()).urls[0]!
   const subjects: Subject[] = []
-  for (const { name, store, does } of ON_POSTGRES) {
-    if (!does.some((work) => works.includes(work))) continue
+  for (const { name, store, work } of COORDINATORS) {
     const database = store.replaceAll('-', '_')
-    await client.query(`create database ${database}`)
-    const target = { store, url: url.replace('/postgres', `/${database}`) }
+    await execute(url, `create database ${database}`)
+    const target = { store, url: url.replace(/postgres$/, database) }
     const generator = cleanup.use(await LoadGenerator.startCoordinating({ name, pids: [] }, target, 1))
-    subjects.push({ name, does, generator })
+    subjects.push({ name, does: [work], generator })
   }
-  await client.end()
-  const found = await measureSubjects(subjects, CASES, settings)
-  return { benchmark, data: found, text: formatCalls(found) }
+  return (await measureSubjects(subjects, CASES, settings)).map(
+    ({ name, work, inFlight, store, result }) => ({
+      load: `${name}, ${inFlight} in flight`,
+      unit: `${work}s/s`,
+      library: store,
+      value: result.perSecond,
+    }),
+  )
+}
+
+/** One row for each load. Dure's figure is the first of its load. */
+function formatFigures(figures: readonly Figure[]): string {
+  const rows = [...new Set(figures.map(({ load }) => load))].map((name) => {
+    const [dure, ...others] = figures.filter(({ load }) => load === name)
+    const peers = others.map(({ library, value }) => `${library} ${formatNumber(value)}`)
+    return [name, dure!.unit, formatNumber(dure!.value), peers.join(', ')]
+  })
+  return formatTable(
+    [
+      { title: 'load', align: 'left' },
+      { title: 'unit', align: 'left' },
+      { title: 'Dure', align: 'right' },
+      { title: 'others', align: 'left' },
+    ],
+    rows,
+  )
 }

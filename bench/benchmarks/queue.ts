@@ -10,7 +10,7 @@ import { type Case, measureSubjects, type Subject } from './measure-subjects.ts'
 const NO_REDIS =
   'redis-server was not found: install it with `apt-get update && apt-get install -y redis-server`. BullMQ is left out.'
 
-export const JOB_CASES: readonly Case[] = [
+const JOB_CASES: readonly Case[] = [
   { name: 'add a job', work: 'add', inFlight: 1, isContended: false },
   { name: 'add a job', work: 'add', inFlight: 50, isContended: false },
   { name: 'add a job, until it is begun', work: 'job', inFlight: 1, isContended: false },

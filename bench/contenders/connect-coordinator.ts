@@ -24,19 +24,10 @@ export async function connectCoordinator(to: CoordinatorTarget): Promise<Coordin
       return (await import('./dure/dure-sagas.ts')).openDureSagas(to.options)
     case 'dure-postgres-locks':
       return (await import('./dure/dure-coordinator.ts')).openDure({ engine: postgres({ url: to.url }) })
-    case 'dure-postgres-jobs':
-      return (await import('./dure/dure-jobs.ts')).openDureJobs(
-        { engine: postgres({ url: to.url }) },
-        JOBS_AT_A_TIME,
-      )
     case 'dure-postgres-sagas':
       return (await import('./dure/dure-sagas.ts')).openDureSagas({ engine: postgres({ url: to.url }) })
     case 'advisory-locks':
       return (await import('./postgres/advisory-locks.ts')).connectAdvisoryLocks(to.url)
-    case 'pg-boss':
-      return (await import('./postgres/pg-boss-jobs.ts')).connectPgBoss(to.url, JOBS_AT_A_TIME)
-    case 'graphile-worker':
-      return (await import('./postgres/graphile-jobs.ts')).connectGraphileWorker(to.url, JOBS_AT_A_TIME)
     case 'dbos':
       return (await import('./postgres/dbos-sagas.ts')).connectDbos(to.url)
     default:

@@ -26,11 +26,4 @@ export type CoordinatorTarget =
   | { readonly store: PostgresStore; readonly url: string }
 
 /** What runs on a PostgreSQL: the blocks of Dure, and what others use for the same. */
-export type PostgresStore =
-  | 'dure-postgres-locks'
-  | 'dure-postgres-jobs'
-  | 'dure-postgres-sagas'
-  | 'advisory-locks'
-  | 'pg-boss'
-  | 'graphile-worker'
-  | 'dbos'
+export type PostgresStore = 'dure-postgres-locks' | 'dure-postgres-sagas' | 'advisory-locks' | 'dbos'

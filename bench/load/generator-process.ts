@@ -6,11 +6,13 @@ import { unreachable } from '../../src/foundation/assert.ts'
 import { connect } from '../contenders/connect.ts'
 import { connectCoordinator } from '../contenders/connect-coordinator.ts'
 import { connectEvents } from '../contenders/connect-events.ts'
+import { connectJobQueues } from '../contenders/connect-job-queues.ts'
 import type { ContenderClient, LeaseHandle } from '../contenders/contender.ts'
 import type { Coordinator } from '../contenders/coordinator.ts'
 import type { EventPeer } from '../contenders/event-peer.ts'
 import { runClosedLoop } from './closed-loop.ts'
 import { coordinate } from './coordinate.ts'
+import { CountingWorker } from './counting-worker.ts'
 import { FanOut } from './fan-out.ts'
 import { grantLeases, keepAlive } from './keep-alives.ts'
 import type { Answer, Order } from './load.ts'
@@ -22,6 +24,7 @@ let leases: readonly LeaseHandle[] = []
 let coordinators: Coordinator[] = []
 let events: EventPeer | undefined
 let publishing: PublishAtRate | undefined
+let worker: CountingWorker | undefined
 
 process.on('disconnect', () => process.exit(0))
 process.on('message', (order: Order) => {
@@ -72,6 +75,17 @@ async function obey(order: Order): Promise<Answer> {
       if (events === undefined) throw new Error('events were ordered before a connection')
       publishing = new PublishAtRate(order.load)
       return { kind: 'measured', result: await publishing.run(events, order.serverPids) }
+    case 'connect-jobs':
+      worker = new CountingWorker(await connectJobQueues(order.target))
+      return { kind: 'connected' }
+    case 'start-worker':
+      await connectedWorker().start(order.queue, order.tuning)
+      return { kind: 'prepared' }
+    case 'job-progress':
+      return { kind: 'job-progress', progress: connectedWorker().progress }
+    case 'stop-worker':
+      await connectedWorker().stop()
+      return { kind: 'prepared' }
     default:
       return unreachable(order)
   }
@@ -80,4 +94,9 @@ async function obey(order: Order): Promise<Answer> {
 function connected(): ContenderClient {
   if (client === undefined) throw new Error('a load was ordered before a connection')
   return client
+}
+
+function connectedWorker(): CountingWorker {
+  if (worker === undefined) throw new Error('a worker was ordered before a connection')
+  return worker
 }

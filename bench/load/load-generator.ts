@@ -3,6 +3,8 @@ import { fileURLToPath } from 'node:url'
 import type { Contender } from '../contenders/contender.ts'
 import type { CoordinatorTarget } from '../contenders/coordinator.ts'
 import type { EventTarget } from '../contenders/event-peer.ts'
+import type { JobTarget, Tuning } from '../contenders/job-queues.ts'
+import type { JobProgress } from './counting-worker.ts'
 import type {
   Answer,
   CoordinationLoad,
@@ -69,6 +71,13 @@ export class LoadGenerator implements AsyncDisposable {
     return generator
   }
 
+  /** A worker process, for `startWorker`, `jobProgress` and `stopWorker`. */
+  static async startJobs(target: JobTarget): Promise<LoadGenerator> {
+    const generator = new LoadGenerator({ name: target.library, pids: [] })
+    await generator.#order({ kind: 'connect-jobs', target }, GRACE_MS)
+    return generator
+  }
+
   async run(load: Load): Promise<LoadResult> {
     const order: Order = { kind: 'run', load, serverPids: this.#contender.pids }
     const answer = await this.#order(order, load.warmUpMs + load.measureMs + GRACE_MS)
@@ -100,6 +109,21 @@ export class LoadGenerator implements AsyncDisposable {
 
   publish(load: EventLoad): Promise<RateResult> {
     return this.#measure({ kind: 'publish', load, serverPids: this.#contender.pids })
+  }
+
+  async startWorker(queue: string, tuning: Tuning): Promise<void> {
+    await this.#order({ kind: 'start-worker', queue, tuning }, GRACE_MS)
+  }
+
+  async jobProgress(): Promise<JobProgress> {
+    const answer = await this.#order({ kind: 'job-progress' }, GRACE_MS)
+    if (answer.kind !== 'job-progress') throw new Error(`asked for job progress, got ${answer.kind}`)
+    return answer.progress
+  }
+
+  /** Resolves once the completions of the worker's jobs are stored. */
+  async stopWorker(): Promise<void> {
+    await this.#order({ kind: 'stop-worker' }, GRACE_MS)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,6 +1,8 @@
 import type { Target } from '../contenders/contender.ts'
 import type { CoordinatorTarget, Work } from '../contenders/coordinator.ts'
 import type { EventTarget } from '../contenders/event-peer.ts'
+import type { JobTarget, Tuning } from '../contenders/job-queues.ts'
+import type { JobProgress } from './counting-worker.ts'
 
 /** One closed loop: `inFlight` callers, each with one call under way at any time, and an end in count and time. */
 export interface Load {
@@ -90,6 +92,10 @@ export interface EventLoad {
 
 /** What the harness sends to the process of the load generator, one at a time. */
 export type Order =
+  | { readonly kind: 'connect-jobs'; readonly target: JobTarget }
+  | { readonly kind: 'start-worker'; readonly queue: string; readonly tuning: Tuning }
+  | { readonly kind: 'job-progress' }
+  | { readonly kind: 'stop-worker' }
   | { readonly kind: 'connect'; readonly target: Target }
   | { readonly kind: 'run'; readonly load: Load; readonly serverPids: readonly number[] }
   | { readonly kind: 'watch'; readonly watchers: number }
@@ -102,6 +108,7 @@ export type Order =
   | { readonly kind: 'publish'; readonly load: EventLoad; readonly serverPids: readonly number[] }
 
 export type Answer =
+  | { readonly kind: 'job-progress'; readonly progress: JobProgress }
   | { readonly kind: 'connected' }
   | { readonly kind: 'finished'; readonly result: LoadResult }
   | { readonly kind: 'prepared' }

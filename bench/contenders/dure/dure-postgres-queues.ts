@@ -1,0 +1,24 @@
+import { open } from '../../../src/app/open.ts'
+import type { Queue } from '../../../src/blocks/queue/queue.ts'
+import { postgres } from '../../../src/engines/postgres/postgres.ts'
+import type { JobQueues } from '../job-queues.ts'
+
+/** Dure claims jobs only for free slots, so this corresponds to the local queue of graphile-worker. */
+const CONCURRENCY = 500
+
+export async function openDureQueues(url: string): Promise<JobQueues> {
+  const dure = await open({ engine: postgres({ url }) })
+  const queues = new Map<string, Queue<object>>()
+  const queueOf = (name: string): Queue<object> => {
+    if (!queues.has(name)) queues.set(name, dure.queue<object>(name))
+    return queues.get(name)!
+  }
+  return {
+    create: async () => {},
+    add: (queue, data) => queueOf(queue).add(data),
+    addMany: (queue, all) => queueOf(queue).addMany(all),
+    addInTransaction: (tx, queue, data) => queueOf(queue).add(data, { tx }),
+    work: (queue, _, handler) => queueOf(queue).work(handler, { concurrency: CONCURRENCY }),
+    [Symbol.asyncDispose]: () => dure.close(),
+  }
+}

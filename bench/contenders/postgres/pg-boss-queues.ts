@@ -1,0 +1,49 @@
+import { createRequire } from 'node:module'
+import type { JobQueues, Tuning } from '../job-queues.ts'
+
+/** The part of pg-boss that is used here: the project is type-checked without its types. */
+interface PgBoss {
+  on(event: 'error', listener: (error: unknown) => void): void
+  start(): Promise<unknown>
+  createQueue(name: string, options: object): Promise<void>
+  send(name: string, data: object, options?: object): Promise<unknown>
+  insert(name: string, jobs: readonly object[]): Promise<unknown>
+  work(name: string, options: object, handler: (jobs: readonly unknown[]) => Promise<void>): Promise<unknown>
+  offWork(name: string, options: object): Promise<void>
+  stop(options: object): Promise<void>
+}
+
+const CONNECTIONS = 25
+/** The shortest interval that pg-boss accepts. */
+const POLLING = { pollingIntervalSeconds: 0.5, notifyPollingIntervalSeconds: 0.5 }
+const WORK: Readonly<Record<Tuning, object>> = {
+  // Without the burst option, a worker sleeps for the polling interval after each batch.
+  throughput: { ...POLLING, batchSize: 1_000, localConcurrency: 2, burstWhenBatchFull: true },
+  latency: POLLING,
+}
+
+export async function connectPgBoss(url: string): Promise<JobQueues> {
+  const { PgBoss } = createRequire(import.meta.url)('pg-boss') as { PgBoss: new (options: object) => PgBoss }
+  const boss = new PgBoss({ connectionString: url, max: CONNECTIONS, useListenNotify: true, schedule: false })
+  boss.on('error', (error) => console.error(error))
+  await boss.start()
+  return {
+    // PostgreSQL serializes commits that notify, so notifications are on only where they help.
+    create: (queue, tuning) => boss.createQueue(queue, { partition: true, notify: tuning === 'latency' }),
+    add: (queue, data) => boss.send(queue, data),
+    addMany: (queue, all) =>
+      boss.insert(
+        queue,
+        all.map((data) => ({ data })),
+      ),
+    addInTransaction: (client, queue, data) =>
+      boss.send(queue, data, {
+        db: { executeSql: (text: string, values: unknown[]) => client.query(text, values) },
+      }),
+    async work(queue, tuning, handler) {
+      await boss.work(queue, WORK[tuning], async (jobs) => jobs.forEach(handler))
+      return { [Symbol.asyncDispose]: () => boss.offWork(queue, { wait: true }) }
+    },
+    [Symbol.asyncDispose]: () => boss.stop({ graceful: false }),
+  }
+}
