@@ -1,4 +1,6 @@
+import { execFile } from 'node:child_process'
 import { createRequire } from 'node:module'
+import { promisify } from 'node:util'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { recordingLogger } from '../../src/blocks/core/testing/recording-logger.ts'
@@ -32,6 +34,47 @@ describe.runIf(requirePostgres())("PostgreSQL with the application's drivers and
     await poolOf().query(`create database ${name} ${options}`)
     return server.url.replace(/postgres$/, name)
   }
+
+  test('no timer keeps a script alive after it has committed a job, or after close', async () => {
+    const entry = (name: string) => JSON.stringify(new URL(`../../src/entries/${name}.ts`, import.meta.url))
+    const program = `
+      import pg from 'pg'
+      import { open } from ${entry('index')}
+      import { postgres } from ${entry('postgres')}
+      const timers = () => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length
+      const pool = new pg.Pool({ connectionString: ${JSON.stringify(server.url)} })
+      const dure = await open({ engine: postgres({ pool, schema: 'script' }) })
+      const tx = await pool.connect()
+      await tx.query('begin')
+      await dure.queue('mails').add(1, { tx })
+      await tx.query('commit')
+      tx.release()
+      if (process.argv[1] === 'close') await dure.close()
+      await pool.end()
+      if (process.argv[1] === 'close') console.log(timers())`
+    const run = (mode: string) =>
+      promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program, mode], {
+        timeout: 50_000,
+      })
+    expect((await run('close')).stdout).toBe('0\n')
+    await run('leave-open')
+    await using dure = await open({ engine: postgres({ url: server.url, schema: 'script' }) })
+    expect(await dure.queue('mails').count()).toMatchObject({ waiting: 2 })
+  })
+
+  test("a missing privilege in the application's transaction is invalid, not unavailable", async () => {
+    await using dure = await open({ engine: postgres({ url: server.url, schema: 'privileges' }) })
+    const tx = await poolOf().connect()
+    try {
+      await tx.query('begin; create role tenant; set local role tenant')
+      await expect(dure.queue('mails').add(1, { tx })).rejects.toMatchObject({
+        code: 'invalid',
+        cause: { code: '42501' },
+      })
+    } finally {
+      tx.release(true)
+    }
+  })
 
   describe.each(drivers())('%s', (name, driver) => {
     const schema = name.replaceAll(' ', '_')

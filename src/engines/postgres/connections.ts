@@ -107,7 +107,8 @@ export class Connections {
     if ('value' in ended) return ended.value.rows
     const { error: cause } = ended
     const message = cause instanceof Error ? cause.message : String(cause)
-    throw call.error('unavailable', `PostgreSQL, in your transaction: ${message}`, { cause })
+    const code = isUserError(cause) ? 'invalid' : 'unavailable'
+    throw call.error(code, `PostgreSQL, in your transaction: ${message}`, { cause })
   }
 
   async #attempt<Value>(call: Call, hasEffect: boolean, attempt: () => Promise<Value>): Promise<Value> {

@@ -248,7 +248,8 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
       this.#expiry.close(CLEAN_UP_MS),
     ])
     // A connection that hangs must not keep the process alive.
-    await Promise.race([this.#connections.close(), new Call(CLEAN_UP_MS).pause(CLEAN_UP_MS)])
+    const ended = await new Call(CLEAN_UP_MS).waitForShared(this.#connections.close())
+    if (ended !== undefined && 'error' in ended) throw ended.error
   }
 }
 

@@ -68,7 +68,8 @@ export class Staging {
       this.#isPolling = false
       this.#schedulePoll()
     }
-    this.#timer = setTimeout(() => void poll(), backoffMs(POLL_BACKOFF, this.#emptyPolls++))
+    // The timer does not keep the process alive: any other process applies the rows, at its next expiry poll.
+    this.#timer = setTimeout(() => void poll(), backoffMs(POLL_BACKOFF, this.#emptyPolls++)).unref()
   }
 
   async #drainEnded(call: Call): Promise<void> {
