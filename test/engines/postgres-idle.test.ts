@@ -87,6 +87,25 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     }
   }
 
+  test('a commit starts no parallel workers, however cheap the planner finds them', async () => {
+    await (await open()).put(utf8('a'), VALUE)
+    await sql(
+      `insert into dure.change select -n, 1, 'k', 'v' from generate_series(1, 20000) as n; analyze dure.change`,
+    )
+    const client = new pg.Client(server.url)
+    await client.connect()
+    cleanup.defer(() => client.end())
+    const plans: string[] = []
+    client.on('notice', ({ message }) => plans.push(message ?? ''))
+    await client.query(`load 'auto_explain'; set auto_explain.log_min_duration = 0; set auto_explain.log_level = notice;
+      set auto_explain.log_nested_statements = on; set parallel_setup_cost = 0; set parallel_tuple_cost = 0;
+      set min_parallel_index_scan_size = 0; set min_parallel_table_scan_size = 0`)
+    const request = { compare: [], ranges: [], operations: [{ kind: 'put', key: 'Yg==', value: 'MQ==' }] }
+    await client.query(`select ${schema}.commit(null, 0, $1)`, [JSON.stringify([request])])
+    expect(plans.filter((plan) => plan.includes('pg_notify(interested'))).toHaveLength(1)
+    expect(plans.filter((plan) => plan.includes('Gather'))).toEqual([])
+  })
+
   test('a commit notifies exactly the ranges that contain one of its keys', async () => {
     const [writer, reader] = [await open(), await open()]
     const ranges: KeyRange[] = [

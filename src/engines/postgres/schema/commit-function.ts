@@ -1,5 +1,6 @@
 import { cleanUpSql, expireSql, notifySql } from './housekeeping.ts'
 import { lockFunctionSql } from './lock-function.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
 import { stagingSql } from './staging.ts'
 import { submitFunctionSql } from './submit-function.ts'
 
@@ -10,8 +11,7 @@ ${stagingSql(schema)}
 -- Applies a batch of requests in order, and returns their responses. The caller holds the lock.
 create or replace function ${schema}.apply(client_id uuid, batch_number bigint, requests jsonb)
 returns jsonb language plpgsql
--- Plans are cached, and one that was made for an empty table would scan it when it is full.
-set enable_seqscan = off set enable_bitmapscan = off set jit = off set plan_cache_mode = force_generic_plan
+${PLAN_SETTINGS}
 as $function$
 #variable_conflict use_column
 declare

@@ -1,13 +1,10 @@
 import { FORBID_PREPARE_SQL } from './lock-function.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
 
 /** The work of one step of a drain, in operations. 4 KiB of data count as one more operation. */
 const DRAIN_COST_MAX = 2_000
 /** The SQLSTATE with which COMMIT fails if a claim was lost. */
 const CLAIM_LOST = 'DU001'
-
-/** Plans are cached, and one that was made for an empty table would scan its dead rows later. */
-const INDEX_PLANS =
-  'set enable_seqscan = off set enable_bitmapscan = off set jit = off set plan_cache_mode = force_generic_plan'
 
 /**
  * Makes every client's expiry poll call the commit function, which drains. This covers an application that dies right
@@ -43,7 +40,7 @@ create table if not exists ${schema}.fence (
 
 -- Runs in the application's transaction. Returns false, and stages nothing, if a comparison of the fence fails already.
 create or replace function ${schema}.stage(new_requests jsonb, fence_request jsonb, lock_wait_ms int)
-returns boolean language plpgsql ${INDEX_PLANS} as $function$
+returns boolean language plpgsql ${PLAN_SETTINGS} as $function$
 begin
   if fence_request <> 'null' then
     if exists (
@@ -64,7 +61,7 @@ begin
 end
 $function$;
 
-create or replace function ${schema}.apply_fence() returns trigger language plpgsql ${INDEX_PLANS} as $function$
+create or replace function ${schema}.apply_fence() returns trigger language plpgsql ${PLAN_SETTINGS} as $function$
 declare
   holder constant text := ${schema}.acquire_lock(new.wait_ms);
 begin
@@ -93,7 +90,7 @@ end $trigger$;
 
 -- Applies the oldest staged rows up to an id, and returns whether more of them remain. The caller holds the lock.
 -- Rows are deleted, and no position is kept, because a row with a smaller id may commit later.
-create or replace function ${schema}.drain(up_to bigint) returns boolean language plpgsql ${INDEX_PLANS} as $function$
+create or replace function ${schema}.drain(up_to bigint) returns boolean language plpgsql ${PLAN_SETTINGS} as $function$
 declare
   ids bigint[];
   one record;
@@ -126,7 +123,7 @@ $function$;
 -- Reads call the next two functions, to learn from their own snapshot whether they must wait for a drain.
 -- A staged key counts as a prefix, because an append adds digits to it.
 create or replace function ${schema}.is_range_staged(low bytea, high bytea)
-returns boolean language plpgsql stable ${INDEX_PLANS} as $function$
+returns boolean language plpgsql stable ${PLAN_SETTINGS} as $function$
 begin
   return exists (
     select from ${schema}.staged, unnest(keys) as key
@@ -136,7 +133,7 @@ end
 $function$;
 
 create or replace function ${schema}.staged_keys(wanted bytea[])
-returns setof bytea language plpgsql stable ${INDEX_PLANS} as $function$
+returns setof bytea language plpgsql stable ${PLAN_SETTINGS} as $function$
 begin
   if not exists (select from ${schema}.staged where id > 0) then return; end if;
   return query select distinct one from ${schema}.staged, unnest(keys) as key, unnest(wanted) as one

@@ -1,4 +1,5 @@
 import { FORBID_PREPARE_SQL, lockKeySql } from './lock-function.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
 import { requestDrainSql } from './staging.ts'
 
 /** The functions that clients call to commit. `schema` is a quoted identifier, and `name` is the same as a string literal. */
@@ -10,7 +11,7 @@ export const submitFunctionSql = (schema: string, name: string): string => `
 -- client_id is null inside an application's transaction.
 create or replace function ${schema}.submit(client_id uuid, batch_number bigint, batch jsonb, wait_ms int, up_to bigint)
 returns jsonb language plpgsql
-set enable_seqscan = off set enable_bitmapscan = off set jit = off set plan_cache_mode = force_generic_plan
+${PLAN_SETTINGS}
 as $function$
 declare
   holder constant text := ${schema}.acquire_lock(wait_ms);
