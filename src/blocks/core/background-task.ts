@@ -57,6 +57,11 @@ export class BackgroundTask {
     if (options.parent !== undefined) options.parent.#children.add(this)
   }
 
+  /** Whether the latest attempt has failed. */
+  get isFailing(): boolean {
+    return this.#failure !== undefined
+  }
+
   /**
    * Calls `step` repeatedly until the signal fires or the store is closed, and then closes the task. Never rejects. A
    * long-running step calls `succeeded` itself once it has reached the store.

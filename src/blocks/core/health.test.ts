@@ -10,6 +10,7 @@ test('an outage is logged when it starts and when it ends, and health() shows it
   inVirtualTime(async ({ start, sleep }) => {
     const logger = recordingLogger()
     const { dure } = start({ logger })
+    const grants = vi.spyOn(dure.store, 'lease')
     const worker = await dure.queue('mails').work(() => {})
     await sleep(1_000)
     const running = {
@@ -20,9 +21,12 @@ test('an outage is logged when it starts and when it ends, and health() shows it
     expect(await dure.health()).toMatchObject(running)
 
     const down = new DureError('unavailable', 'postgres://app:S3CRET@db/shop refused the connection')
-    const spies = (['get', 'cursor', 'commit'] as const).map((call) =>
+    const lease = await grants.mock.results[0]!.value
+    const spies = (['get', 'cursor', 'commit', 'lease'] as const).map((call) =>
       vi.spyOn(dure.store, call).mockRejectedValue(down),
     )
+    // An outage also ends the lease. That is how the worker of an empty queue, which makes no calls, notices it.
+    await lease.release()
     await sleep(30_000)
     const error = 'postgres://app:***@db/shop refused the connection'
     expect(await dure.health()).toMatchObject({
@@ -36,6 +40,7 @@ test('an outage is logged when it starts and when it ends, and health() shows it
     expect(await dure.health()).toMatchObject(running)
     expect(logger.entries).toMatchObject([
       { event: 'retrying', where: 'queue mails', err: { message: error, code: 'unavailable' } },
+      { event: 'session-lost' },
       { event: 'recovered', where: 'queue mails' },
     ])
     await worker[Symbol.asyncDispose]()
@@ -45,7 +50,7 @@ test('an outage is logged when it starts and when it ends, and health() shows it
       connection: { state: 'closed' },
       workers: [],
     })
-    expect(logger.entries).toHaveLength(2)
+    expect(logger.entries).toHaveLength(3)
   }))
 
 test('a logger or a hook that throws does not stop a worker', () =>

@@ -150,8 +150,13 @@ export class JobClaimer {
   /**
    * Claims jobs for the free slots, and acquires one slot for each. If there are none to claim, it waits for a change.
    * The result may be empty, for example after such a wait or a conflict; the caller then calls again.
+   * `isRetry` keeps the wait short, because the worker counts as recovered only when this call has returned.
    */
-  async claim(slots: ConcurrencySlots, signal: AbortSignal): Promise<readonly ClaimedJob[]> {
+  async claim(
+    slots: ConcurrencySlots,
+    signal: AbortSignal,
+    isRetry: boolean,
+  ): Promise<readonly ClaimedJob[]> {
     const { store, runtime } = this.#context
     const isStale = runtime.clock.monotonicMs() - this.#scannedAtMs > SCAN_AGE_MS_MAX
     const hasBreakerChanged = this.#options.breaker.isOpen !== this.#wasBreakerOpen
@@ -180,7 +185,7 @@ export class JobClaimer {
         const changed = await waitForChange(this.#context, watchedRange(this.#queue), {
           from,
           waitMs,
-          quietMs: isEmpty ? EMPTY_QUEUE_POLL_INTERVAL_MS : waitMs,
+          quietMs: isEmpty && !isRetry ? EMPTY_QUEUE_POLL_INTERVAL_MS : waitMs,
           signal,
           // A lost lease ends the long wait, so that the worker reports an outage and opens a new session.
           leaseSignal: isEmpty ? lease.signal : undefined,

@@ -150,7 +150,11 @@ export class Worker<Data, Result> implements AsyncDisposable {
   async #claim(): Promise<void> {
     if (this.#slots.free === 0) return this.#slots.changed()
     if (this.#waiting.signal.aborted) this.#waiting = new AbortController()
-    for (const job of await this.#claimer.claim(this.#slots, this.#waiting.signal))
+    for (const job of await this.#claimer.claim(
+      this.#slots,
+      this.#waiting.signal,
+      this.#background.isFailing,
+    ))
       this.#track(this.#work(job))
   }
 
