@@ -55,10 +55,14 @@ const programSuites: readonly Suite[] = [
   {
     name: 'programs',
     paths: [
+      'src/cli/chaos/chaos-command.test.ts',
+      'src/cli/cluster/recover-command.test.ts',
+      'src/cli/cluster/stopped-node.test.ts',
       'src/cli/completion/complete-command.test.ts',
       'src/cli/main.test.ts',
       'src/cli/member/member-command.test.ts',
       'src/cli/service/service-commands.test.ts',
+      'src/proof/clusters/start-test-cluster.test.ts',
       'test/conformance/remote-engine.test.ts',
       'test/launch',
       'test/pages/api-page.test.ts',
@@ -76,6 +80,9 @@ const SLOW_SIMULATIONS = [
   'src/proof/workloads/workloads.test.ts',
 ]
 
+/** `npm run check` runs this file. */
+const RUN_BY_CHECK = 'test/tidy/tidy.test.ts'
+
 /** `npm test` runs a subset of this file on an embedded server. */
 const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
 
@@ -83,7 +90,7 @@ const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
 export function slowFiles(): string[] {
   const patterns = programSuites
     .flatMap(({ paths }) => paths)
-    .concat(SLOW_SIMULATIONS)
+    .concat(SLOW_SIMULATIONS, RUN_BY_CHECK)
     .map((path) => (path.endsWith('.ts') ? path : `${path}/**/*.test.ts`))
   return globSync(patterns, { cwd: join(import.meta.dirname, '../..') })
     .map((path) => path.replaceAll('\\', '/'))

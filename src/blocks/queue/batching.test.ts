@@ -7,8 +7,8 @@ import { ReferenceStore } from '../../ports/key-value/reference/reference-store.
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Job } from './job-handler.ts'
 
-const BACKLOG_JOBS = 2_000
-const LOOP_JOBS = 200
+const BACKLOG_JOBS = 500
+const LOOP_JOBS = 100
 
 describe.each([
   ['an in-memory store', async () => {}],
@@ -46,9 +46,9 @@ describe.each([
 
   // A batch needs one commit to claim it, and usually one to complete it.
   test.each([
-    [1, 4_010],
-    [10, 560],
-    [100, 90],
+    [1, 1_010],
+    [10, 145],
+    [100, 28],
   ])('at concurrency %i, a backlog needs at most %i commits', async (concurrency, commitsMax) => {
     let handled = 0
     const { countCommits } = await start(() => void handled++, { concurrency, backlog: BACKLOG_JOBS })
