@@ -27,7 +27,7 @@ export interface Suite {
 const programSuites: readonly Suite[] = [
   {
     name: 'installation',
-    paths: ['test/package', 'test/deploy/namespaces.test.ts'],
+    paths: ['test/package/package.test.ts', 'test/deploy/namespaces.test.ts'],
   },
   {
     name: 'engines',
@@ -73,6 +73,13 @@ const programSuites: readonly Suite[] = [
   },
 ]
 
+/** Each way to install the package. It builds the package several times, which only computes. */
+const installMethods: Suite = {
+  name: 'install-methods',
+  paths: ['test/package/installs.test.ts'],
+  isBackground: true,
+}
+
 /** Even one seed of these is too slow for `npm test`. The `seeds` suite runs them. */
 const SLOW_SIMULATIONS = [
   'src/proof/maelstrom/node/dure-node.test.ts',
@@ -88,7 +95,7 @@ const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
 
 /** The test files that `npm test` leaves out. */
 export function slowFiles(): string[] {
-  const patterns = programSuites
+  const patterns = [...programSuites, installMethods]
     .flatMap(({ paths }) => paths)
     .concat(SLOW_SIMULATIONS, RUN_BY_CHECK)
     .map((path) => (path.endsWith('.ts') ? path : `${path}/**/*.test.ts`))
@@ -146,6 +153,6 @@ const chaos: Suite = {
 
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
-  ci: [...programSuites, seeds('2', 100), mutants, bruteForce(10_000)],
+  ci: [...programSuites, seeds('2', 100), installMethods, mutants, bruteForce(10_000)],
   long: [chaos, seeds('1-6', 500), bruteForce(100_000)],
 }
