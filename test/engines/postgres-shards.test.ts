@@ -447,10 +447,10 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     await using shop = open('abc')
     await create(shop)
     await fill(shop, 200)
-    const cutAll = () =>
+    const cutAll = (waitMs = 0) =>
       ask(
         servers.urls[0]!,
-        `select pg_terminate_backend(pid) from pg_stat_activity where datname ~ '^[abc]${round}$' and backend_type = 'client backend'`,
+        `select pg_terminate_backend(pid, ${waitMs}) from pg_stat_activity where datname ~ '^[abc]${round}$' and backend_type = 'client backend'`,
       )
     let interrupted = 0
     for (let i = 0; i < 24; i++) {
@@ -461,6 +461,8 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       await moving
     }
     expect(interrupted).toBeGreaterThan(5)
+    // A backend ends some time after its signal. Wait, so that the pools no longer hand out such a connection.
+    await cutAll(10_000)
     await shop.rebalance(tables, { without: ['c'] })
     expect((await shop.search(ids, { orderBy: 'id' })).map(({ id }) => id)).toEqual(
       Array.from({ length: 200 }, (_, id) => id),
