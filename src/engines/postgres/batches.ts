@@ -89,7 +89,7 @@ export class Batches<Request, Response> {
 
   #takeBatch(): readonly Waiting<Request, Response>[] {
     const { bytesOf } = this.#options
-    // A request whose caller was told that it failed must not be sent.
+    // A request that was already reported as failed must not be sent.
     const all = this.#waiting.filter(({ isAbandoned, call }) => !isAbandoned && !call.isInterrupted)
     let bytes = 0
     let count = 0

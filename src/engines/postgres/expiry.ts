@@ -53,7 +53,7 @@ export class Expiry {
     clearTimeout(this.#timer)
     if (this.#rank === null) return
     const text = `delete from ${this.#connections.schema}.expirer where client = $1`
-    // If this fails, the term ends by itself.
+    // If this fails, the term expires.
     await this.#connections
       .query(new Call(timeoutMs), { text, values: [this.#client] })
       .catch(() => undefined)

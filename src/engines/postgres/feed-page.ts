@@ -80,7 +80,7 @@ export async function readFeedPage(
 
 /**
  * Divides the keys into buckets at ascending `bounds`, and gives the first commit that is wanted of each bucket.
- * Overlapping ranges share a bucket. Of the buckets between ranges, no commit is wanted.
+ * Overlapping ranges share a bucket. The buckets between ranges need no commits.
  */
 function bucketsOf(requests: readonly FeedRequest[]): { bounds: Uint8Array[]; firstCommits: number[] } {
   const merged: { from: Uint8Array; to: Uint8Array | undefined; firstCommit: number }[] = []

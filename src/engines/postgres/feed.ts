@@ -175,7 +175,7 @@ export class Feed {
       const readers = [...this.#due]
       this.#due.clear()
       for (const reader of readers) reader.isReading = true
-      // Readers that a full page did not satisfy go on alone, so that a watch that is far behind cannot starve them.
+      // Readers that a full page did not satisfy continue with their own reads, so that a watch that is far behind cannot starve them.
       for (let rest = readers; rest.length > 0; ) rest = await this.#read(rest)
     } while (this.#due.size > 0)
     this.#readCount--

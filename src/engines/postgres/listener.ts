@@ -107,7 +107,7 @@ export class Listener {
     const pid = await pidNow()
     // A pooler makes up the process id that it announces to its clients.
     if (pid === (client as { readonly processID?: number }).processID) return true
-    // In session mode, the session stays the same and runs nobody else's statements.
+    // In session mode, the session stays the same and runs no other client's statements.
     const text = 'select from pg_stat_activity where pid = $1 and query = $2'
     for (let check = 0; check < SESSION_CHECKS; check++) {
       const untouched = await this.#connections.query(call, { text, values: [pid, marked] })

@@ -33,6 +33,7 @@ export class ReferenceWatch implements Watch {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Change, void, undefined> {
     try {
+      // The loop below throws the error that ended the watch.
       await this.ready.catch(() => undefined)
       for (;;) {
         if (this.#end !== undefined) {
