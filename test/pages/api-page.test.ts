@@ -4,11 +4,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
-import { codeBlocks, readPage, runProgram, toldOutput } from './page.ts'
+import { codeBlocks, listPages, readPage, runProgram, toldOutput } from './page.ts'
 import { type PublicCall, readPublicCalls } from './public-calls.ts'
 
 const root = join(import.meta.dirname, '../..')
-const page = await readPage('docs/api.md')
 
 const below = (heading: string, text: string): { readonly title: string; readonly part: string }[] =>
   text
@@ -18,14 +17,18 @@ const below = (heading: string, text: string): { readonly title: string; readonl
 
 const code = (part: string): string =>
   codeBlocks(part)
-    .filter(({ language }) => language !== 'sh')
+    .filter(({ language }) => language === 'ts' || language === 'js')
     .map((block) => block.code)
     .join('\n')
 
-/** The part of the page below each entry of the package, whose code is one program. */
-const entries = below('##', page).map(({ title, part }) => ({ entry: title.replaceAll('`', ''), part }))
-/** Other pages whose code is one program. */
-const pages = await Promise.all(
+const readProgram = async (path: string) => ({ path, text: await readPage(path) })
+
+/** The reference pages that have code. The code of each is one program. */
+const reference = (await Promise.all(listPages('docs/reference').map(readProgram))).filter(
+  ({ text }) => code(text) !== '',
+)
+/** Guides whose code is one program. */
+const guides = await Promise.all(
   [
     'docs/placement.md',
     'docs/time.md',
@@ -38,16 +41,13 @@ const pages = await Promise.all(
     'docs/databases.md',
     'docs/two-databases.md',
     'docs/shards.md',
-  ].map(async (path) => ({
-    entry: path,
-    part: await readPage(path),
-  })),
+  ].map(readProgram),
 )
-const programs = [...entries, ...pages]
+const programs = [...reference, ...guides]
 
 describe.concurrent('the code of the pages prints what it says', () => {
-  test.for(programs)('$entry', async ({ part }) => {
-    const program = code(part)
+  test.for(programs)('$path', async ({ text }) => {
+    const program = code(text)
     expect(toldOutput(program)).not.toBe('')
     expect(await runProgram('program.ts', program)).toBe(toldOutput(program))
   })
@@ -56,8 +56,8 @@ describe.concurrent('the code of the pages prints what it says', () => {
 test('the compiler accepts the code of the pages', async () => {
   const directory = await mkdtemp(join(tmpdir(), 'dure-api-'))
   try {
-    const names = programs.map(({ entry }) => `${entry.replaceAll('/', '-')}.ts`)
-    await Promise.all(programs.map(({ part }, i) => writeFile(join(directory, names[i]!), code(part))))
+    const names = programs.map(({ path }) => `${path.replaceAll('/', '-')}.ts`)
+    await Promise.all(programs.map(({ text }, i) => writeFile(join(directory, names[i]!), code(text))))
     const sources = {
       dure: 'index',
       'dure/engines/etcd': 'etcd',
@@ -108,25 +108,26 @@ const isOurOwn = ({ type, name }: PublicCall): boolean => {
   return names === 'all' || names?.includes(name) === true
 }
 
-test('docs/api.md has code for every function and method of the package', () => {
+function isShown({ entry, type, name }: PublicCall, page: string): boolean {
+  if (!code(page).includes(`from '${entry}'`)) return false
+  const word = new RegExp(`\\b${name}\\b`)
+  if (type === undefined) return word.test(code(page))
+  // Several types have methods of the same name. So a method counts only under a heading that names its type,
+  // or when it is called on a variable named after the type, such as `dure` for `Dure`.
+  const sections = below('##', page).filter(({ title }) => new RegExp(`\`${type}\\b`).test(title))
+  const variable = type[0]!.toLowerCase() + type.slice(1)
+  return sections.some(({ part }) => word.test(code(part))) || code(page).includes(`${variable}.${name}(`)
+}
+
+test('the reference has code for every function and method of the package', () => {
   const calls = readPublicCalls(root).filter((call) => !isOurOwn(call))
   expect(calls.length).toBeGreaterThan(100)
-  const isShown = ({ entry, type, name }: PublicCall): boolean => {
-    const part = entries.find((each) => each.entry === entry)?.part ?? ''
-    if (type === undefined) return new RegExp(`\\b${name}\\b`).test(code(part))
-    // Others have methods of the same name: below a heading that names the type, or called on `dure` for `Dure`.
-    const ofType = below('###', part).filter(({ title }) => new RegExp(`\`${type}\\b`).test(title))
-    const variable = type[0]!.toLowerCase() + type.slice(1)
-    return (
-      ofType.some((each) => new RegExp(`\\b${name}\\b`).test(code(each.part))) ||
-      code(part).includes(`${variable}.${name}(`)
-    )
-  }
-  const missing = calls.filter((call) => !isShown(call))
-  const advice = missing.map(({ entry, type, name }) =>
-    type === undefined
-      ? `${name}: show it below "## \`${entry}\`"`
-      : `${type}.${name}: show it below "## \`${entry}\`", under a heading that names \`${type}\``,
-  )
+  const missing = calls.filter((call) => !reference.some(({ text }) => isShown(call, text)))
+  const advice = missing.map(({ entry, type, name }) => {
+    const where = `show it on a page in docs/reference/ that imports from '${entry}'`
+    return type === undefined
+      ? `${name}: ${where}`
+      : `${type}.${name}: ${where}, under a "##" heading that names \`${type}\``
+  })
   expect(advice).toEqual([])
 })

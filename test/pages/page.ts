@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process'
+import { globSync } from 'node:fs'
 import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,6 +10,12 @@ const root = join(import.meta.dirname, '../..')
 const importSources = new URL('../promises/programs/import-sources.ts', import.meta.url).href
 
 export const readPage = (path: string): Promise<string> => readFile(join(root, path), 'utf8')
+
+/** The Markdown files in a folder and below it, relative to the root. */
+export const listPages = (folder: string): string[] =>
+  globSync(`${folder}/**/*.md`, { cwd: root, exclude: ['**/node_modules'] })
+    .map((path) => path.replaceAll('\\', '/'))
+    .toSorted()
 
 export interface CodeBlock {
   readonly language: string

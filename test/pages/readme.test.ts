@@ -1,7 +1,7 @@
-import { existsSync, readdirSync } from 'node:fs'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { codeBlocks, readPage, runProgram, toldOutput } from './page.ts'
+import { codeBlocks, listPages, readPage, runProgram, toldOutput } from './page.ts'
 
 const root = join(import.meta.dirname, '../..')
 const english = await readPage('README.md')
@@ -37,11 +37,10 @@ test('README.ko.md has the same sections and tables, and refers to the same page
   expect(links(korean).toSorted()).toEqual(links(english).toSorted())
 })
 
-test('README refers to every page', () => {
-  const pages = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
-    .map((path) => `docs/${path.replaceAll('\\', '/')}`)
-    .filter((path) => path.endsWith('.md') && !path.startsWith('docs/decisions/'))
-  expect(pages.filter((path) => !links(english).includes(path))).toEqual([])
+test('docs/README.md, which is the sidebar of the site, lists every page once', async () => {
+  const listed = links(await readPage('docs/README.md')).filter((link) => !link.startsWith('../'))
+  const pages = listPages('docs').filter((path) => !['docs/README.md', 'docs/index.md'].includes(path))
+  expect(listed.map((link) => `docs/${link}`).toSorted()).toEqual(pages)
 })
 
 test('every page that README refers to is there', () => {
