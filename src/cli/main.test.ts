@@ -86,11 +86,13 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
   })
 
   test('a cut: the majority goes on, the minority says no, and healing loses nothing', async () => {
-    const cut = await cluster.run('partition', '--split', '1,2|3,4,5')
-    expect(cut.stderr).toMatch(/3, 4, 5 {2}majority {2}node [345] leads in term \d+, after /)
-    const { nodes } = await cluster.json('status')
-    expect(nodes[0].status.unreachable).toEqual([3, 4, 5])
-    expect(nodes[4].status.unreachable).toEqual([1, 2])
+    await vi.waitFor(async () => {
+      const cut = await cluster.run('partition', '--split', '1,2|3,4,5')
+      expect(cut.stderr).toMatch(/3, 4, 5 {2}majority {2}node [345] leads in term \d+, after /)
+      const { nodes } = await cluster.json('status')
+      expect(nodes[0].status.unreachable).toEqual([3, 4, 5])
+      expect(nodes[4].status.unreachable).toEqual([1, 2])
+    }, patient)
 
     const accepted = await cluster.run('put', 'during', 'the cut')
     expect(accepted.code).toBe(0)
@@ -103,7 +105,9 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     const old = await cluster.run('get', 'during', '--node', '2', '--consistency', 'eventual')
     expect(old).toMatchObject({ code: 1, stderr: expect.stringContaining('there is no key "during"') })
 
-    expect((await cluster.run('heal')).stderr).toMatch(/^healed {2}node \d leads in term/)
+    await expect
+      .poll(async () => (await cluster.run('heal')).stderr)
+      .toMatch(/^healed {2}node \d leads in term/)
     for (const node of ['1', '2', '3', '4', '5']) {
       await vi.waitFor(
         async () => expect((await cluster.run('get', 'during', '--node', node)).stdout).toBe('the cut'),
@@ -121,13 +125,20 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect((await cluster.run('keyspace', 'list')).stdout).toMatch(
       /features +copies 3, write 1, read 1, conflicts newest/,
     )
+    // A node that is cut off before it has applied the creation cannot serve the keyspace.
+    for (const node of ['1', '2', '3', '4', '5'])
+      expect(await cluster.run('keyspace', 'where', 'features', 'user-7', '--node', node)).toMatchObject({
+        code: 0,
+      })
     await cluster.run('partition', '--split', '1,2|3,4,5')
     for (const node of ['1', '4']) {
       expect(await cluster.run('put', 'user-7', `"by ${node}"`, ...of, '--node', node)).toMatchObject({
         code: 0,
       })
     }
-    expect((await cluster.run('get', 'user-7', ...of, '--node', '2')).stdout).toBe('"by 1"')
+    await expect
+      .poll(async () => (await cluster.run('get', 'user-7', ...of, '--node', '2')).stdout)
+      .toBe('"by 1"')
     await cluster.run('heal')
     const strong = await cluster.run('get', 'user-7', ...of, '--consistency', 'strong')
     expect(strong.stderr).toContain('features is kept without a leader and cannot do a strong read')
@@ -138,13 +149,15 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
       expect(code, 'all nodes answer each other again').toBe(0)
     }, patient)
     expect(told).toMatch(/^KEY.+\nuser-7 +node \d +node \d/)
-    const { nodes } = await cluster.json('keyspace', 'where', 'features', 'user-7')
-    expect(nodes).toHaveLength(3)
-    expect(new Set(nodes.map(({ version }: { version: number }) => version)).size).toBe(1)
-    const metrics = await (await fetch(`http://127.0.0.1:${cluster.basePort}/metrics`)).text()
-    expect(metrics).toMatch(/dure_keyspace_keys\{keyspace="features"\} [01]\n/)
-    const { nodes: sizes } = await cluster.json('keyspace', 'distribution', 'features')
-    expect(sizes.reduce((sum: number, { keys }: { keys: number }) => sum + keys, 0)).toBe(3)
+    await vi.waitFor(async () => {
+      const { nodes } = await cluster.json('keyspace', 'where', 'features', 'user-7')
+      expect(nodes).toHaveLength(3)
+      expect(new Set(nodes.map(({ version }: { version: number }) => version)).size).toBe(1)
+      const metrics = await (await fetch(`http://127.0.0.1:${cluster.basePort}/metrics`)).text()
+      expect(metrics).toMatch(/dure_keyspace_keys\{keyspace="features"\} [01]\n/)
+      const { nodes: sizes } = await cluster.json('keyspace', 'distribution', 'features')
+      expect(sizes.reduce((sum: number, { keys }: { keys: number }) => sum + keys, 0)).toBe(3)
+    }, patient)
   })
 
   test('pacelc measures who answers during a cut, and heals it', async () => {
@@ -163,8 +176,14 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
   test('a counter adds up what each node was told', async () => {
     await cluster.run('keyspace', 'create', 'likes', '--type', 'counter')
     for (const node of ['1', '4'])
-      await cluster.run('keyspace', 'add', 'likes', 'post-7', '2', '--node', node)
-    expect((await cluster.run('get', 'post-7', '--keyspace', 'likes')).stdout).toBe('4')
+      expect(await cluster.run('keyspace', 'add', 'likes', 'post-7', '2', '--node', node)).toMatchObject({
+        code: 0,
+      })
+    // Counters use a sloppy quorum, and the previous test has only just healed a partition.
+    await vi.waitFor(
+      async () => expect((await cluster.run('get', 'post-7', '--keyspace', 'likes')).stdout).toBe('4'),
+      patient,
+    )
     expect((await cluster.run('put', 'post-7', '5', '--keyspace', 'likes')).stderr).toContain(
       'dure keyspace add',
     )
@@ -175,13 +194,16 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect(made.stderr).toBe('done  orders: no read is old; 2 of the 3 copies must be up\n')
     const put = ['put', 'o-1', '40', '--keyspace', 'orders', '--acknowledge', '3']
     expect((await cluster.run(...put)).code).toBe(0)
-    const { copies, epoch } = await cluster.json('keyspace', 'where', 'orders')
-    expect(copies.map(({ state }: { state: string }) => state).sort()).toEqual([
-      'in step',
-      'in step',
-      'primary',
-    ])
-    expect(epoch).toBeGreaterThan(0)
+    const copies = await vi.waitFor(async () => {
+      const { copies, epoch } = await cluster.json('keyspace', 'where', 'orders')
+      expect(copies.map(({ state }: { state: string }) => state).sort()).toEqual([
+        'in step',
+        'in step',
+        'primary',
+      ])
+      expect(epoch).toBeGreaterThan(0)
+      return copies
+    }, patient)
     const outside = ['1', '2', '3', '4', '5'].find(
       (id) => !copies.some(({ node }: { node: number }) => node === Number(id)),
     )!
@@ -193,13 +215,15 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     await cluster.run('keyspace', 'create', 'tenants', '--split', 'directory')
     await cluster.run('put', 'acme/1', '{"name":"Phone","price":9}', '--keyspace', 'tenants')
     await cluster.run('keyspace', 'place', 'tenants', 'acme', '--on', '5')
-    expect((await cluster.json('keyspace', 'where', 'tenants', 'acme/1')).nodes).toContain(5)
+    await expect
+      .poll(async () => (await cluster.json('keyspace', 'where', 'tenants', 'acme/1')).nodes)
+      .toContain(5)
     expect((await cluster.run('member', 'drain', '2')).stderr).toContain(
       'node 2 leads no partition, and keeps none',
     )
     await cluster.run('member', 'drain', '2', '--undo')
     expect((await cluster.run('keyspace', 'rebalance')).stdout).toMatch(/^copy \d → 2 .+ node 2 keeps 0\)/)
-    expect((await cluster.run('keyspace', 'rebalance', '--plan')).stdout).toBe('')
+    await expect.poll(async () => (await cluster.run('keyspace', 'rebalance', '--plan')).stdout).toBe('')
     expect((await cluster.run('keyspace', 'distribution', 'tenants')).stdout).toContain('LAST MOVED BECAUSE')
     await cluster.run('keyspace', 'rebalance', '--auto', 'on')
     expect((await cluster.run('keyspace', 'rebalance', '--plan')).stderr).toContain('by themselves')
@@ -229,16 +253,17 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
       async () => expect((await states()).filter((state: string) => state === 'follower')).toHaveLength(4),
       patient,
     )
-    expect(cluster.messages).toMatch(
-      /node 3 {2}killed\n.*node 3 {2}started\n.*node 4 {2}paused\n.*node 4 {2}resumed\n/s,
-    )
+    await expect
+      .poll(() => cluster.messages)
+      .toMatch(/node 3 {2}killed\n.*node 3 {2}started\n.*node 4 {2}paused\n.*node 4 {2}resumed\n/s)
   })
 
   test('a node that somebody else kills is told of', async () => {
-    const { nodes } = await cluster.json('status')
-    const follower = nodes.find(
-      ({ status }: { status: { state: string } }) => status.state === 'follower',
-    ).node
+    const follower = await vi.waitFor(async () => {
+      const { nodes } = await cluster.json('status')
+      return nodes.find(({ status }: { status: { state: string } | null }) => status?.state === 'follower')
+        .node
+    }, patient)
     const [{ pid }] = (await import('../cluster/supervisor/control-client.ts')
       .then(({ askSupervisor }) => askSupervisor(cluster.directory, { command: 'nodes' }))
       .then((all) => all.filter(({ node }) => node === follower))) as [{ pid: number }]

@@ -41,7 +41,10 @@ export interface LeaderlessOptions {
   readonly copies?: number
   /** The write quorum: how many replicas have a write on disk before it is acknowledged (default 2). */
   readonly write?: number
-  /** The read quorum (default 2). If `write + read` exceeds `copies`, a read sees all writes acknowledged before it. */
+  /**
+   * The read quorum (default 2). If `write + read` exceeds `copies`, a read sees all writes acknowledged before it. With
+   * siblings, counters and sets it can miss writes that were made while replicas were unreachable (sloppy quorum).
+   */
   readonly read?: number
   /** How concurrent writes are resolved: the `newest` wins (the default), or all are kept as `siblings`. */
   readonly conflicts?: 'newest' | 'siblings'

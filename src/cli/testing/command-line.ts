@@ -60,7 +60,7 @@ export class TestCluster {
         this.#messages += text
         if (this.#messages.includes('Ctrl-C stops the cluster')) resolve()
       })
-      child.once('exit', () => reject(new Error(this.#messages)))
+      child.once('close', () => reject(new Error(this.#messages)))
     })
   }
 
@@ -95,7 +95,8 @@ export class TestCluster {
     const child = this.#up
     if (child === undefined || child.exitCode !== null) return Promise.resolve(child?.exitCode ?? null)
     return new Promise((resolve) => {
-      child.once('exit', resolve)
+      // Unlike 'exit', 'close' follows the last output.
+      child.once('close', resolve)
       child.kill(signal)
     })
   }

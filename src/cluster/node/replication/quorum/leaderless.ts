@@ -1,7 +1,11 @@
 import { utf8 } from '../../../../foundation/bytes.ts'
 import { DureError } from '../../../../foundation/errors.ts'
 import type { NodeId } from '../../../../foundation/ids.ts'
-import { type KeyspaceSettings, UPDATE_ADVICE } from '../../../../ports/key-value/keyspace-settings.ts'
+import {
+  type KeyspaceSettings,
+  settingsKey,
+  UPDATE_ADVICE,
+} from '../../../../ports/key-value/keyspace-settings.ts'
 import { versionFromNumber } from '../../../../ports/key-value/version.ts'
 import { parseChanges } from '../../../../protocols/quorum/merging.ts'
 import { isSameWrite } from '../../../../protocols/quorum/replica-value.ts'
@@ -39,6 +43,8 @@ import { RingTransition } from './ring-transition.ts'
 import { Rounds } from './rounds.ts'
 import { scanReplica } from './scan-replica.ts'
 import { TombstoneCollector } from './tombstone-collector.ts'
+
+const SETTINGS_READ_MS_MAX = 1_000
 
 /** For metrics. */
 export interface LeaderlessStatistics {
@@ -181,8 +187,26 @@ export class Leaderless {
     return true
   }
 
-  /** Answers a request about a keyspace that was never created. */
-  refuseName({ name, action }: KeyspaceRequest, open: OpenRequest): void {
+  /**
+   * Refuses a request about a keyspace that this node does not know. The node may only lag behind its creation, so a strong
+   * read of the settings decides whether the error is retryable.
+   */
+  refuseName(request: KeyspaceRequest, open: OpenRequest): void {
+    const { self } = this.#dependencies
+    const read: Request = { kind: 'get', key: settingsKey(request.name), consistency: 'strong' }
+    this.#dependencies.request(read, SETTINGS_READ_MS_MAX, (response) => {
+      if (response.status === 'value' && response.value === undefined)
+        return this.#refuseOrdinary(request, open)
+      const problem =
+        response.status === 'error'
+          ? `node ${self} does not know the keyspace ${request.name}, and cannot read its settings (${response.message})`
+          : `node ${self} has not applied the creation of the keyspace ${request.name} yet`
+      const retry = { retryable: true, retryAfterMs: 20 }
+      this.#finish(open, errorResponse('unavailable', `${problem}: retry, or ask another node`, retry))
+    })
+  }
+
+  #refuseOrdinary({ name, action }: KeyspaceRequest, open: OpenRequest): void {
     const { all, maps, primaries } = this.#dependencies.keyspaces
     const created = [...all.keys(), ...maps.keys(), ...primaries.settings.keys()].join(', ') || 'none'
     const advice =

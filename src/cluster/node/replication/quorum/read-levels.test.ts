@@ -63,6 +63,17 @@ test('a newer addition of somebody else does not pass for that of the session', 
   expect((await alone.get('a', { session })).value).toBe(11)
 })
 
+test('a node that has not yet applied the creation of a keyspace does not refuse an update of it', async () => {
+  const { cluster, dure, cut, alone, joined } = await twoServices()
+  const add = () => alone.update('a', (count) => count.add(2))
+  await expect(add()).rejects.toThrow('data is an ordinary keyspace')
+  await cut()
+  await dure.createKeyspace('data', { type: 'counter' })
+  await cluster.heal()
+  await add()
+  expect((await joined.get('a', { read: 3 })).value).toBe(2)
+})
+
 test('a token from the future does not move the versions of a key', async () => {
   const { dure, joined } = await twoServices(available)
   const session = dure.session()
