@@ -80,6 +80,23 @@ describe.runIf(requirePostgres())('application transactions on PostgreSQL', { ti
       expect(await mails.count()).toMatchObject({ waiting: 1 })
     })
 
+    test('dure.lock names the session that blocks the store', async () => {
+      const dure = await openStore()
+      const tx = await holdLock(dure)
+      // The first call is still opening its claim session when it times out. The second one has failed commits.
+      for (const _ of [1, 2]) {
+        await expect(dure.lock('door', () => 1, { waitMs: 2_000 })).rejects.toMatchObject({
+          code: 'timeout',
+          message: expect.stringMatching(/the lock "door" within 2000 ms: .*application_name "shop"/),
+        })
+        await tx.query('rollback')
+        await dure.lock('door', () => 1)
+        await tx.query('begin')
+        await dure.transact((own) => own.put(dure.keyspace('held'), 'a', 1), { tx })
+      }
+      await tx.query('rollback')
+    })
+
     test('a transaction that times out stays usable, and keeps its own lock_timeout', async () => {
       const dure = await openStore()
       const holder = await holdLock(dure)

@@ -279,6 +279,17 @@ describe('errors', () => {
     })
   })
 
+  test('a timeout reports the last error of the store', async () => {
+    const failing = new ReferenceStore(new ReferenceModel(realClock))
+    const cause = new DureError('unavailable', 'the disk is stalled', { retryable: true })
+    failing.lease = () => Promise.reject(cause)
+    await expect(new Dure(failing).lock('a', () => 1, { waitMs: 20 })).rejects.toMatchObject({
+      code: 'timeout',
+      message: expect.stringMatching(/within 20 ms: .*the disk is stalled/),
+      cause,
+    })
+  })
+
   test.for<[string, () => Promise<unknown>, string]>([
     ['no name', () => clients(1)[0]!.lock('', () => 1), 'the name of the lock is ""'],
     ['no names', () => clients(1)[0]!.lock([], () => 1), 'an array of length 0'],

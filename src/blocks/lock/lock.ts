@@ -4,6 +4,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { writeObstacleOf } from '../../ports/key-value/sql-transaction.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { aborted, type BlockContext } from '../core/block-context.ts'
@@ -11,6 +12,7 @@ import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { isTransient } from '../core/classify-error.ts'
+import { errorText } from '../core/error-text.ts'
 import { LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
 import { LossSignal } from './loss-signal.ts'
@@ -146,6 +148,7 @@ export class Locks {
     } catch (error) {
       const isUnsupported = error instanceof DureError && error.code === 'unsupported'
       if (request.signal?.aborted || !(isUnsupported || isTransient(error))) throw error
+      if (!isUnsupported) request.onRetry?.(error)
       this.#queueUntilMs = clock.monotonicMs() + SKIP_FAST_PATH_MS
       return undefined
     }
@@ -178,12 +181,21 @@ export class Locks {
     signal?.addEventListener('abort', onAbort, { once: true })
     /** Whether another call is known to be ahead, in this process or in the store. */
     let isBlocked = true
+    let lastError: unknown
+    const onRetry = (error: unknown): void => void (lastError = error)
     const timer = waitMs
       ? this.#context.runtime.timer(waitMs, () =>
-          ended?.abort(isBlocked ? notAcquiredError(names, waitMs) : noResponseError(names, waitMs)),
+          ended?.abort(
+            isBlocked
+              ? notAcquiredError(names, waitMs)
+              : noResponseError(names, waitMs, {
+                  obstacle: writeObstacleOf(this.#context.store),
+                  cause: lastError,
+                }),
+          ),
         )
       : undefined
-    const request = ended === undefined ? base : { ...base, signal: ended.signal }
+    const request = ended === undefined ? base : { ...base, signal: ended.signal, onRetry }
     const held: Held[] = []
     const leave: (() => void)[] = []
     try {
@@ -226,14 +238,15 @@ const notAcquiredError = (names: readonly string[], waitMs: number): DureError =
     { retryable: true },
   )
 
-const noResponseError = (names: readonly string[], waitMs: number): DureError =>
-  new DureError(
-    'timeout',
-    `did not get the lock ${quoted(names)} within ${waitMs} ms: the store did not respond`,
-    {
-      retryable: true,
-    },
-  )
+function noResponseError(
+  names: readonly string[],
+  waitMs: number,
+  { obstacle, cause }: { readonly obstacle: string | undefined; readonly cause: unknown },
+): DureError {
+  const reason = obstacle ?? (cause === undefined ? 'the store did not respond' : errorText(cause))
+  const message = `did not get the lock ${quoted(names)} within ${waitMs} ms: ${reason}`
+  return new DureError('timeout', message, { retryable: true, cause })
+}
 
 /**
  * Turns an unknown outcome into a definite failure: the function did not run, and any row that was written is removed.

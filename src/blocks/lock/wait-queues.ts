@@ -49,6 +49,8 @@ export interface LockRequest {
   readonly signal?: AbortSignal | undefined
   /** Called when the request finds a holder or an earlier waiter ahead of it. */
   readonly onBlocked?: () => void
+  /** Called with each transient error that is retried. */
+  readonly onRetry?: (error: unknown) => void
   /** Reports transient errors during the wait. The default is a task that all waits share. */
   readonly task?: BackgroundTask
 }
@@ -135,6 +137,7 @@ export class WaitQueues {
     const onFailure = (error: unknown): number => {
       if (signal?.aborted || !isTransient(error)) throw error
       task.failed(error)
+      request.onRetry?.(error)
       // There is no backoff, because the first waiter blocks all others.
       return RETRY_DELAY_MS
     }

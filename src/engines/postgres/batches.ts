@@ -59,6 +59,10 @@ export class Batches<Request, Response> {
     this.#options = options
   }
 
+  get obstacle(): string | undefined {
+    return this.#obstacle
+  }
+
   async send(call: Call, request: Request): Promise<Response> {
     const { promise, resolve, reject } = withResolvers<Response>()
     const waiting = { request, call, resolve, reject, isAbandoned: false }

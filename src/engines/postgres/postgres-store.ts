@@ -20,6 +20,7 @@ import type {
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type {
+  SqlBlocking,
   SqlCallOptions,
   SqlStaging,
   SqlTransaction,
@@ -61,7 +62,7 @@ const CLOSE_MS = 2_000
 const CLEAN_UP_MS = 1_000
 
 /** Implements the key-value port on PostgreSQL. */
-export class PostgresStore implements KeyValueStore, SqlStaging {
+export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
   /** `durability` follows the settings of the server from the first answer on. */
   readonly guarantees: Guarantees
   readonly #connections: Connections
@@ -101,6 +102,10 @@ export class PostgresStore implements KeyValueStore, SqlStaging {
 
   static async open(options: EngineOptions): Promise<PostgresStore> {
     return new PostgresStore(await Connections.open(options))
+  }
+
+  get writeObstacle(): string | undefined {
+    return this.#writes.obstacle
   }
 
   async get(key: Uint8Array, options?: ReadOptions): Promise<Stored> {

@@ -56,6 +56,11 @@ export class Writes {
     })
   }
 
+  /** What the queued writes are waiting for, if the last attempt did not get the lock. */
+  get obstacle(): string | undefined {
+    return this.#batches.obstacle
+  }
+
   send(call: Call, request: string): Promise<CommitResponse> {
     return this.#batches.send(call, request)
   }

@@ -41,3 +41,12 @@ export interface SqlStaging {
 
 /** The store as seen by code that joins SQL transactions. */
 export const stagingOf = (store: KeyValueStore): SqlStaging => store as SqlStaging
+
+/** An optional capability of stores whose writes can be blocked by an open SQL transaction. */
+export interface SqlBlocking {
+  /** Describes the transaction that writes in flight are waiting for, if one is known. */
+  readonly writeObstacle?: string | undefined
+}
+
+export const writeObstacleOf = (store: KeyValueStore): string | undefined =>
+  (store as SqlBlocking).writeObstacle
