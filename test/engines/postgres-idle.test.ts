@@ -5,6 +5,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi 
 import { Dure } from '../../src/app/dure.ts'
 import { postgres } from '../../src/engines/postgres/postgres.ts'
 import { REMOVED_ROWS_MAX } from '../../src/engines/postgres/schema/housekeeping.ts'
+import { grantsSql } from '../../src/engines/postgres/schema/migration.ts'
 import { text, utf8 } from '../../src/foundation/bytes.ts'
 import type { KeyRange, KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
@@ -189,6 +190,26 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     await store.put(utf8('a2'), VALUE)
     await until(() => expect(keys).toEqual(['a1', 'a2']))
     await untilRegistered(1)
+  })
+
+  test('missing privileges for expiry and notifications are each reported once, and watches still work', async () => {
+    await using owner = await open()
+    await owner.cursor()
+    await sql(`create role limited login; ${grantsSql(schema, 'limited')}
+      revoke all on dure.expirer, dure.watcher from limited; grant select on dure.watcher to limited`)
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    const store = await open(server.url.replace('app@', 'limited@'))
+    const keys = await follow(store, prefixRange(utf8('a')))
+    const before = sent(/register_ranges\(\$/)
+    await until(() => expect(sent(/register_ranges\(\$/)).toBeGreaterThan(before + 2))
+    await store.put(utf8('a'), VALUE)
+    await until(() => expect(keys).toEqual(['a']))
+    await expect
+      .poll(() => warn.mock.calls.map(([message]) => message).toSorted())
+      .toEqual([
+        expect.stringMatching(/cannot register for notifications.*table watcher.*dure migrate --sql/),
+        expect.stringMatching(/cannot remove expired.*table expirer.*dure migrate --sql/),
+      ])
   })
 
   test('fifty idle queues cost at most three statements a second, and a job still starts', async () => {

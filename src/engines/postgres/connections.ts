@@ -35,12 +35,14 @@ export class Connections {
   durability: Guarantees['durability'] = 'synced'
   /** The schema as a quoted identifier. */
   readonly schema: string
-  readonly #name: string
+  readonly schemaName: string
   #prepared: Promise<number> | undefined
+  /** Whether the schema of the current primary was found usable. */
+  isPrepared = false
 
   private constructor(servers: readonly Server[], schema: string) {
     this.#servers = servers
-    this.#name = schema
+    this.schemaName = schema
     this.schema = `"${schema}"`
   }
 
@@ -146,6 +148,7 @@ export class Connections {
   #failOver(failuresBefore: number): void {
     if (failuresBefore !== this.#failures) return
     this.#failures++
+    this.isPrepared = false
     this.#prepared = undefined
   }
 
@@ -153,16 +156,17 @@ export class Connections {
     const { schema } = this
     const server = this.#server
     const run: RunSql = (text, values = []) => runStatement(server, text, values, PREPARE_MS)
-    const revision = await migrate(run, this.#name)
+    const revision = await migrate(run, this.schemaName)
     const text = `select format, ${DURABILITY_COLUMNS} from ${schema}.state where ${schema}.leads()`
     const [state] = await run(text).catch((error: unknown) => {
-      throw explainPrivileges(error, this.#name)
+      throw explainPrivileges(error, this.schemaName)
     })
     if (state?.format !== FORMAT) {
       const message = `the schema ${schema} has format ${String(state?.format)}, and this release knows ${FORMAT}: use a newer one`
       throw new DureError('data-directory', message)
     }
     this.durability = durabilityOf(state, this.#servers.length - 1)
+    this.isPrepared = true
     return revision
   }
 }

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto'
 import type { Transaction } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
+import { FailureWarning } from './failure-warning.ts'
 import type { Writes } from './writes.ts'
 
 /** The polling interval of the expirer and its standby, and that of all other clients. */
@@ -21,6 +22,7 @@ const EXPIRER_RANK = 0
 export class Expiry {
   readonly #connections: Connections
   readonly #writes: Writes
+  readonly #warning: FailureWarning
   readonly #client = randomUUID()
   #rank: number | null = null
   /** Until then, this client polls like the standby. */
@@ -33,6 +35,10 @@ export class Expiry {
   constructor(connections: Connections, writes: Writes) {
     this.#connections = connections
     this.#writes = writes
+    this.#warning = new FailureWarning(
+      connections,
+      'this client cannot remove expired leases and keys, so they may stay until the next commit',
+    )
     this.#schedulePoll(0)
   }
 
@@ -66,8 +72,13 @@ export class Expiry {
     // Polling does not keep the process alive.
     this.#timer = setTimeout(async () => {
       this.#timer = undefined
-      // The server is unavailable, which the application's own calls report. The rows expire at the next poll.
-      this.#schedulePoll(await this.#poll().catch(() => POLL_MS))
+      try {
+        this.#schedulePoll(await this.#poll())
+        this.#warning.succeeded()
+      } catch (error) {
+        if (!this.#isClosed) this.#warning.failed(error)
+        this.#schedulePoll(this.#warning.isFailing ? BYSTANDER_POLL_MS : POLL_MS)
+      }
     }, delayMs).unref()
   }
 

@@ -2,6 +2,7 @@ import { compareBytes, prefixEnd } from '../../foundation/bytes.ts'
 import type { KeyRange } from '../../ports/key-value/key-value-store.ts'
 import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
+import { FailureWarning } from './failure-warning.ts'
 import { Listener } from './listener.ts'
 import { REGISTRATION_TTL_MS } from './schema/clients.ts'
 
@@ -37,6 +38,7 @@ export class Registrations {
   readonly #connections: Connections
   readonly #events: RegistrationEvents
   readonly #listener: Listener
+  readonly #warning: FailureWarning
   readonly #byBounds = new Map<string, WatchedRange>()
   readonly #byId = new Map<number, WatchedRange>()
   /** The ids that may have a row on the server. */
@@ -52,6 +54,10 @@ export class Registrations {
   constructor(connections: Connections, events: RegistrationEvents) {
     this.#connections = connections
     this.#events = events
+    this.#warning = new FailureWarning(
+      connections,
+      'this client cannot register for notifications, so its watches and workers poll the server',
+    )
     this.#listener = new Listener(connections, {
       onNotification: (payload) => {
         const watched = this.#byId.get(Number(payload))
@@ -147,12 +153,17 @@ export class Registrations {
     const rows = added.map(({ id, range }) => [id, ...[prefixOf(range), range.from, range.to].map(base64)])
     const text = `select ${this.#connections.schema}.register_ranges($1, $2, $3, $4) as is_done`
     const values = [this.#listener.channel, JSON.stringify(rows), JSON.stringify(removed), isRenewal]
-    // After a failure the watches keep polling, and their reads report what is wrong with the server.
-    const [result] = await this.#connections.query(new Call(CALL_MS), { text, values }).catch(() => [])
+    const [result] = await this.#connections
+      .query(new Call(CALL_MS), { text, values })
+      .catch((error: unknown) => {
+        if (!this.#isClosed) this.#warning.failed(error)
+        return []
+      })
     if (result?.is_done !== true) {
       this.#retryAtMs = performance.now() + RETRY_MS
       return false
     }
+    this.#warning.succeeded()
     for (const id of removed) this.#sent.delete(id)
     if (isRenewal) this.#renewAtMs = performance.now() + RENEWAL_MS
     if (generation !== this.#generation) return true

@@ -1,0 +1,37 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { Connections } from './connections.ts'
+import { explainPrivileges } from './schema/migration.ts'
+
+/** Reports the permanent failure of a background statement once, and again only after the statement has succeeded. */
+export class FailureWarning {
+  readonly #connections: Connections
+  readonly #consequence: string
+  #isFailing = false
+
+  constructor(connections: Connections, consequence: string) {
+    this.#connections = connections
+    this.#consequence = consequence
+  }
+
+  get isFailing(): boolean {
+    return this.#isFailing
+  }
+
+  succeeded(): void {
+    this.#isFailing = false
+  }
+
+  failed(error: unknown): void {
+    // If the server is unavailable or the schema is unusable, the application's own calls report it.
+    if (!this.#connections.isPrepared || (error instanceof DureError && error.retryable)) return
+    if (this.#isFailing) return
+    this.#isFailing = true
+    const cause = error instanceof DureError ? (error.cause ?? error) : error
+    const explained = explainPrivileges(cause, this.#connections.schemaName)
+    const problem = explained instanceof Error ? explained.message : String(explained)
+    process.emitWarning(`${this.#consequence}: ${problem}`, {
+      type: 'DureWarning',
+      code: 'DURE_BACKGROUND_STATEMENT_FAILED',
+    })
+  }
+}
