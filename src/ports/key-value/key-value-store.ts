@@ -1,4 +1,5 @@
 import type { CallOptions } from './call-options.ts'
+import type { ClaimRequest, ClaimResult } from './claim.ts'
 import type { Cursor } from './cursor.ts'
 import type { Guarantees } from './guarantees.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
@@ -110,6 +111,22 @@ export interface KeyValueStore extends AsyncDisposable {
   commit(transaction: Transaction, options?: SessionOptions): Promise<CommitResult>
 
   /**
+   * Moves the first rows of some ranges to other keys, and returns them. The store chooses the rows while it commits, so
+   * concurrent callers get different rows and never conflict. Job queues are built on this.
+   *
+   * ```ts
+   * const sources = [{ prefix: utf8('ready/'), from: utf8(''), into: utf8('running/') }]
+   * const result = await store.claim({ selections: [{ sources, limit: 10 }], label: utf8('worker-1:') })
+   * ```
+   *
+   * Guarantee: atomic and linearizable, like `commit`; watches report a delete and a put for each row. The request is
+   * applied at most once. If its response is lost, it may throw with the outcome `unknown`, and the caller finds the rows
+   * by their label. It stops once the moved values have `limits.claimBytesMax` bytes, and skips a row whose new key or
+   * value would exceed the limits. A store may omit this method; the blocks then use `range` and `commit`.
+   */
+  claim?(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult>
+
+  /**
    * Streams the changes to the keys with `from` <= key < `to` that are committed after the cursor `options.from`, or by
    * default after this call. The watch resumes automatically after a lost connection or a leader change.
    *
@@ -218,6 +235,11 @@ export interface RangeOptions extends ReadOptions {
   readonly reverse?: boolean | undefined
   /** Maximum number of rows fetched per request (default 1,000). Pages are shorter when rows are large. */
   readonly pageSize?: number | undefined
+  /**
+   * Performance hint: the caller needs only this many leading bytes of each value, so the store may truncate the values.
+   * With 0 it needs only keys and versions.
+   */
+  readonly valueBytesMax?: number | undefined
 }
 
 export interface KeyRange {

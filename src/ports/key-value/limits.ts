@@ -19,6 +19,11 @@ export const limits = {
   comparedRowsMax: 1_000,
   /** Maximum total size of the keys and values in one commit. */
   commitBytesMax: 2 << 20,
+  /** Maximum number of rows that one `claim` moves. */
+  claimRowsMax: 1_000,
+  /** A `claim` selects no further row once the values of its rows have this size. */
+  claimBytesMax: 512 << 10,
+  claimLabelBytesMax: 256,
   idempotencyKeyCharactersMax: 128,
   /** Bounds on the time to live of leases and values. */
   ttlMsMin: 100,

@@ -30,6 +30,7 @@ export const rangeNames: Names<RangeOptions> = {
   limit: true,
   pageSize: true,
   reverse: true,
+  valueBytesMax: true,
   ...readNames,
 }
 export const boundNames: Names<KeyRange> = { from: true, to: true }
