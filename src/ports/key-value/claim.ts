@@ -3,7 +3,7 @@ import type { Version } from './version.ts'
 
 /** The argument of `KeyValueStore.claim`. */
 export interface ClaimRequest {
-  /** If one of them fails, nothing is moved. */
+  /** If one of them fails, nothing is moved. At most `limits.claimComparisonsMax`. */
   readonly comparisons?: readonly Comparison[]
   /** Applied in order, in one commit. Together they have at most `limits.commitOperationsMax` sources. */
   readonly selections: readonly Selection[]
@@ -16,7 +16,7 @@ export interface ClaimRequest {
 /** Selects the first `limit` rows of its sources: those of the first source in key order, then those of the second, and so on. */
 export interface Selection {
   readonly sources: readonly ClaimSource[]
-  /** The limits of one request add up to at most `limits.claimRowsMax`. */
+  /** At least 1. The limits of one request add up to at most `limits.claimRowsMax`. */
   readonly limit: number
 }
 
@@ -25,7 +25,8 @@ export interface Selection {
  * replaces any row with that key, and loses its lease or time to live.
  *
  * The sources of a request must not overlap. Any two different `prefix` or `into` values must not begin with one another,
- * and sources have the same `into` only if they have the same `prefix`. So a request writes no key twice.
+ * no `into` may equal a `prefix`, and sources have the same `into` only if they have the same `prefix`. So a request
+ * writes no key twice.
  */
 export interface ClaimSource {
   readonly prefix: Uint8Array

@@ -23,7 +23,10 @@ export const limits = {
   claimRowsMax: 1_000,
   /** A `claim` selects no further row once the values of its rows have this size. */
   claimBytesMax: 512 << 10,
+  /** Maximum size of the label of a `claim`, and of its `skipMarker`. */
   claimLabelBytesMax: 256,
+  /** Half of what a commit allows, because an emulated `claim` also compares each row that it moves. */
+  claimComparisonsMax: 64,
   idempotencyKeyCharactersMax: 128,
   /** Bounds on the time to live of leases and values. */
   ttlMsMin: 100,

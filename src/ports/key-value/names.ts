@@ -1,4 +1,5 @@
 import type { Misplaced, Names } from '../../foundation/check-names.ts'
+import type { ClaimRequest, ClaimSource, Selection } from './claim.ts'
 import type {
   Append,
   CallOptions,
@@ -101,3 +102,21 @@ export const notInOperations: Misplaced = {
   ifVersion: 'compare versions in "comparisons" of the commit',
   prefix: { meant: 'key' },
 }
+
+export const claimNames: Names<ClaimRequest> = {
+  selections: true,
+  comparisons: 'omit it for an unconditional claim',
+  label: true,
+  skipMarker: true,
+}
+export const notInClaims: Misplaced = {
+  compare: { meant: 'comparisons' },
+  conditions: { meant: 'comparisons' },
+  ifVersion: COMPARE,
+  ranges: 'a claim compares single keys only; use "comparisons"',
+  operations: 'a claim only moves rows; send other operations in a commit',
+  idempotencyKey: 'a claim has none; after an unknown outcome, find the moved rows by their label',
+  limit: 'set it on each selection',
+}
+export const selectionNames: Names<Selection> = { sources: true, limit: true }
+export const claimSourceNames: Names<ClaimSource> = { prefix: true, from: true, to: true, into: true }

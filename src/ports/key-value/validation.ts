@@ -1,7 +1,9 @@
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { ClaimRequest, ClaimSource } from './claim.ts'
 import type { Cursor } from './cursor.ts'
+import { checkDisjointSources } from './disjoint-sources.ts'
 import type {
   CallOptions,
   Expiry,
@@ -34,9 +36,12 @@ import {
   appendOperationNames,
   boundNames,
   callNames,
+  claimNames,
+  claimSourceNames,
   comparisonNames,
   deleteOperationNames,
   leaseNames,
+  notInClaims,
   notInCommitOptions,
   notInOperations,
   notInTransactions,
@@ -47,6 +52,7 @@ import {
   rangeComparisonNames,
   rangeNames,
   readNames,
+  selectionNames,
   sessionNames,
   transactionNames,
   watchNames,
@@ -217,6 +223,60 @@ interface TransactionShape {
   readonly idempotencyKey?: string
 }
 
+export function validateClaim(request: ClaimRequest, options: CallOptions | undefined): void {
+  checkNames('a claim', request, claimNames, notInClaims)
+  const { comparisons = [], selections, label, skipMarker } = request
+  checkList('comparisons', comparisons, '[{ key, version }]', 'the claim')
+  checkClaimLimit(comparisons.length, 'comparisons', limits.claimComparisonsMax)
+  for (const comparison of comparisons) {
+    checkNames('a comparison', comparison, comparisonNames)
+    validateKey(comparison.key)
+    checkVersion(comparison.version)
+  }
+  checkBytes('the label', label)
+  checkClaimLimit(label.length, 'bytes in its label', limits.claimLabelBytesMax)
+  if (skipMarker !== undefined) checkSkipMarker(skipMarker)
+  checkList('selections', selections, '[{ sources, limit: 10 }]', 'the claim')
+  checkClaimLimit(selections.length, 'selections', limits.commitOperationsMax)
+  const allSources: ClaimSource[] = []
+  let rowsMax = 0
+  for (const selection of selections) {
+    checkNames('a selection', selection, selectionNames)
+    checkPositive('the limit of a selection', selection.limit, true)
+    checkList('sources', selection.sources, '[{ prefix, from, into }]', 'a selection')
+    rowsMax += selection.limit
+    for (const source of selection.sources) allSources.push(source)
+  }
+  checkClaimLimit(rowsMax, 'rows as the sum of its limits', limits.claimRowsMax)
+  checkClaimLimit(allSources.length, 'sources', limits.commitOperationsMax)
+  for (const source of allSources) checkSource(source)
+  checkDisjointSources(allSources)
+  validateCallOptions(options)
+}
+
+function checkSkipMarker(marker: Uint8Array): void {
+  checkBytes('skipMarker', marker)
+  checkClaimLimit(marker.length, 'bytes in its skipMarker', limits.claimLabelBytesMax)
+  if (marker.length === 0) refuseArgument('skipMarker is empty', 'omit it to skip no rows')
+  if (marker.includes(0x0a)) {
+    refuseArgument('skipMarker contains a newline', 'remove it; only the first line of a value is searched')
+  }
+}
+
+function checkSource(source: ClaimSource): void {
+  checkNames('a source', source, claimSourceNames)
+  const { prefix, from, to, into } = source
+  checkBytes('"prefix" of a source', prefix)
+  checkBytes('"into" of a source', into)
+  checkClaimLimit(Math.max(prefix.length, into.length), 'bytes in a "prefix" or "into"', limits.keyBytesMax)
+  checkBound('from', from, prefix.length)
+  if (to !== undefined) checkBound('to', to, prefix.length)
+}
+
+function checkClaimLimit(count: number, what: string, countMax: number): void {
+  if (count > countMax) refuseArgument(`the claim has ${count} ${what}`, `at most ${countMax} are allowed`)
+}
+
 export function validateRange(range: KeyRange, options: RangeOptions | undefined): void {
   checkBounds(range)
   if (options === undefined) return
@@ -224,7 +284,10 @@ export function validateRange(range: KeyRange, options: RangeOptions | undefined
   checkRead(options)
   checkPositive('limit', options.limit)
   checkPositive('pageSize', options.pageSize)
-  const { reverse } = options
+  const { reverse, valueBytesMax } = options
+  if (valueBytesMax !== undefined && !(Number.isSafeInteger(valueBytesMax) && valueBytesMax >= 0)) {
+    refuseArgument(`valueBytesMax is ${described(valueBytesMax)}`, 'use a whole number of bytes, 0 or more')
+  }
   if (reverse !== undefined && typeof reverse !== 'boolean') {
     refuseArgument(`reverse is ${described(reverse)}`, 'use true or false')
   }
@@ -303,12 +366,9 @@ export function validateLevel(consistency: ReadOptions['consistency']): void {
   )
 }
 
-function checkList(name: string, list: unknown, example: string): void {
+function checkList(name: string, list: unknown, example: string, owner = 'the transaction'): void {
   if (Array.isArray(list)) return
-  refuseArgument(
-    `"${name}" of the transaction is ${described(list)}`,
-    `pass an array, for example ${example}`,
-  )
+  refuseArgument(`"${name}" of ${owner} is ${described(list)}`, `pass an array, for example ${example}`)
 }
 
 function refuseOperation(operation: unknown, ordinal: number): never {
@@ -338,12 +398,12 @@ function checkBounds(range: KeyRange): void {
   if (range.to !== undefined) checkBound('to', range.to)
 }
 
-function checkBound(name: 'from' | 'to', bound: Uint8Array): void {
+function checkBound(name: 'from' | 'to', bound: Uint8Array, prefixBytes = 0): void {
   checkBytes(`the bound "${name}"`, bound)
   // A bound may be one byte longer than a key, because a key followed by a zero byte is its immediate successor.
-  if (bound.length > limits.keyBytesMax + 1) {
+  if (prefixBytes + bound.length > limits.keyBytesMax + 1) {
     refuseArgument(
-      `the bound "${name}" has ${bound.length} bytes`,
+      `the bound "${name}" has ${prefixBytes + bound.length} bytes`,
       `at most ${limits.keyBytesMax + 1} are allowed`,
     )
   }
@@ -373,8 +433,8 @@ export function checkGivenIdempotencyKey(key: string): void {
   checkIdempotencyKey(key)
 }
 
-function checkPositive(name: string, value: number | undefined): void {
-  if (value !== undefined && !(Number.isSafeInteger(value) && value > 0)) {
+function checkPositive(name: string, value: number | undefined, isRequired = false): void {
+  if (value === undefined ? isRequired : !(Number.isSafeInteger(value) && value > 0)) {
     refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
   }
 }
