@@ -1,6 +1,9 @@
 import { refuseArgument } from '../ports/key-value/limits.ts'
 
-/** After the end of the authority: an `@` in the fragment, in a parameter's name, or in the path and before a port or another path. */
+/**
+ * Matches an `@` after the authority: in the fragment, in a parameter name, or in the path before a port or another
+ * path.
+ */
 const LATE_AT = /^[^#]*#.*@|^[^?]*\?[^=@]*@|^[^?@]*@[^?/:]*[/:]/s
 
 /**

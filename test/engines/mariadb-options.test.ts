@@ -12,10 +12,10 @@ const address = 'mariadb://app@127.0.0.1/bank'
 test('databases of both kinds join, and what is none is refused', async () => {
   const both = dure.databases({ shop: postgres('postgres://app@127.0.0.1/shop'), bank: mariadb(address) })
   await both[Symbol.asyncDispose]()
-  expect(() => mariadb('postgres://app@127.0.0.1/shop')).toThrow('no address of MariaDB')
-  expect(() => mariadb({} as never)).toThrow('a pool of mysql2')
+  expect(() => mariadb('postgres://app@127.0.0.1/shop')).toThrow('not a MariaDB URL')
+  expect(() => mariadb({} as never)).toThrow('a mysql2 pool')
   expect(() => dure.databases({ kind: 'mariadb', primary: 'postgres://db1/shop' })).toThrow(
-    'primary is no address of MariaDB',
+    'primary is not a MariaDB URL',
   )
   expect(() => dure.databases({ kind: 'mariadb', primary: address, replicas: [address] })).toThrow(
     'given twice',

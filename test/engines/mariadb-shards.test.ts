@@ -169,11 +169,11 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     ])
     const n = { combine: { n: 'sum' } } as const
     const refused: readonly (readonly [string, MergeOptions, string])[] = [
-      ['select count(*) from customer', {}, 'count() counts the rows of one shard'],
-      ['select exists (select 1 from customer where id = 3)', {}, 'come from a spread table'],
-      ['select (select id from customer where id = 3) from dual', {}, 'come from a spread table'],
-      ['select group_concat(name) as n from customer', n, "group_concat() can't be put together"],
-      ['select mine(id) from customer', {}, 'mine() is not known to work on one row'],
+      ['select count(*) from customer', {}, 'count() aggregates each shard separately'],
+      ['select exists (select 1 from customer where id = 3)', {}, 'come from a sharded table'],
+      ['select (select id from customer where id = 3) from dual', {}, 'come from a sharded table'],
+      ['select group_concat(name) as n from customer', n, "group_concat() can't be combined"],
+      ['select mine(id) from customer', {}, 'mine() is not a known scalar function'],
       ['select name, count(*) as n from customer', n, 'name is neither grouped nor an aggregate'],
       ['select customer, place from bought group by place', { combine: {} }, 'customer is neither grouped'],
       ['select place from bought', { combine: {} }, 'select distinct'],
@@ -209,10 +209,10 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
       ['select at from odd', { orderBy: 'at' }, 'dateStrings'],
       ['select day from odd', { orderBy: 'day' }, 'dateStrings'],
       ['select kind from odd', { orderBy: 'kind' }, 'depend on its collation'],
-      [`select long_text ${EXACT} as x from odd`, { orderBy: 'x' }, 'sorts by its beginning'],
-      ['select id from customer', { orderBy: 'name' }, 'there is no column name'],
-      ['select id from customer /*! limit 1 */', {}, 'only what certainly reads'],
-      ['delete from customer', {}, 'only what certainly reads'],
+      [`select long_text ${EXACT} as x from odd`, { orderBy: 'x' }, 'sorts it by a prefix'],
+      ['select id from customer', { orderBy: 'name' }, 'column name is missing'],
+      ['select id from customer /*! limit 1 */', {}, 'only read-only statements'],
+      ['delete from customer', {}, 'only read-only statements'],
     ]
     await create(shop, [
       `create aggregate function mine(x int) returns int deterministic begin
@@ -443,7 +443,9 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     ]) {
       await expect.soft(rowsOf(pool, text), text).rejects.toMatchObject({ code: 'invalid' })
     }
-    await expect(pool.query('select * from customer').stream().toArray()).rejects.toThrow('under a stream')
+    await expect(pool.query('select * from customer').stream().toArray()).rejects.toThrow(
+      'while a stream reads',
+    )
     const both = await Promise.all(upTo(2).map(() => pool.promise().getConnection()))
     for (const [id, each] of both.entries()) {
       await each.beginTransaction()
@@ -652,7 +654,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     await fill(shop, 20)
     const empty = (more: object = {}) => shop.rebalance({ ...tables, ...more }, { without: ['a'] })
     const refused: readonly (readonly [string, string | undefined, string])[] = [
-      ['(id int)', undefined, 'by which column extra is spread'],
+      ['(id int)', undefined, 'shard key column of extra'],
       ['(id int)', 'absent', 'extra has no column absent'],
       ['(id int) engine = MyISAM', 'id', 'alter it to InnoDB'],
       ['(id int) with system versioning', 'id', 'system-versioned'],

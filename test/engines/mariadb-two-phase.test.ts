@@ -78,7 +78,7 @@ describe.runIf(requireMariadb())(
       const [connection] = (await branch.sql.query('select connection_id() as id')).rows
       await branch.prepare()
       const finish = () => other.branches.finish('dure-reader', 'commit')
-      await expect(finish()).rejects.toThrow('is still there')
+      await expect(finish()).rejects.toThrow('is still open')
       await servers.query('1', `kill ${connection!.id}`)
       await expect.poll(() => finish().then(() => 'done', String)).toBe('done')
       expect(await pendingCount()).toBe(0)
@@ -123,7 +123,7 @@ describe.runIf(requireMariadb())(
         await bank.query("select * from payments where id = 'y' for update").catch(() => undefined)
         await theirs
       })
-      await expect(swallowed).rejects.toThrow('ran into a deadlock')
+      await expect(swallowed).rejects.toThrow('a statement deadlocked')
       await other.rollback()
       other.release()
       expect(await found('d')).toEqual([0, 0])

@@ -81,7 +81,7 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
     await fill(shop)
     const before = await counts('o')
     const refused = [
-      ['create table x (c int references o on delete cascade)', null, /x does not move.*spread x/],
+      ['create table x (c int references o on delete cascade)', null, /x does not move.*shard x/],
       ['create table x () inherits (o)', 'c', /x inherits from o.*no inherit/],
       ['create table x (d int)', 'c', /x has no column c/],
       ['create table x (c numeric(10, 2))', 'c', /id c of x is numeric.*use an integer/],
@@ -104,7 +104,7 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
       await onBoth('drop table x')
     }
     await ask(urlOf('b'), 'alter table o alter c type numeric')
-    await expect(shop.rebalance({ o: 'c' }, EMPTY_A)).rejects.toThrow('o has other columns')
+    await expect(shop.rebalance({ o: 'c' }, EMPTY_A)).rejects.toThrow('o has different columns')
     await onBoth(`alter table o enable row level security; grant all on o to tenant;
       grant usage on schema dure_shards to tenant; grant all on all tables in schema dure_shards to tenant`)
     await using tenant = open({ pool: { options: '-c role=tenant' } })
@@ -287,7 +287,7 @@ describe.runIf(requirePostgres())('moves between PostgreSQL shards', { timeout: 
       'select now()',
       'select * from public.country',
     ])
-      await expect.soft(search(text), text).rejects.toThrow('do not all come from a spread table')
+      await expect.soft(search(text), text).rejects.toThrow('do not all come from a sharded table')
     for (const text of [
       'with x as (select * from o) select * from (select * from x) y',
       'select c, exists (select from country) from country join o on true',

@@ -96,11 +96,15 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     await fill(shop, 20)
     const search = (text: string, options = {}) => shop.search((pool) => pool.query(text), options)
     const refused: readonly (readonly [string, object, string])[] = [
-      ['select count(*) from customer', {}, 'count() counts the rows of one shard'],
-      ['select avg(price) from bought', { combine: { avg: 'sum' } }, 'avg() of several shards'],
-      ['select count(distinct name) from customer', { combine: { count: 'sum' } }, '"distinct" works on'],
-      ['select distinct name from customer', {}, '"distinct" works on'],
-      ['select * from customer order by id offset 5', { orderBy: 'id' }, '"offset" works on'],
+      ['select count(*) from customer', {}, 'count() aggregates each shard separately'],
+      ['select avg(price) from bought', { combine: { avg: 'sum' } }, 'avg() over several shards'],
+      [
+        'select count(distinct name) from customer',
+        { combine: { count: 'sum' } },
+        '"distinct" applies to each shard',
+      ],
+      ['select distinct name from customer', {}, '"distinct" applies to each shard'],
+      ['select * from customer order by id offset 5', { orderBy: 'id' }, '"offset" applies to each shard'],
       [
         'select * from customer order by id limit 5',
         { orderBy: 'id', limit: 10 },
@@ -108,17 +112,17 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       ],
       ['select * from customer order by id desc', { orderBy: 'id' }, 'orders by id desc, and search by id'],
       ['select name from customer order by name', { orderBy: 'name' }, 'the order of name is not the same'],
-      ['select id from customer', { orderBy: 'name' }, 'there is no column name'],
-      ['select rank() over (order by id) from customer', {}, '"over" works on'],
-      ['select coalesce(sum(price), 0) from bought', {}, 'sum() stands inside an expression'],
+      ['select id from customer', { orderBy: 'name' }, 'column name is missing'],
+      ['select rank() over (order by id) from customer', {}, '"over" applies to each shard'],
+      ['select coalesce(sum(price), 0) from bought', {}, 'sum() is inside an expression'],
       [
         'select sum(price) / count(*) as mean from bought',
         { combine: { mean: 'sum' } },
         'inside an expression',
       ],
-      ['select * from bought where price = (select max(price) from bought)', {}, 'max() stands inside'],
-      ['select * from (select id from customer limit 3) few', {}, '"limit" works on'],
-      ['select name from customer union select name from country', {}, '"union" works on'],
+      ['select * from bought where price = (select max(price) from bought)', {}, 'max() is inside'],
+      ['select * from (select id from customer limit 3) few', {}, '"limit" applies to each shard'],
+      ['select name from customer union select name from country', {}, '"union" applies to each shard'],
       ['select count(*), max(id) from customer', { combine: { count: 'sum' } }, "{ max: 'max' }"],
       ['select count(*) from customer', { combine: { count: 'max' } }, "{ count: 'sum' }"],
       ['select count(*) from customer group by name', { combine: { count: 'sum' } }, 'groups by name'],
@@ -137,7 +141,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
         'b.*, lower(name) as "name", b.*',
       ].map((list) => {
         const text = `select ${list} from customer join bought b on customer = id order by name collate "C"`
-        return [text, { orderBy: 'name' }, 'means the column of the table'] as const
+        return [text, { orderBy: 'name' }, "refers to the table's column"] as const
       }),
       ['select min(name) from customer', { combine: { min: 'min' } }, 'is not the same on every server'],
       ['select id from customer order by id limit 3', { limit: 3 }, 'and search by nothing'],
@@ -157,7 +161,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       ['select * from customer a, customer b order by a.id', { orderBy: 'id' }, 'two columns called id'],
       ['select distinct a.id, b.id from customer a, customer b', { combine: {} }, 'two columns called id'],
       ['select id from customer', { limit: -1 }, 'limit is'],
-      ['delete from customer', {}, 'only what certainly reads'],
+      ['delete from customer', {}, 'only read-only statements'],
     ]
     for (const [text, options, reason] of refused) {
       await expect.soft(search(text, options), text).rejects.toThrow(reason)

@@ -53,7 +53,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
       await shop.query('insert into orders values ($1)', ['c'])
       await bank.query('insert into payments values ($1)', ['b']).catch(() => undefined)
     })
-    await expect(swallowed).rejects.toThrow('a statement of the function failed')
+    await expect(swallowed).rejects.toThrow('a statement failed')
     expect(await found('c')).toEqual([0, 0])
     expect((await shop.query('select from pg_prepared_xacts')).rowCount).toBe(0)
   })

@@ -1,4 +1,7 @@
-/** A process that cannot ask the store what becomes of a branch leaves it to others after this time. */
+/**
+ * If the process cannot read a branch's outcome from the store, it leaves the branch to other processes after this
+ * time.
+ */
 const HELD_MS = 20_000
 
 /** Connections that have prepared a branch, and are kept to finish it. */
@@ -22,7 +25,7 @@ export class HeldConnections<Connection> {
     return held?.connection
   }
 
-  /** Before a pool ends: it waits for all of its connections. */
+  /** Call this before ending the pool, which waits for all of its connections. */
   releaseAll(): void {
     for (const id of [...this.#held.keys()]) this.#release(this.take(id)!)
   }

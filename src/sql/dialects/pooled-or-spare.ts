@@ -1,4 +1,4 @@
-/** A pool that is merely busy has a free connection sooner. */
+/** A pool that is merely busy frees a connection within this time. */
 const POOL_WAIT_MS = 250
 
 /**

@@ -1,6 +1,9 @@
 import type { EventEmitter } from 'node:events'
 
-/** Passes on events of pools, from the moment when somebody listens: most programs never do, and some events come with each statement. */
+/**
+ * Forwards the events of `pools`, starting when a listener is added. Most applications never listen, and some events
+ * fire for every statement.
+ */
 export function forwardEvents(
   pools: readonly EventEmitter[],
   to: EventEmitter,

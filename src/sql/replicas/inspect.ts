@@ -8,12 +8,12 @@ import { DATABASES } from './database-report.ts'
 
 /** A database as the processes that use it see it. */
 export interface Database {
-  /** Address of the first server that they were told of. */
+  /** The address of the first configured server. */
   readonly name: string
   readonly servers: readonly DatabaseServer[]
 }
 
-/** Those that were used in the last 30 seconds. */
+/** Lists the databases that were used in the last 30 seconds. */
 export async function readDatabases(
   store: KeyValueStore,
   options: RangeOptions,
@@ -29,7 +29,7 @@ export async function readDatabases(
   })
 }
 
-/** Each process counts its own reads; all else is the same for all, or nearly so. */
+/** Merges the reports of several processes. Counters are summed; the other fields are nearly equal in all reports. */
 function together(seen: readonly DatabaseServer[]): DatabaseServer {
   const sum = (name: 'reads' | 'failed' | 'tooOld' | 'waited') =>
     seen.reduce((total, each) => total + (each[name] ?? 0), 0)

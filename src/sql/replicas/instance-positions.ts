@@ -1,18 +1,18 @@
 import { formatPosition, isReached, type Position, parsePosition } from './position.ts'
 
-/** `_` marks a position that counts, and `-` an outdated one. Without numbers it is the position of the database. */
+/** `_` marks a current position, and `-` an outdated one. A part without numbers has the database's common position. */
 const PART = /^([_-])([0-9a-z]{1,13})(?:\.([0-9a-z]{1,7})\.([0-9a-z]{1,13}))?$/
 
 /**
- * The positions of one session on the primaries that have the same `system`. Another primary may be a clone with writes of its own, or it may have taken over.
- * So a write on one outdates the positions on all others, until each of them is asked again.
+ * One session's positions on primaries that share a `system`. Another primary may be a clone with its own writes, or
+ * may have taken over. So a write on one marks the positions on all others as outdated, until each is queried again.
  */
 export class InstancePositions {
-  /** An outdated position stays as a lower bound: a primary may name a place before a commit that did not wait for the disk. */
+  /** An outdated position is kept as a lower bound: a primary may report a position before an asynchronous commit. */
   readonly #highest = new Map<string, Position>()
   readonly #current = new Set<string>()
 
-  /** Undefined if only this primary can tell what the session needs. */
+  /** Undefined if the position is unknown or outdated, so that this primary must serve the read. */
   of(instance: string): Position | undefined {
     return this.#current.has(instance) ? this.#highest.get(instance) : undefined
   }
@@ -35,7 +35,7 @@ export class InstancePositions {
     return this.#current.size < before
   }
 
-  /** `common` is the position of the database, which stands before these parts in a cookie. */
+  /** Encodes the positions for the cookie. `common` is the database's position, which precedes these parts. */
   parts(common: Position): readonly string[] {
     return [...this.#highest].map(([instance, position]) => {
       const isCommon = position.epoch === common.epoch && position.at === common.at
@@ -43,7 +43,7 @@ export class InstancePositions {
     })
   }
 
-  /** Takes one of `parts`, and ignores any other text. */
+  /** Parses one string returned by `parts`, and ignores anything else. */
   addPart(part: string, common: Position): void {
     const [, mark, instance, epoch, at] = PART.exec(part) ?? []
     if (instance === undefined) return

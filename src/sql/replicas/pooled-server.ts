@@ -3,45 +3,54 @@ import type { Probe } from './probe.ts'
 import type { ServerReport } from './server-table.ts'
 import { SpeculativeReads, type SpeculativeResult } from './speculative-reads.ts'
 
-/** A connection, and what its server said of itself when it was opened. */
+/** A connection, with the report that its server gave when it was opened. */
 export interface ServerConnection<Client extends object> {
   readonly client: Client
   readonly report: ServerReport
   readonly server: PooledServer<Client>
 }
 
-/** Called once. Reads are told of by calls, and not by promises: there are several between a pool and its user, and each of them costs. */
+/**
+ * Called once. Reads use callbacks instead of promises, because each of the layers between the pool and its caller
+ * would add a promise.
+ */
 export type Done<Result> = (error: unknown, result?: Result) => void
 
-/** What a read does on the connection that it gets. */
+/** Runs a read on the given connection. */
 export type Run<Client, Result> = (client: Client, done: Done<Result>) => void
 
 export interface Read<Client, Result> {
   readonly run: Run<Client, Result>
-  /** The same read behind a question whether the replica has reached `at`, in one round trip. Undefined where the driver can't send that. */
+  /**
+   * The same read, pipelined after a check that the replica has reached `at`. Undefined if the driver cannot pipeline
+   * it.
+   */
   readonly speculative?: (client: Client, at: bigint) => Run<Client, SpeculativeResult<Result>> | undefined
-  /** Asked after the primary has answered: whether the statement may have written there, so that the session has to note its position. */
+  /**
+   * Called after the primary has served the read: whether the statement may have written, so that the session must
+   * record the position.
+   */
   readonly mayWrite: () => boolean
 }
 
-/** A replica did not reach a position in time. After `busy` its connection still waits for an answer. */
+/** A replica did not reach a position in time. With `busy`, its connection is still waiting for a response. */
 export type TooOld = 'too-old' | 'busy'
 
 /** One server with its connections. */
 export abstract class PooledServer<Client extends object> {
-  /** Host, port and database: an address without its user and password. */
+  /** Host, port and database, without credentials. */
   readonly name: string
   readonly probe: Probe
-  /** Answered here since this was opened. */
+  /** Reads served since this object was created. */
   reads = 0
   failed = 0
-  /** Reads that did not find in time what they needed. */
+  /** Reads that gave up waiting for this server to reach their position. */
   tooOld = 0
-  /** Reads for which the known position of this server was not enough. */
+  /** Reads that required a later position than the last known one. */
   asked = 0
-  /** Reads that needed a round trip of their own to learn where this server is. */
+  /** Reads that needed an extra round trip to learn this server's position. */
   waited = 0
-  /** What went wrong when it was asked last. */
+  /** The error of the latest probe, if it failed. */
   problem: Error | undefined
   readonly #identified = new WeakMap<Client, ServerConnection<Client>>()
   readonly #speculative: SpeculativeReads
@@ -53,11 +62,11 @@ export abstract class PooledServer<Client extends object> {
     this.#speculative = new SpeculativeReads(probe)
   }
 
-  /** `isToEnd`: nobody can use it any more. */
+  /** With `isToEnd`, the connection is closed instead of reused. */
   abstract release(client: Client, isToEnd?: boolean): void
-  /** A connection of the pool. */
+  /** Checks out a connection from the pool. */
   protected abstract checkOut(done: Done<Client>): void
-  /** What its server says of itself. */
+  /** Queries the server's report on this connection. */
   protected abstract identify(client: Client): Promise<ServerReport>
   protected abstract end(): Promise<void>
 
@@ -65,7 +74,7 @@ export abstract class PooledServer<Client extends object> {
     return this.#running.size
   }
 
-  /** `known`: what the server said last. Connections of another time, when it had another role, are ended. */
+  /** `known` is the server's latest report. Connections opened while it had a different role are closed. */
   connect(known: ServerReport | undefined, done: Done<ServerConnection<Client>>): void {
     this.checkOut((error, client) => {
       if (client === undefined) return done(error)
@@ -79,7 +88,7 @@ export abstract class PooledServer<Client extends object> {
     })
   }
 
-  /** Reads when this replica has reached `at`, and waits `waitMs` for that. */
+  /** Runs the read once this replica has reached `at`, waiting at most `waitMs`. */
   read<Result extends object>(
     client: Client,
     read: Read<Client, Result>,
@@ -91,7 +100,7 @@ export abstract class PooledServer<Client extends object> {
     else this.#waitForPositionAndRead(client, read, at, waitMs).then((found) => done(undefined, found), done)
   }
 
-  /** It did not answer: whoever waits for it is told. */
+  /** Fails all in-flight reads, because the server has stopped responding. */
   failRunningReads(error: Error): void {
     this.problem = error
     for (const { end } of this.#running.all()) end(error)
@@ -121,7 +130,10 @@ export abstract class PooledServer<Client extends object> {
     return (await this.probe.waitForReplay(at, leftMs)) ? resultOf(read.run) : 'too-old'
   }
 
-  /** A read ends when its server stops answering: it has no effect, so it can be repeated elsewhere. */
+  /**
+   * Tracks the read so that it can be failed if the server stops responding. It has no side effects, so it can be
+   * retried elsewhere.
+   */
   #run<Result>(client: Client, run: Run<Client, Result>, done: Done<Result>): void {
     const end: Done<Result> = (error, result) => {
       if (this.#running.delete(running)) done(error, result)

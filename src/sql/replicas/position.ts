@@ -1,11 +1,14 @@
-/** A place in what a primary has written. */
+/** A position in a primary's log. */
 export interface Position {
-  /** Grows whenever another server becomes the primary. Places of different epochs can't be compared: writes may have been lost in between. */
+  /**
+   * Increases whenever another server becomes the primary. Positions in different epochs are not comparable, because
+   * the failover may have lost writes.
+   */
   readonly epoch: number
   readonly at: bigint
 }
 
-/** Whether the second place holds all that the first one does. */
+/** Whether position `by` includes every write up to `wanted`. */
 export const isReached = (wanted: Position, by: Position): boolean =>
   by.epoch === wanted.epoch && by.at >= wanted.at
 

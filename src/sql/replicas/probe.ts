@@ -3,26 +3,29 @@ import type { ServerReport } from './server-table.ts'
 
 const POLL_BACKOFF: Backoff = { firstMs: 1, maxMs: 8 }
 const PENDING_QUERIES_MAX = 2
-/** How long a server has for each question. */
+/** Timeout for each probe query. */
 export const PROBE_TIMEOUT_MS = 1_000
 
 export type Row = Readonly<Record<string, unknown>>
 
-/** A connection for questions alone. */
+/** A connection used only for probe queries. */
 export interface ProbeConnection {
   rows(text: string): Promise<readonly Row[]>
   end(): void
 }
 
-/** How a kind of database is asked about itself. Each answer has one row. */
+/** The probe queries of one dialect. Each returns one row. */
 export interface ProbeQueries {
   readonly report: string
   readonly readReport: (row: Row) => ServerReport
-  /** Up to where a replica is. */
+  /** A query for a replica's replay position. */
   readonly position: string
-  /** Undefined for a server that is no replica any more. */
+  /** Returns undefined if the server is no longer a replica. */
   readonly readPosition: (row: Row) => bigint | undefined
-  /** A statement that returns when the replica is there, or after `waitMs`. Undefined if the server, by its report, has none. */
+  /**
+   * A statement that returns when the replica reaches `at`, or after `waitMs`. Undefined if the report shows that the
+   * server has no such statement.
+   */
   readonly wait?: (report: Row, at: bigint, waitMs: number) => string | undefined
 }
 
@@ -31,18 +34,21 @@ interface Waiter {
   readonly resolve: (isReached: boolean) => void
 }
 
-/** A connection of its own to one server, for questions that must be answered also when all others are in use. */
+/** A dedicated connection to one server, for status queries that must succeed even when its pool is exhausted. */
 export class Probe {
   readonly #queries: ProbeQueries
   readonly #connect: (onEnd: () => void) => Promise<ProbeConnection>
   #connection: Promise<ProbeConnection> | undefined
-  /** Where the replica certainly is. A server that was started again may be earlier, so it is forgotten with the connection. */
+  /**
+   * A position that the replica is known to have replayed. Reset with the connection, because a restarted server may be
+   * behind it.
+   */
   #replayedAt = -1n
   readonly #waiting = new Set<Waiter>()
   #last: Promise<unknown> = Promise.resolve()
   #isPolling = false
   #pendingQueries = 0
-  /** Why the last question had no answer. */
+  /** The error of the latest query, if it failed. */
   #failure: unknown
   #reported: Row | undefined
 
@@ -51,7 +57,10 @@ export class Probe {
     this.#connect = connect
   }
 
-  /** Refused while a silent server has too many to answer: each of them would wait for those before it. */
+  /**
+   * Fails immediately while too many queries are queued for an unresponsive server, because each would wait for all
+   * earlier ones.
+   */
   async report(): Promise<ServerReport> {
     if (this.#failure !== undefined && this.#pendingQueries >= PENDING_QUERIES_MAX) throw this.#failure
     const { report: text, readReport } = this.#queries
@@ -65,12 +74,12 @@ export class Probe {
     return this.#replayedAt >= at
   }
 
-  /** Another connection has found the replica there. */
+  /** Records a replay position observed on another connection. */
   recordReplayed(at: bigint): void {
     if (at > this.#replayedAt) this.#replayedAt = at
   }
 
-  /** Whoever waits for the same replica shares the questions. */
+  /** Waits until the replica has replayed `at`. Concurrent waiters share one polling loop. */
   waitForReplay(at: bigint, waitMs: number): Promise<boolean> {
     if (this.hasReplayed(at)) return Promise.resolve(true)
     return new Promise((resolve) => {
@@ -88,12 +97,12 @@ export class Probe {
     })
   }
 
-  /** A new connection may lead to a server that was started again. */
+  /** Call this for each new connection: the server may have restarted at an earlier position. */
   resetPosition(): void {
     this.#replayedAt = -1n
   }
 
-  /** One at a time. */
+  /** Runs a query after all earlier ones have finished. */
   rows(text: string): Promise<readonly Row[]> {
     const rows = this.#last.then(() => this.#rows(text))
     this.#pendingQueries++
@@ -128,7 +137,7 @@ export class Probe {
         ([row]) => readPosition(row!),
         () => undefined,
       )
-      // A server that does not answer, or that is no replica any more, reaches nothing.
+      // A server that does not respond, or is no longer a replica, fails all waiters.
       if (at === undefined) for (const waiter of this.#waiting) waiter.resolve(false)
       else this.#replayedAt = at
       for (const waiter of this.#waiting) if (this.hasReplayed(waiter.at)) waiter.resolve(true)
@@ -137,7 +146,9 @@ export class Probe {
     this.#isPolling = false
   }
 
-  /** On the server where it can wait, so that the pause ends as soon as the first waiter can go on. */
+  /**
+   * Waits on the server if it supports that, so that the pause ends as soon as the first waiter's position is reached.
+   */
   #pause(pauseMs: number): Promise<unknown> {
     const [first] = this.#waiting
     const text = this.#reported && this.#queries.wait?.(this.#reported, first!.at, pauseMs)

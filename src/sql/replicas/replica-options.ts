@@ -8,22 +8,27 @@ import type { SqlSessions } from './sql-sessions.ts'
 const LAG_MS = 10_000
 const WAIT_MS = 50
 
-/** What can be said of replicas, whatever the database is. */
+/** Replica options common to all dialects. */
 export interface ReplicaOptions {
-  /** `postgres://user:password@host:5432/database`. After a failover the one of all these servers that leads is found. */
+  /**
+   * `postgres://user:password@host:5432/database`. After a failover, Dure finds the new primary among all listed
+   * servers.
+   */
   readonly primary: string
   readonly replicas?: readonly string[]
-  /** A replica answers no reads while it is further behind than this: 10,000 by default. */
+  /** Maximum replication lag. A replica that is further behind serves no reads (default 10,000). */
   readonly lagMs?: number
-  /** How long a read waits for a replica to have what its session wrote, before the primary answers: 50 by default. */
+  /**
+   * How long a read waits for a replica to replay the session's writes before it falls back to the primary (default
+   * 50).
+   */
   readonly waitMs?: number
 }
 
-/** What a database needs of its process. */
 export interface DatabaseDependencies {
   readonly sessions: SqlSessions
   readonly loadDriver: () => object
-  /** Gives what hears now and then how the servers of a database are, while they are in use. */
+  /** Creates a listener that periodically receives the status of a database's servers while they are in use. */
   readonly reporter: () => (database: string, servers: readonly DatabaseServer[]) => void
 }
 
@@ -37,11 +42,11 @@ export const limitsFrom = (
 })
 
 interface Expected {
-  /** Of the database, as people write it. */
+  /** The product name, for error messages. */
   readonly database: string
   readonly isAddress: (url: string) => boolean
   readonly advice: string
-  /** Names in `pool` that say where a server is. */
+  /** Keys of `pool` that specify a server address. */
   readonly addressOptions: readonly string[]
 }
 
@@ -51,18 +56,15 @@ export function checkReplicaOptions(
 ): void {
   const { primary, replicas = [], pool = {}, lagMs = LAG_MS, waitMs = WAIT_MS } = options
   if (!Array.isArray(replicas)) {
-    refuseArgument(`replicas is ${described(replicas)}`, 'give a list of addresses, one for each replica')
+    refuseArgument(`replicas is ${described(replicas)}`, 'pass an array with one URL for each replica')
   }
   const urls = [primary, ...replicas]
   for (const [i, url] of urls.entries()) {
     const name = i === 0 ? 'primary' : `replicas[${i - 1}]`
     if (typeof url === 'string') checkPasswordIsEscaped(name, url)
-    // Without its value: there may be a password in it.
+    // The message omits the URL, which may contain a password.
     if (typeof url === 'string' && isAddress(url)) continue
-    refuseArgument(
-      `${name} is ${typeof url === 'string' ? `no address of ${database}` : described(url)}`,
-      advice,
-    )
+    refuseArgument(`${name} is ${typeof url === 'string' ? `not a ${database} URL` : described(url)}`, advice)
   }
   const twice = urls.find((url, i) => urls.indexOf(url) < i)
   if (twice !== undefined) {
@@ -70,8 +72,8 @@ export function checkReplicaOptions(
   }
   if (typeof pool !== 'object' || addressOptions.some((name) => name in pool)) {
     refuseArgument(
-      'pool has an address, or is no object',
-      'give only what all servers have in common, such as the number of connections',
+      'pool contains an address, or is not an object',
+      'pass only options common to all servers, such as the number of connections',
     )
   }
   for (const [name, value] of Object.entries({ lagMs, waitMs })) {

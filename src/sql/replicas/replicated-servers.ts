@@ -15,19 +15,19 @@ import { type ServerReport, ServerTable } from './server-table.ts'
 import { SqlSession, type SqlSessions } from './sql-sessions.ts'
 
 const POLL_MS = 1_000
-/** Nobody is asked any more when nothing was used for so long. */
+/** Polling stops when the servers have been unused for this long. */
 const IDLE_MS = 5_000
 const RETRY_DELAY_MS = 50
-/** More than any server has to do. */
+/** Larger than any number of in-flight reads, so that a lagging replica always ranks last. */
 const LAG_PENALTY = 1e6
-/** Times that the primary is asked when its connections break. */
+/** Maximum attempts of a read on the primary when its connections break. */
 const READ_ATTEMPTS_MAX = 3
 const NO_POSITION: Position = { epoch: -1, at: 0n }
 
 export interface Limits {
   readonly lagMs: number
   readonly waitMs: number
-  /** How long a primary is looked for. */
+  /** How long to search for a primary. */
   readonly connectMs: number
 }
 
@@ -36,18 +36,18 @@ export type StatusListener = (database: string, servers: readonly DatabaseServer
 export interface ServersDependencies {
   readonly sessions: SqlSessions
   readonly limits: Limits
-  /** Hears how the servers are whenever they were asked. */
+  /** Called with the status of the servers after each poll. */
   readonly onStatus: StatusListener
 }
 
-/** One database on several servers: who leads, and who may answer which read. */
+/** One database on several servers. Tracks which is the primary, and routes each read to a server that may serve it. */
 export abstract class ReplicatedServers<Client extends object, Server extends PooledServer<Client>> {
   readonly all: readonly Server[]
   readonly table: ServerTable
   readonly #limits: Limits
   readonly #onStatus: StatusListener
   readonly #sessions: SqlSessions
-  /** For what runs in no session: it sees what this process has written. */
+  /** The session of code that runs outside any request. It sees this process's writes. */
   readonly #processSession = new SqlSession()
   #polledAtMs = Number.NEGATIVE_INFINITY
   #usedAtMs = 0
@@ -66,15 +66,18 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     this.#onStatus = onStatus
   }
 
-  /** What an error says: whether its connection can't be used any more, whether it is the answer to a read wherever that runs, and whether trying again is of no use. */
+  /**
+   * Error classification. `isBroken`: the connection is unusable. `isFinal`: the error is the read's result on any
+   * server. `isPermanent`: retrying cannot help.
+   */
   protected abstract isBroken(error: unknown): boolean
   protected abstract isFinal(error: unknown): boolean
   protected abstract isPermanent(error: unknown): boolean
-  /** Where the primary is, as the place of all that was committed on this connection. */
+  /** The primary's position, which covers everything committed on this connection. */
   protected abstract positionOf(client: Client): Promise<bigint>
-  /** As the database writes it. */
+  /** Formats a position in the database's own notation. */
   protected abstract describe(position: Position): Pick<DatabaseServer, 'position' | 'timeline'>
-  /** Whatever else has to be known of the servers, after one has answered. */
+  /** Refreshes dialect-specific metadata after a server has responded to a poll. */
   protected abstract refreshMetadata(server: Server): Promise<void>
 
   /** Whether reads depend on session state that only the primary's connection has. */
@@ -82,7 +85,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return false
   }
 
-  /** Answers on a replica that has all that this session knows of, or on the primary. */
+  /** Runs a read on a replica that has reached the session's position, or on the primary. */
   read<Result extends object>(read: Read<Client, Result>): Promise<Result> {
     const { session } = this
     return this.#isReady
@@ -90,7 +93,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       : this.ready().then(() => this.#route(read, session))
   }
 
-  /** A connection to the server that leads now. Looks for it as long as a connection may take. */
+  /** Connects to the current primary, searching for it for up to the connection timeout. */
   async connectPrimary(): Promise<ServerConnection<Client>> {
     const untilMs = performance.now() + this.#limits.connectMs
     let problem: string | undefined
@@ -104,7 +107,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
           connected.server.release(connected.client, true)
         } catch (error) {
           problem = `${this.all[index]!.name}: ${(error as Error).message}`
-          // Wrong passwords and the like stay wrong.
+          // Retrying does not fix a wrong password or a similar error.
           if (this.isPermanent(error)) throw error
         }
       } else if (this.all.every((server) => server.problem && this.isPermanent(server.problem))) {
@@ -119,10 +122,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     throw new DureError('unavailable', `no primary was found among ${names}: ${problem}`, { retryable: true })
   }
 
-  /** A connection to a replica, however old its session is. */
+  /** Connects to a replica, regardless of the session's position. */
   async connectReplica(): Promise<ServerConnection<Client>> {
     await this.ready()
-    // One that has just begun to follow is known after another look.
+    // A replica that has just started replicating is discovered by the next poll.
     const untilMs = performance.now() + POLL_MS
     for (;;) {
       for (const index of this.#candidates(undefined)) {
@@ -143,10 +146,10 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     const reasons = this.all
       .map(({ name }, index) => `${name} (${this.exclusionReason(index) ?? 'failed'})`)
       .join(', ')
-    throw new DureError('unavailable', `no replica can answer: ${reasons}`, { retryable: true })
+    throw new DureError('unavailable', `no replica is available: ${reasons}`, { retryable: true })
   }
 
-  /** From now on no read is older than this, whoever reads. */
+  /** Sets a minimum position for all later reads, in every session. */
   requirePosition(position: Position): void {
     if (this.#floor === NO_POSITION || isLater(position, this.#floor)) this.#floor = position
   }
@@ -159,14 +162,14 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return this.table.exclusionReason(index, performance.now())
   }
 
-  /** Whether there is nothing to wait for in `ready`. */
+  /** Whether `ready` would return without waiting. */
   get #isReady(): boolean {
     const nowMs = performance.now()
     this.#usedAtMs = nowMs
     return this.#isPolling && nowMs - this.#polledAtMs <= 2 * POLL_MS && this.#closing === undefined
   }
 
-  /** Who leads is known, and was still so a moment ago. */
+  /** Resolves once the servers have been polled recently, so that the primary is known. */
   async ready(): Promise<void> {
     if (this.#closing !== undefined) throw new Error('Cannot use a pool after calling end on the pool')
     this.#usedAtMs = performance.now()
@@ -174,7 +177,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     if (this.#usedAtMs - this.#polledAtMs > 2 * POLL_MS) await this.#poll
   }
 
-  /** Asks every server anew; settles when the primary has answered, or all have. */
+  /** Polls every server. Settles when the primary has responded, or when all probes have ended. */
   pollNow(): Promise<void> {
     this.#poll ??= this.#pollAll().primary.finally(() => {
       this.#poll = undefined
@@ -182,13 +185,13 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return this.#poll
   }
 
-  /** Asks every server how it is. */
+  /** Polls every server and returns its status. */
   async status(): Promise<readonly DatabaseServer[]> {
     await this.#pollAll().settled
     return this.#currentStatus()
   }
 
-  /** Once is enough for all pools on them. */
+  /** Idempotent, because several pools share these servers. */
   close(): Promise<void> {
     this.#closing ??= Promise.all(this.all.map((server) => server.close())).then(() => undefined)
     return this.#closing
@@ -197,7 +200,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   #connect(index: number, done: Done<ServerConnection<Client>>): void {
     const known = this.table.reportOf(index)
     this.all[index]!.connect(known, (error, connected) => {
-      // It was started again since it was looked at.
+      // The server has restarted since the last poll.
       if (connected && known && !isSameRole(connected.report, known)) void this.pollNow()
       done(error, connected)
     })
@@ -205,7 +208,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
 
   async #pollWhileInUse(): Promise<void> {
     this.#isPolling = true
-    // At first more often: a replica that got the last writes while it was asked is known after another look.
+    // Poll more often at first: a replica that caught up during one poll is recognized only by the next.
     for (let poll = 0; this.#closing === undefined && this.#isInUse; poll++) {
       await this.pollNow()
       const pauseMs = backoffMs({ firstMs: RETRY_DELAY_MS, maxMs: POLL_MS }, poll)
@@ -238,7 +241,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     })
   }
 
-  /** `settled`: when all have answered, or failed to. */
+  /** `settled` resolves when every server has responded or failed. */
   #pollAll(): { readonly primary: Promise<void>; readonly settled: Promise<void> } {
     const primary = withResolvers<void>()
     const polls = this.all.map(async (server, index) => {
@@ -264,11 +267,14 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return { primary: primary.promise, settled }
   }
 
-  /** What a replica must have for this session; `primary` when only that can tell. */
+  /**
+   * The position that a replica must have reached for this session, or `primary` if only the primary may serve the
+   * read.
+   */
   #requiredPosition(session: SqlSession): Position | undefined | 'primary' {
     const primary = this.table.primaryReport
     if (primary === undefined) {
-      // Without a primary nobody knows which epoch counts, so no position can be compared.
+      // Without a primary the current epoch is unknown, so positions cannot be compared.
       const hasWritten = this.all.some((_, index) =>
         session.position(this.table.reportOf(index)?.system ?? ''),
       )
@@ -276,7 +282,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     }
     const written = session.position(primary.system, primary.instance)
     const { epoch } = primary.position
-    // After a failover nobody but the new primary knows what is left of the session's writes.
+    // After a failover, only the new primary knows which of the session's writes survived.
     if (written !== undefined && written.epoch !== epoch) return 'primary'
     if (this.#floor !== NO_POSITION && this.#floor.epoch < epoch) this.#floor = primary.position
     if (this.#floor.epoch > epoch) return 'primary'
@@ -295,14 +301,17 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     await this.#fullPoll
   }
 
-  /** Who may answer, at most two: first who is known to have all that is needed, then who has the least to do. */
+  /**
+   * At most two replicas that may serve the read, ranked first by having reached `need`, then by fewest in-flight
+   * reads.
+   */
   #candidates(need: Position | undefined, nowMs = performance.now()): readonly number[] {
     const { all } = this
     if (this.#roundRobin % all.length === this.table.primary) this.#roundRobin++
     const first = this.#roundRobin++ % all.length
     let best: { readonly index: number; readonly rank: number } | undefined
     let next: typeof best
-    // Beginning with another one each time, so that equal ones take turns.
+    // Rotate the starting index, so that ties are broken round-robin.
     for (let i = first; i < first + all.length; i++) {
       const index = i % all.length
       if (index === this.table.primary || this.table.exclusionReason(index, nowMs) !== undefined) continue
@@ -328,7 +337,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     return this.#readFromReplicas(need, read, this.#limits.waitMs, byPrimary, nowMs)
   }
 
-  /** From the primary, or from whichever server takes its place meanwhile. */
+  /** Reads from the primary, or from its successor if it fails meanwhile. */
   async #readWithFailover<Result extends object>(
     read: Read<Client, Result>,
     session: SqlSession,
@@ -339,21 +348,21 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       try {
         return await this.#readFromPrimary(read, session, need === 'primary')
       } catch (error) {
-        // It has no effect, and there may be another primary soon.
+        // A read is safe to retry, and a new primary may appear soon.
         if (attempt < READ_ATTEMPTS_MAX && this.isBroken(error) && !(error instanceof DureError)) {
-          // A server that stops ends all connections of the pool: at once, the next try would take another of those.
+          // A stopping server closes all pooled connections, so an immediate retry would pick another broken one.
           await pause(RETRY_DELAY_MS)
           await this.pollNow()
           continue
         }
         if (!(error instanceof DureError) || need === 'primary') throw error
-        // There is none: a replica that is late is better.
+        // There is no primary, so wait longer for a replica to catch up.
         return this.#readFromReplicas(need, read, this.#limits.connectMs, () => Promise.reject(error))
       }
     }
   }
 
-  /** Most reads pass here, so it makes only one promise. */
+  /** The hot path for reads, so it allocates only one promise. */
   #readFromReplicas<Result extends object>(
     need: Position | undefined,
     read: Read<Client, Result>,
@@ -410,7 +419,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
       const result = await toPromise<Result>((done) => run(client, done))
       if (this.all.length > 1 && mayWrite()) this.recordWrite(report, session, await this.positionOf(client))
       else if (isInDoubt) {
-        // From here on the session knows what this primary has.
+        // Record the primary's position, so that the session's later reads can use replicas.
         const at = await this.positionOf(client)
         session.recordRead(report.system, { epoch: report.position.epoch, at }, report.instance)
       }
@@ -425,7 +434,7 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
     }
   }
 
-  /** What was committed by this session is there from this place of the primary on. */
+  /** Records the primary position that covers this session's commits. */
   recordWrite({ system, instance, position }: ServerReport, session: SqlSession, at: bigint): void {
     session.recordWrite(system, { epoch: position.epoch, at }, instance)
   }
@@ -442,5 +451,5 @@ export abstract class ReplicatedServers<Client extends object, Server extends Po
   }
 }
 
-/** It keeps the program running: a statement waits for it. */
+/** The timer keeps the process alive, because a statement is waiting for it. */
 const pause = (delayMs: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, delayMs))

@@ -7,7 +7,7 @@ const says = (isPrimary: boolean, epoch: number, at: number, system = 'shop'): S
   position: { epoch, at: BigInt(at) },
 })
 
-/** A primary and two replicas, well at 0 ms. */
+/** A primary and two replicas, all healthy at 0 ms. */
 function healthy(): ServerTable {
   const table = new ServerTable(3, 10_000)
   table.recordReport(0, says(true, 1, 100), 0)

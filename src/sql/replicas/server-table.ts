@@ -1,20 +1,25 @@
 import type { LeftOut } from '../../ports/sql/database-server.ts'
 import { isReached, type Position } from './position.ts'
 
-/** No primary has it. */
+/** An epoch that matches no primary. */
 const UNRELATED_EPOCH = -1
 
-/** What a server says of itself. */
+/** A server's response to a probe. */
 export interface ServerReport {
   /** The same for a primary and all of its replicas. */
   readonly system: string
-  /** Tells this server from others with the same `system`, such as clones. It may change when the server starts again. */
+  /**
+   * Distinguishes this server from others with the same `system`, such as clones. May change when the server restarts.
+   */
   readonly instance?: string
   readonly isPrimary: boolean
   readonly position: Position
-  /** For databases whose replicas do not know the epoch: a replica is in that of the primary if they have one of these names in common. */
+  /**
+   * For databases whose replicas do not report an epoch: a replica is in the primary's epoch if their lineages share an
+   * entry.
+   */
   readonly lineage?: readonly string[]
-  /** Its epoch names a primary, and does not say which of two was promoted later. */
+  /** The epoch identifies a primary, but does not order promotions. */
   readonly isUnordered?: true
   /** The server denies the functions that report its log position, so `system` and `position` are placeholders. */
   readonly hidesPosition?: true
@@ -22,11 +27,14 @@ export interface ServerReport {
 
 interface Server {
   report: ServerReport | undefined
-  /** It did not answer when it was asked last. */
+  /** The latest probe failed. */
   isUnreachable: boolean
-  /** It held everything that was committed until then. */
+  /** The server is known to hold everything committed before this time. */
   freshAtMs: number
-  /** Why it does not belong to the primary. Each read asks, so it is judged when a report comes. */
+  /**
+   * Why the server is not a replica of the current primary. Computed when a report arrives, because every read checks
+   * it.
+   */
   mismatch: LeftOut | undefined
 }
 
@@ -36,13 +44,14 @@ interface Sample {
 }
 
 /**
- * Who is the primary, and which replicas may answer. A pure function of the reports: a replica's age is told by where the primary was, and not by the
- * clocks of the servers, which say nothing when nobody writes or when a replica is cut off.
+ * Determines the primary and the replicas that may serve reads, as a pure function of the reports. Lag is measured
+ * against samples of the primary's position. The servers' own timestamps are useless when there are no writes or a
+ * replica is partitioned.
  */
 export class ServerTable {
   readonly #servers: readonly Server[]
   readonly #lagMsMax: number
-  /** Where the primary was, the oldest first. */
+  /** Samples of the primary's position, oldest first. */
   #samples: Sample[] = []
   #primary: number | undefined
 
@@ -56,7 +65,10 @@ export class ServerTable {
     this.#lagMsMax = lagMsMax
   }
 
-  /** Undefined until a server has said that it is one. A primary that is away stays it until another one is found. */
+  /**
+   * Undefined until a server reports that it is the primary. An unreachable primary keeps the role until another is
+   * found.
+   */
   get primary(): number | undefined {
     return this.#primary
   }
@@ -69,7 +81,7 @@ export class ServerTable {
     return this.#servers[index]!.report
   }
 
-  /** `askedAtMs`: when the question was sent, as the answer holds at least what was committed before. */
+  /** `sentAtMs` is when the probe was sent: the report covers at least everything committed before then. */
   recordReport(index: number, report: ServerReport, sentAtMs: number): void {
     const server = this.#servers[index]!
     server.report = report
@@ -84,25 +96,25 @@ export class ServerTable {
     this.#choosePrimary()
   }
 
-  /** Why this replica may answer no reads; undefined when it may. */
+  /** Why this replica must not serve reads, or undefined if it may. */
   exclusionReason(index: number, nowMs: number): LeftOut | undefined {
     const { report, isUnreachable, mismatch } = this.#servers[index]!
     if (isUnreachable || report === undefined) return 'away'
     const primary = this.primaryReport
     if (report.hidesPosition || primary?.hidesPosition) return 'no-position'
-    // Nobody can tell how old it is. Old answers are better than none while there is no primary, too.
+    // Without a primary, lag cannot be measured, and a stale read is better than none.
     if (primary === undefined) return undefined
     if (mismatch !== undefined) return mismatch
     if (this.#servers[this.#primary!]!.isUnreachable) return undefined
     return this.lagMs(index, nowMs) > this.#lagMsMax ? 'behind' : undefined
   }
 
-  /** How long ago the primary was where this replica is now. */
+  /** How long ago the primary was at this replica's current position. */
   lagMs(index: number, nowMs: number): number {
     return nowMs - this.#servers[index]!.freshAtMs
   }
 
-  /** A server that was promoted has a later epoch than the one before it, which may still take itself for the primary. */
+  /** A promoted server has a later epoch than its predecessor, which may still claim to be the primary. */
   #choosePrimary(): void {
     const before = this.#primary
     if (this.primaryReport?.isPrimary === false) this.#primary = undefined

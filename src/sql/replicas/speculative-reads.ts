@@ -1,20 +1,20 @@
 import type { Probe } from './probe.ts'
 
-/** An early read that takes longer may be a long read, or its replica may be silent: the probe finds out. */
+/** A speculative read that takes longer may be a slow query or an unresponsive replica; the probe determines which. */
 const PROBE_AFTER_MS = 10
 const SKIPPED_MAX = 1_024
 
-/** The answer to a read that was sent right behind the question where its replica is. */
+/** The result of a read that was pipelined after a query for the replica's position. */
 export interface SpeculativeResult<Result> {
-  /** Where the replica was before the read began. */
+  /** The replica's position before the read started. */
   readonly at: bigint | undefined
-  /** Undefined if the read has to be repeated in the usual way. */
+  /** Undefined if the read must be repeated without speculation. */
   readonly result: Result | undefined
 }
 
 /**
- * Saves the round trip for the position of one replica. A read that comes too early is wasted, so each such read doubles the number of reads that
- * ask first.
+ * Saves the round trip for one replica's position by pipelining the read. A read that runs before the replica has
+ * caught up is wasted, so each miss doubles the number of reads that check the position first.
  */
 export class SpeculativeReads {
   readonly #probe: Probe
@@ -25,7 +25,7 @@ export class SpeculativeReads {
     this.#probe = probe
   }
 
-  /** Whether the next read should be sent early. */
+  /** Whether the next read should be speculative. */
   shouldSpeculate(waitMs: number): boolean {
     if (this.#toSkip === 0) return waitMs > PROBE_AFTER_MS
     this.#toSkip--
@@ -50,7 +50,7 @@ export class SpeculativeReads {
       this.#penalty >>= 1
       return response.result ?? 'again'
     }
-    // Reads that were under way together count as one.
+    // Misses of concurrent reads count as one.
     if (this.#toSkip === 0) this.#toSkip = this.#penalty = Math.min(2 * this.#penalty + 1, SKIPPED_MAX)
     return response === undefined ? 'too-old' : 'again'
   }

@@ -3,7 +3,7 @@ import { SqlSession } from './sql-sessions.ts'
 
 const at = (place: number, epoch = 1) => ({ epoch, at: BigInt(place) })
 const ONLY_THE_PRIMARY = at(0, 0)
-/** As the next request of the visitor has it. */
+/** The session as the visitor's next request would see it. */
 const carried = (session: SqlSession) => new SqlSession(session.toString())
 const positions = (session: SqlSession) => ['a', 'b'].map((clone) => carried(session).position('shop', clone))
 
@@ -13,7 +13,7 @@ test('after a write on a clone the other one is asked once, and then both positi
   session.recordWrite('shop', at(5), 'b')
   expect(positions(session)).toEqual([ONLY_THE_PRIMARY, at(5)])
   session = carried(session)
-  // The commit at 900 did not wait for the disk.
+  // The commit at 900 was asynchronous.
   session.recordRead('shop', at(890), 'a')
   expect(session.isChanged).toBe(true)
   expect(positions(session)).toEqual([at(900), at(5)])

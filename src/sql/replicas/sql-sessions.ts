@@ -2,21 +2,24 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { InstancePositions } from './instance-positions.ts'
 import { formatPosition, type Position, parsePosition } from './position.ts'
 
-/** What browsers keep of a cookie: enough for 100 shards. */
+/** Within the cookie size limit of browsers, and enough for 100 shards. */
 const COOKIE_LENGTH_MAX = 4_000
 const PART = /^([0-9a-z]{1,13})\.([0-9a-z]{1,7})\.([0-9a-z]{1,13})$/
 
-/** The epochs of primaries begin with 1. */
+/** Real epochs start at 1. */
 const UNKNOWN: Position = { epoch: 0, at: 0n }
 
-/** What somebody has written or seen, by database: what they read next is no older. */
+/** The positions that one client has written or seen in each database. Its later reads are at least as recent. */
 export class SqlSession {
   readonly #positions = new Map<string, Position>()
   readonly #instances = new Map<string, InstancePositions>()
   readonly #inDoubt = new Set<string>()
   #isChanged = false
 
-  /** From the text of an earlier one. What is wrong in it is left out: it comes from outside, and the worst it can do is to send reads to the primary. */
+  /**
+   * Restores a session from its `toString`. The input is untrusted, so malformed parts are ignored; at worst it can
+   * send reads to the primary.
+   */
   constructor(text = '') {
     if (text.length > COOKIE_LENGTH_MAX) return
     let last: string | undefined
@@ -29,12 +32,15 @@ export class SqlSession {
     }
   }
 
-  /** Whether it has moved since it was made. */
+  /** Whether a position has changed since the session was created. */
   get isChanged(): boolean {
     return this.#isChanged
   }
 
-  /** With `instance`, the position on that primary. Its epoch is 0 if only the primary can tell. */
+  /**
+   * With `instance`, the position on that primary. The epoch is 0 if the position is unknown, so that the primary must
+   * serve the read.
+   */
   position(system: string, instance?: string): Position | undefined {
     const position = this.#inDoubt.has(system) ? UNKNOWN : this.#positions.get(system)
     if (position === undefined || instance === undefined) return position
@@ -47,7 +53,10 @@ export class SqlSession {
     this.recordRead(system, position, instance)
   }
 
-  /** The primary has answered a read there. A position of another epoch replaces the known one. If that epoch is over, the primary answers the next read. */
+  /**
+   * Records the position at which the primary served a read. A position in another epoch replaces the known one. If
+   * that epoch has ended, the primary serves the next read.
+   */
   recordRead(system: string, position: Position, instance?: string): void {
     if (instance !== undefined) {
       const instances = this.#instancesOf(system)
@@ -62,7 +71,7 @@ export class SqlSession {
     this.#isChanged = true
   }
 
-  /** A write had no answer: until the primary was read, nobody can tell whether it is there. */
+  /** Records a write with an unknown outcome or position. The next read must go to the primary. */
   markInDoubt(system: string): void {
     this.#inDoubt.add(system)
     this.#instances.get(system)?.markOutdated(() => true)
@@ -77,7 +86,7 @@ export class SqlSession {
         ...(this.#instances.get(system)?.parts(position) ?? []),
       ]
     })
-    // A text that is too long would be ignored. Without the positions of instances, primaries answer.
+    // An oversized cookie would be ignored, so drop instance positions. The affected reads then go to the primaries.
     for (const mark of ['-', '_']) {
       if (parts.join('~').length > COOKIE_LENGTH_MAX) parts = parts.filter((part) => !part.startsWith(mark))
     }
@@ -91,11 +100,11 @@ export class SqlSession {
   }
 }
 
-/** A visitor keeps it for as long as a replica may be behind. */
+/** Minimum cookie lifetime. The cookie must last as long as a replica may lag. */
 const KEPT_MS_MIN = 60_000
 const NAME = 'dure-session'
 
-/** Follows sessions through the awaits of whatever runs in them, and from one request of a visitor to the next. */
+/** Propagates sessions across awaits with `AsyncLocalStorage`, and across a visitor's requests with a cookie. */
 export class SqlSessions {
   readonly #current = new AsyncLocalStorage<SqlSession>()
   #keptMs = KEPT_MS_MIN
@@ -112,13 +121,13 @@ export class SqlSessions {
     return this.#current.run(session, run)
   }
 
-  /** That of a request, by its cookie or, from programs, by a header of the same name. */
+  /** The session of a request, from its cookie or, for API clients, a header of the same name. */
   of(header: (name: string) => string | undefined): SqlSession {
     const cookie = header('cookie')?.match(/(?:^|;\s*)dure-session=([^;]*)/)?.[1]
     return new SqlSession(header(NAME) ?? cookie)
   }
 
-  /** What the answer has to carry so that the next request is in the same session; nothing when it has written nothing. */
+  /** The response headers that carry the session to the next request. Empty if the session has not changed. */
   headersFor(session: SqlSession): readonly (readonly [string, string])[] {
     if (!session.isChanged) return []
     const text = session.toString()

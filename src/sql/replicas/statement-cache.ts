@@ -1,6 +1,6 @@
 const STATEMENTS_MAX = 2_000
 
-/** Remembers what was found of statements by their texts: programs send few different ones. */
+/** Caches an analysis of statements by their SQL. Applications send few distinct statements. */
 export class StatementCache<Verdict extends boolean | object> {
   readonly #classify: (text: string) => Verdict
   readonly #cache = new Map<string, Verdict>()

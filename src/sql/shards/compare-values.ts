@@ -6,7 +6,7 @@ export function compareValues(one: unknown, other: unknown): number {
   return Number(one) - Number(other)
 }
 
-/** Numbers, also as the texts that drivers give for those that may be too long. */
+/** Compares numbers, including the decimal strings that drivers return to avoid rounding. */
 export function compareDecimals(one: unknown, other: unknown): number {
   if (typeof one === 'number' && typeof other === 'number') {
     // NaN is larger than any number in PostgreSQL.
@@ -24,12 +24,12 @@ export function addDecimals(one: unknown, other: unknown): string {
   return `${sum < 0n ? '-' : ''}${whole}${digits === 0 ? '' : `.${text.slice(-digits)}`}`
 }
 
-/** Both as whole numbers of the smaller unit. */
+/** Scales both values to integers with the same number of decimal digits. */
 function scaled(...values: readonly [unknown, unknown]): readonly [bigint, bigint, digits: number] {
   const parts = values.map((value) => {
     const found = /^(-?\d+)(?:\.(\d+))?$/.exec(String(value))
     if (found === null)
-      refuseMerge(`${String(value)} is no number that can be compared exactly`, 'leave such rows out')
+      refuseMerge(`${String(value)} is not a number that can be compared exactly`, 'filter out such rows')
     return [found[1]!, found[2] ?? ''] as const
   })
   const digits = Math.max(...parts.map(([, fraction]) => fraction.length))

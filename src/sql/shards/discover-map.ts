@@ -11,7 +11,7 @@ export interface ShardState {
   readonly position: Position
 }
 
-/** By shard name. A shard that Dure has never used has no entry. */
+/** The states by shard name. A shard that Dure has never used has no entry. */
 export type ShardStates = ReadonlyMap<string, ShardState>
 
 export const newestVersion = (states: ShardStates): number =>

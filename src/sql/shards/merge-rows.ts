@@ -17,15 +17,12 @@ export interface ValueRules<Result extends ShardResult> {
 
 export function onlyStatement<Asked>(asked: readonly Asked[]): Asked {
   if (asked.length === 1) return asked[0]!
-  throw new DureError(
-    'invalid',
-    `search can merge one statement of each shard, and there were ${asked.length}`,
-  )
+  throw new DureError('invalid', `search can merge only one statement per shard; got ${asked.length}`)
 }
 
 /**
- * One result of those of all shards, as one database would give it. Where that can't be told from the statement and the results it is refused, and the error
- * says what is in the way.
+ * Merges the results of all shards into what one database would return. If the statement and results do not determine
+ * that, it throws an error with the reason.
  */
 export function mergeRows<Result extends ShardResult>(
   results: readonly Result[],
@@ -40,7 +37,7 @@ export function mergeRows<Result extends ShardResult>(
   for (const column of [...keys.map((key) => key.column), ...Object.keys(combine ?? {})]) {
     if (sample === undefined || column in sample) continue
     refuseMerge(
-      `the rows have no ${column}, but ${Object.keys(sample).join(', ')}`,
+      `the rows have no column ${column}, only ${Object.keys(sample).join(', ')}`,
       'give the column the same name in the statement and in the rows',
     )
   }
@@ -92,7 +89,7 @@ function combineRows<Result extends ShardResult>(
       continue
     }
     for (const [column, together] of combiners) {
-      // A shard without rows says null.
+      // A shard without matching rows returns null.
       const hasBoth = group[column] !== null && row[column] !== null
       group[column] = hasBoth ? together(group, row) : (group[column] ?? row[column])
     }

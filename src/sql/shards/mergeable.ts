@@ -6,19 +6,22 @@ import type { ShardResult } from './shard-result.ts'
 export type Words = readonly string[]
 type IsAggregate = (name: string) => boolean
 
-/** One column of an order. */
+/** One column of a sort order. */
 export interface SortKey {
   readonly column: string
   readonly isDescending: boolean
 }
 
-/** How a kind of database reads a statement. */
+/** How a dialect tokenizes and checks a statement. */
 export interface Grammar {
-  /** Lower-case words, names in double quotes, texts behind a single quote, signs, and parameters as `$1`. */
+  /**
+   * Yields lower-case words, identifiers in double quotes, string literals with a leading single quote, punctuation,
+   * and parameters as `$1`.
+   */
   readonly wordsOf: (text: string) => Iterable<string>
-  /** The name of a column as `wordsOf` would give it. */
+  /** Normalizes a column name to the form that `wordsOf` yields. */
   readonly fold: (name: string) => string
-  /** Refuses what only this kind of database allows, and amends the plan. */
+  /** Rejects dialect-specific constructs that cannot be merged, and amends the plan. */
   readonly refine?: (plan: MergePlan, select: Select) => MergePlan
 }
 
@@ -26,7 +29,7 @@ export interface Grammar {
 export interface Select {
   readonly words: Words
   readonly clauses: ReadonlyMap<string, readonly Words[]>
-  /** The terms of the list, without their aliases. */
+  /** The select-list terms, without their aliases. */
   readonly selected: readonly Words[]
   readonly names: Words
   readonly combine: MergeOptions['combine']
@@ -61,27 +64,29 @@ function sortKeysOf(orderBy: string | undefined): readonly SortKey[] {
 /** Names in `group by` that seem to mean a computed or renamed column of the result. */
 export interface GroupAliases {
   readonly aliases: Words
-  /** The words of `with` and `from`. */
+  /** The tokens of the `with` and `from` clauses. */
   readonly sources: Words
 }
 
-/** What follows from a statement, whatever its parameters and rows are. */
+/** How to merge a statement's results, independent of its parameters and rows. */
 export interface MergePlan {
   readonly keys: readonly SortKey[]
-  /** The columns that it compares by their bytes. */
+  /** The columns that the statement compares bytewise. */
   readonly binary: ReadonlySet<string>
-  /** The term of its `limit`. */
+  /** The expression of its `limit` clause. */
   readonly cut: Words | undefined
   readonly grouped: GroupAliases | undefined
-  /** Whether it has a division, where a database computes more digits than it sends. */
+  /** Whether the statement divides. A database computes more digits of a quotient than it returns. */
   readonly divides?: boolean
 }
 
 const PLANS_MAX = 1_000
-/** Programs send few different statements. A plan holds for as long as the server's list of aggregates does. */
+/**
+ * Applications send few distinct statements. A cached plan is valid until the server's list of aggregates is refreshed.
+ */
 const plansByAggregates = new WeakMap<ReadonlySet<string>, Map<string, KnownPlan>>()
 
-/** The last plan for a text, and what else it was made from. */
+/** The latest plan for a SQL string, with the other inputs it was built from. */
 interface KnownPlan {
   readonly plan: MergePlan
   readonly names: Words
@@ -90,7 +95,10 @@ interface KnownPlan {
   readonly tables: ShardTables | undefined
 }
 
-/** Refuses a statement that is right for the rows of one shard and may be wrong for those of all. Returns a plan for each answer. */
+/**
+ * Rejects a statement whose per-shard results may not merge into the correct overall result. Returns a plan for each
+ * shard's result.
+ */
 export function checkMergeable(
   results: readonly ShardResult[],
   options: MergeOptions,
@@ -134,7 +142,7 @@ function checkResult(
   return plan
 }
 
-/** A row that comes from no spread table is produced by every shard, each time from that shard's data. */
+/** A row that does not come from a sharded table is produced by every shard, each from its own data. */
 function checkSource(
   words: Words,
   combine: MergeOptions['combine'],
@@ -148,7 +156,7 @@ function checkSource(
   const isUniform = words.indexOf('select') === words.lastIndexOf('select') && !words.includes('join')
   if (combine !== undefined && !ways.includes('sum') && isUniform) return
   refuseMerge(
-    'its rows do not all come from a spread table, so every shard would answer with rows of its own',
+    'its rows do not all come from a sharded table, so every shard would return its own copy of them',
     words.includes('exists')
       ? 'replace exists with "select 1 from … where … limit 1" and { limit: 1 }, and test whether there is a row'
       : 'select from a spread table, ask one shard with on(id), or ask every shard with each',
@@ -173,15 +181,15 @@ function planOf(
   const clauses = clausesOf(words, isAggregate)
   const [first = [], ...others] = clauses.get('select') ?? []
   const isDistinct = first[0] === 'distinct'
-  if (isDistinct && first[1] === 'on') refuseLocal('distinct on', 'do it with the merged rows')
+  if (isDistinct && first[1] === 'on') refuseLocal('distinct on', 'apply it to the merged rows')
   const listed = [first.slice(isDistinct ? 1 : 0), ...others]
   const selected = listed.map(withoutAlias)
-  /** The column of the result that a term of `group by` or `order by` means. */
+  /** The result column that a `group by` or `order by` term refers to. */
   const columnOf = (term: Words): string | undefined => {
     if (term.length === 1 && /^\d+$/.test(term[0]!)) return names[Number(term[0]) - 1]
     const name = names[folded.indexOf(unquoted(term.at(-1) ?? ''))]
     if (term.length === 1 && name !== undefined) return name
-    // With a star the places of the list are not those of the result.
+    // With a `*`, positions in the select list differ from those in the result.
     if (selected.some((each) => each.at(-1) === '*'))
       return term.length === 3 &&
         listed.some((each) => isSame(each, term) || isSame(each, [...term.slice(0, 2), '*'])) &&
@@ -194,9 +202,9 @@ function planOf(
   const hasAggregates = checkAggregates(selected, names, combine, isAggregate)
   const groups = clauses.get('group')
   if (combine === undefined && (groups !== undefined || isDistinct)) {
-    refuseLocal(isDistinct ? 'distinct' : 'group', 'give combine, which makes one row of equal ones')
+    refuseLocal(isDistinct ? 'distinct' : 'group', 'pass combine, which merges equal rows')
   }
-  if (isDistinct && hasAggregates) refuseLocal('distinct', 'leave it out')
+  if (isDistinct && hasAggregates) refuseLocal('distinct', 'remove it')
   const hidden = groups?.find((term) => columnOf(term) === undefined)
   if (hidden !== undefined)
     refuseMerge(`it groups by ${hidden.join(' ')}, which is not in the result`, 'select it as well')
@@ -222,7 +230,7 @@ function aliasesIn(
     .filter((term) => term.length === 1 && !/^\d+$/.test(term[0]!))
     .filter((term) => !listed.some((each) => isSame(withoutAlias(each), term)))
     .map(([word]) => unquoted(word!))
-    // A name that the list does not have comes from its star.
+    // A name that is not in the select list comes from its `*`.
     .filter((name) => !hasStar || listed.flat().map(unquoted).includes(name))
   if (aliases.length === 0) return undefined
   return {
@@ -234,15 +242,15 @@ function aliasesIn(
   }
 }
 
-/** The terms between the commas of each outermost clause. */
+/** Splits each top-level clause into its comma-separated terms. */
 function clausesOf(words: Words, isAggregate: IsAggregate): ReadonlyMap<string, readonly Words[]> {
-  if (words[0] === '(') refuseMerge('the statement stands in brackets', 'leave them out')
+  if (words[0] === '(') refuseMerge('the statement is enclosed in parentheses', 'remove them')
   let terms: string[][] = [[]]
   const clauses = new Map([['with', terms]])
   let depth = 0
   for (const [i, word] of words.entries()) {
     const [before, next] = [words[i - 1], words[i + 1]]
-    // "is distinct from" compares, and after a dot any word is a name.
+    // "is distinct from" is a comparison, and any word after a dot is an identifier.
     const isKeyword =
       before !== '.' &&
       !(word === 'distinct' && next === 'from') &&
@@ -250,7 +258,7 @@ function clausesOf(words: Words, isAggregate: IsAggregate): ReadonlyMap<string, 
     if (isKeyword && (NEVER.has(word) || (depth > 0 && NOT_NESTED.has(word)))) {
       refuseLocal(
         word,
-        word === 'offset' ? 'go on after the last row by a condition' : 'do it with the merged rows',
+        word === 'offset' ? 'paginate with a condition on the last row' : 'apply it to the merged rows',
       )
     }
     if (depth > 0 && next === '(' && isAggregate(unquoted(word))) refuseInside(word)
@@ -263,7 +271,10 @@ function clausesOf(words: Words, isAggregate: IsAggregate): ReadonlyMap<string, 
   return clauses
 }
 
-/** Each aggregate must be a whole column, and `combine` must put it together in the one way that is right. Returns whether there are any. */
+/**
+ * Each aggregate must be a whole column, and `combine` must specify the matching way to merge it. Returns whether there
+ * are any aggregates.
+ */
 function checkAggregates(
   selected: readonly Words[],
   names: Words,
@@ -275,26 +286,30 @@ function checkAggregates(
     const name = term.find((word, at) => term[at + 1] === '(' && isAggregate(unquoted(word)))
     if (name === undefined) continue
     if (name === 'avg')
-      refuseMerge('avg() of several shards is not the average of theirs', 'ask for sum and count')
+      refuseMerge(
+        'avg() over several shards is not the average of their averages',
+        'select sum and count instead',
+      )
     const how =
       COMBINED_BY.get(name) ??
-      refuseMerge(`the results of ${name}() can't be put together`, 'ask for the rows')
-    // A cast of a sum may round the part of each shard; a count is whole.
+      refuseMerge(`the results of ${name}() can't be combined`, 'select the rows instead')
+    // Casting a sum may round each shard's partial result. A count is an integer, so its cast is safe.
     if (!/^(\w+( filter)?|count( filter)? : : (int[48]?|integer|bigint))$/.test(outsideBrackets(term)))
       refuseInside(name)
-    if (selected.length !== names.length) refuseMerge(`${name}() stands beside a star`, 'name the columns')
+    if (selected.length !== names.length)
+      refuseMerge(`${name}() is selected together with *`, 'name the columns')
     const column = names[i]!
     if (combine?.[column] !== how) {
       refuseMerge(
-        `${name}() counts the rows of one shard`,
-        `say how results are put together: combine: { ${column}: '${how}' }`,
+        `${name}() aggregates each shard separately`,
+        `specify how to merge the results: combine: { ${column}: '${how}' }`,
       )
     }
     combined.add(column)
   }
   const plain = Object.keys(combine ?? {}).find((column) => !combined.has(column))
   if (plain !== undefined)
-    refuseMerge(`the result has no count, sum, min or max called ${plain}`, 'leave it out of combine')
+    refuseMerge(`the result has no count, sum, min or max called ${plain}`, 'remove it from combine')
   return combined.size > 0
 }
 
@@ -304,18 +319,20 @@ function checkLimit(
   limit: number | undefined,
   isCombined: boolean,
 ): void {
-  if (isCombined)
-    refuseMerge('a limit of each shard cuts off parts of groups', 'give the limit to search alone')
+  if (isCombined) refuseMerge('a limit on each shard would truncate groups', 'pass the limit only to search')
   const written = term.length === 1 ? term[0]! : term.join(' ')
   const given = written[0] === '$' && /^\$\d+$/.test(written) ? values[Number(written.slice(1)) - 1] : written
   if (limit === undefined || !(Number(given) >= limit)) {
-    refuseMerge(`the statement has limit ${given}, and search has ${limit ?? 'none'}`, 'give both the same')
+    refuseMerge(
+      `the statement has limit ${given}, and search has ${limit ?? 'none'}`,
+      'use the same limit in both',
+    )
   }
 }
 
 function sortTermOf(term: Words, columnOf: (term: Words) => string | undefined) {
   if (term.at(-2) === 'nulls')
-    refuseMerge(`the order has "nulls ${term.at(-1)}"`, 'leave it out, or leave out the rows with null')
+    refuseMerge(`the order has "nulls ${term.at(-1)}"`, 'remove it, or filter out the rows with null')
   const isDescending = term.at(-1) === 'desc'
   const collated = isDescending || term.at(-1) === 'asc' ? term.slice(0, -1) : term
   const isBinary = collated.at(-2) === 'collate' && collated.at(-1) === '"C"'
@@ -346,7 +363,7 @@ function outsideBrackets(term: Words): string {
     .join(' ')
 }
 
-/** One of them may name its table. */
+/** Compares two terms, one of which may have a table qualifier. */
 function isSame(one: Words, other: Words): boolean {
   const [short, long] = one.length <= other.length ? [one, other] : [other, one]
   const rest = short.length === 1 && long.length === 3 && long[1] === '.' ? long.slice(2) : long
@@ -358,10 +375,10 @@ const withoutAlias = (term: Words): Words => (term.at(-2) === 'as' ? term.slice(
 export const unquoted = (word: string): string => (word.startsWith('"') ? word.slice(1, -1) : word)
 
 const refuseLocal = (word: string, advice: string): never =>
-  refuseMerge(`"${word}" works on the rows of one shard`, advice)
+  refuseMerge(`"${word}" applies to each shard separately`, advice)
 
 const refuseInside = (name: string): never =>
   refuseMerge(
-    `${name}() stands inside an expression or subquery, where it sees one shard`,
+    `${name}() is inside an expression or subquery, where it sees only one shard`,
     `select "${name}(…) as name" alone, and compute with the merged rows`,
   )

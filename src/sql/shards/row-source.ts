@@ -1,7 +1,7 @@
 import type { ShardTables } from './shard-options.ts'
 
 type Words = readonly string[]
-/** A word, or the contents of a pair of brackets. */
+/** A token, or the contents of a pair of parentheses. */
 type Node = string | readonly Node[]
 
 /** Built-in sources that produce the same rows on every shard. */
@@ -9,14 +9,14 @@ const GENERATOR = /^(generate_(series|subscripts)|unnest|jsonb?_\w+|regexp_\w+|s
 const AFTER_FROM = /^(where|group|order|limit|window)$/
 
 export interface RowSourceRules {
-  /** As given to the last `rebalance`. A table that is not listed counts as spread. */
+  /** The `tables` of the last `rebalance`. A table that is not listed counts as sharded. */
   readonly tables: ShardTables | undefined
   readonly fold: (name: string) => string
   /** Whether the unmatched rows of an outer join, which every shard adds, leave the result unchanged. */
   readonly ignoresUnmatched: boolean
 }
 
-/** Whether every row of the statement comes from a row of a spread table, so that exactly one shard produces it. */
+/** Whether every row of the statement comes from a row of a sharded table, so that exactly one shard produces it. */
 export function hasShardedSource(words: Words, { tables, fold, ignoresUnmatched }: RowSourceRules): boolean {
   const plain = (name: string) => fold(name.replaceAll('"', ''))
   const keys = new Map(Object.entries(tables ?? {}).map(([name, key]) => [plain(name), key]))
@@ -60,7 +60,7 @@ export function hasShardedSource(words: Words, { tables, fold, ignoresUnmatched 
     if (first === 'lateral' || first === 'only') return ofItem(rest, named)
     const isQualified = rest[0] === '.'
     const name = plain(isQualified ? String(rest[1]) : first)
-    // Any other function may read a spread table.
+    // Any other function may read a sharded table.
     if (Array.isArray(rest[isQualified ? 2 : 0])) return !GENERATOR.test(name)
     const qualified = `${plain(first)}.${name}`
     if (isQualified) return keys.get(keys.has(qualified) ? qualified : name) !== null

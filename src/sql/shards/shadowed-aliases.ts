@@ -1,7 +1,10 @@
 import type { GroupAliases } from './mergeable.ts'
 import { refuseMerge } from './refuse-merge.ts'
 
-/** Refuses an alias in `group by` that the database would take for a column. `found` has the columns of the sources. */
+/**
+ * Rejects an alias in `group by` that the database would resolve to a column. `found` lists the columns of the source
+ * tables.
+ */
 export function refuseShadowed({ aliases, sources }: GroupAliases, found: readonly string[]): void {
   // A subquery names its columns in the statement itself.
   const written = sources.filter(
@@ -11,7 +14,7 @@ export function refuseShadowed({ aliases, sources }: GroupAliases, found: readon
   const shadowed = aliases.find((alias) => columns.has(alias))
   if (shadowed === undefined) return
   refuseMerge(
-    `it groups by ${shadowed}, which is both an alias in the result and a name in what it selects from`,
+    `it groups by ${shadowed}, which is both an alias in the result and a name in its source tables`,
     'give the alias another name, or group by its position, as in "group by 1"',
   )
 }

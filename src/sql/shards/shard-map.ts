@@ -10,21 +10,21 @@ import type { ShardTables } from './shard-options.ts'
 
 export const SLOTS = 1_024
 
-/** Where an id lies never changes; where its slot lies may. */
+/** An ID's slot never changes, but the slot may move to another shard. */
 export const slotOf = (id: string): number => hashText(id) % SLOTS
 
-/** The slot of an id that a program gave. */
+/** Validates an ID from the application and returns its slot. */
 export function checkedSlotOf(id: string | number | bigint): number {
   if (!['string', 'number', 'bigint'].includes(typeof id))
-    refuseArgument(`the id is ${described(id)}`, 'give a text or a number')
+    refuseArgument(`the id is ${described(id)}`, 'pass a string or a number')
   return slotOf(String(id))
 }
 
-/** The name under which a session carries its place in the database of a shard. */
+/** The key under which a session stores its position in a shard's database. */
 export const systemOfShard = (system: string, shard: string): string =>
   hashText(`${system}/${shard}`).toString(36)
 
-/** Slots on their way from one shard to another. */
+/** Slots that are moving from one shard to another. */
 export interface SlotMove {
   readonly from: string
   readonly to: string
@@ -32,16 +32,16 @@ export interface SlotMove {
 }
 
 export interface ShardMap {
-  /** Grows with each move. */
+  /** Increases with each move. */
   readonly version: number
-  /** The shard of each slot. */
+  /** The owner of each slot. */
   readonly slots: readonly string[]
-  /** At which version a shard last got or lost slots. */
+  /** For each shard, the version at which it last gained or lost slots. */
   readonly changedAt: Readonly<Record<string, number>>
-  /** Where the database of a shard was then: the epoch, and the place as a text. */
+  /** For each shard, its log position after that change: the epoch, and the offset as a string. */
   readonly places: Readonly<Record<string, readonly [epoch: number, at: string]>>
   readonly move?: SlotMove
-  /** As given to the last `rebalance`. */
+  /** The `tables` of the last `rebalance`. */
   readonly tables?: ShardTables
 }
 
@@ -50,13 +50,15 @@ export interface StoredMap {
   readonly version: Version
 }
 
-/** Slots as the ring gives them to these shards. A new one takes its share from all others, and nothing else moves. */
+/**
+ * Assigns slots to shards by consistent hashing. A new shard takes its share from all others, and no other slots move.
+ */
 function placeSlots(shards: readonly string[]): readonly string[] {
   const placed = ring(shards)
   return Array.from({ length: SLOTS }, (_, slot) => placed.nodeFor(`slot-${slot}`))
 }
 
-/** The map of shards that were never used. */
+/** The initial map, for shards that have never been used. */
 export const firstMap = (shards: readonly string[]): ShardMap => ({
   version: 1,
   slots: placeSlots(shards),
@@ -64,7 +66,7 @@ export const firstMap = (shards: readonly string[]): ShardMap => ({
   places: {},
 })
 
-/** What has to move so that the slots lie as the ring gives them. */
+/** The moves that bring `map` to the assignment of `placeSlots`. */
 export function movesTo(map: ShardMap, shards: readonly string[]): readonly SlotMove[] {
   const moves = new Map<string, { from: string; to: string; slots: number[] }>()
   for (const [slot, to] of placeSlots(shards).entries()) {
@@ -77,9 +79,9 @@ export function movesTo(map: ShardMap, shards: readonly string[]): readonly Slot
   return [...moves.values()]
 }
 
-/** The map in the store. Databases do not trust it: each knows which slots it has. */
+/** The shard map in the store. It is only a routing hint: each shard records which slots it owns. */
 export class ShardMaps {
-  /** Under this name a session carries the version of the map that it wrote by. */
+  /** The key under which a session stores the map version of its latest write. */
   readonly system: string
   readonly #store: KeyValueStore
   readonly #key: Uint8Array
@@ -114,7 +116,7 @@ export class ShardMaps {
     if (missing === undefined) return
     throw new DureError(
       'invalid',
-      `the shard ${JSON.stringify(missing)} has rows and is not among ${this.#shards.join(', ')}: name it, too`,
+      `the shard ${JSON.stringify(missing)} has rows and is not among ${this.#shards.join(', ')}: add it to shards`,
     )
   }
 }

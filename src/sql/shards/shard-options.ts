@@ -1,4 +1,4 @@
-// Apart from what uses pg, so that nobody needs the types of that for a type of these.
+// Kept apart from the code that uses pg, so that these types do not require pg's types.
 
 import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
@@ -6,14 +6,20 @@ import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
 export interface MergeOptions {
-  /** Columns of the result, each with its direction: `'created_at desc, id'`. Each shard must give its rows in this order. */
+  /**
+   * Result columns with their directions, such as `'created_at desc, id'`. Each shard must return its rows in this
+   * order.
+   */
   readonly orderBy?: string
   readonly limit?: number
-  /** Makes one row of those that are equal in all other columns: how each of these columns is put together. */
+  /** Merges rows that are equal in all other columns, and specifies the aggregate for each listed column. */
   readonly combine?: Readonly<Record<string, 'sum' | 'min' | 'max'>>
 }
 
-/** By which column each table is spread; `null` for one that stands whole on every shard. On MariaDB, referenced tables come first. */
+/**
+ * The shard key column of each table, or `null` for a table that every shard holds in full. On MariaDB, list referenced
+ * tables first.
+ */
 export type ShardTables = Readonly<Record<string, string | null>>
 
 const names: Names<MergeOptions> = { orderBy: true, limit: true, combine: true }
@@ -34,14 +40,14 @@ export function checkShards(shards: unknown, scheme: string): void {
   )
 }
 
-/** A table that is forgotten would leave its rows behind. */
+/** Every table must be listed, because a forgotten one would leave its rows behind. */
 export function checkTablesNamed(tables: ShardTables, found: readonly string[]): void {
   const forgotten = found.filter((name) => !(name in tables))
   const missing = Object.keys(tables).filter((name) => !found.includes(name))
   if (forgotten.length + missing.length > 0) {
     const words = [
       forgotten.length > 0 &&
-        `tables does not say by which column ${forgotten.join(' and ')} is spread (null if it is not)`,
+        `tables does not name the shard key column of ${forgotten.join(' and ')} (null if it is not sharded)`,
       missing.length > 0 && `there is no table ${missing.join(' or ')}`,
     ]
     throw new DureError('invalid', words.filter(Boolean).join('; '))

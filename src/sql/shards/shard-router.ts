@@ -8,34 +8,37 @@ import { firstMap, movesTo, type ShardMap, ShardMaps, type SlotMove, type Stored
 import type { ShardTables } from './shard-options.ts'
 
 const RETRY_DELAY_MS = 20
-/** A move keeps its rows from everybody for a moment, and for as long as whoever moves them is dead. */
+/**
+ * How long a statement waits for moving rows. They are normally unavailable only briefly, but stay so if the moving
+ * process has crashed.
+ */
 const MOVING_MS_MAX = 10_000
 const FOUND_MS = 2_000
 
-/** What is needed to open a sharded database besides what one needs. */
+/** The additional dependencies of a sharded database. */
 export interface ShardDependencies extends DatabaseDependencies {
   readonly store: KeyValueStore
-  /** Runs on one process at a time. */
+  /** Calls `run` under a lock that one process holds at a time. */
   readonly exclusively: (name: string, run: () => Promise<void>) => Promise<void>
 }
 
 export interface MoveContext extends SlotMove {
   readonly tables: ShardTables
-  /** The version that the map has after the move. */
+  /** The map version after the move. */
   readonly version: number
 }
 
 export function refuseUnowned({ from, to }: SlotMove): never {
   throw new DureError(
     'invalid',
-    `rows can't move from ${from} to ${to}, because the slots are not where the map has them: check the addresses, and call rebalance again`,
+    `rows can't move from ${from} to ${to}, because the shards do not own the slots that the map assigns to them: check the addresses, and call rebalance again`,
   )
 }
 
-/** What a kind of database does for the router. */
+/** The operations that a dialect provides to the router. */
 export interface ShardDialect {
   readonly shards: readonly string[]
-  /** Makes our tables on a shard that has none, and returns from where on replicas have them. */
+  /** Creates Dure's tables on a shard that lacks them, and returns the position from which replicas have them. */
   readonly prepare: (map: ShardMap, shard: string) => Promise<Position | undefined>
   readonly requirePosition: (shard: string, position: Position) => void
   /** Undefined for a shard that was never prepared. */
@@ -44,22 +47,22 @@ export interface ShardDialect {
   readonly check: (moving: MoveContext) => Promise<void>
   /** Makes sure that one of the two shards owns the slots of a move that may have been interrupted. */
   readonly recover: (moving: MoveContext) => Promise<void>
-  /** Returns where both databases are afterwards. */
+  /** Moves the slots, and returns the log positions of both databases afterwards. */
   readonly move: (moving: MoveContext) => Promise<readonly [from: Position, to: Position]>
 }
 
-/** Follows one slot for one connection. */
+/** Tracks the owner of one slot for one connection. */
 export interface SlotRoute {
   readonly shard: () => string
-  /** The version of the map that names this shard. */
+  /** The version of the map that routed the slot to this shard. */
   readonly version: () => number
-  /** Tells the session by which map it writes. */
+  /** Records in the session which map version it writes with. */
   readonly recordWrite: () => void
-  /** Reads the map anew, after the shard has turned a statement away. */
+  /** Reloads the map after the shard has rejected a statement. */
   readonly refresh: () => Promise<void>
 }
 
-/** The map as this process knows it, and the order of moves: the same for every kind of database. */
+/** This process's copy of the shard map, and the sequence of a rebalance. Shared by all dialects. */
 export class ShardRouter {
   readonly #dialect: ShardDialect
   readonly #maps: ShardMaps
@@ -85,13 +88,13 @@ export class ShardRouter {
       shard: () => map.slots[slot]!,
       version: () => map.version,
       recordWrite: () => {
-        // Every process has the first version.
+        // Every process has at least version 1, so it need not be recorded.
         if (map.version > 1)
           this.#sessions.current?.recordWrite(this.#maps.system, { epoch: 1, at: BigInt(map.version) })
       },
       refresh: async () => {
         const nowMs = performance.now()
-        // It has found its rows since, and looks for them again.
+        // A long gap means that the previous wait succeeded, so this one gets a new deadline.
         if (nowMs - sentAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         sentAtMs = nowMs
         map = await this.#refresh(map, untilMs)
@@ -99,7 +102,9 @@ export class ShardRouter {
     }
   }
 
-  /** The answers of all shards by one map. `ask` gives undefined when slots of its shard have moved since. */
+  /**
+   * Queries all shards under one map version. `query` returns undefined if its shard has gained or lost slots since.
+   */
   async queryAll<Result>(
     query: (map: ShardMap, shard: string) => Promise<Result | undefined>,
   ): Promise<{ readonly asked: Result[]; readonly tables: ShardTables | undefined }> {
@@ -115,7 +120,7 @@ export class ShardRouter {
   async rebalance(tables: ShardTables, without: readonly string[]): Promise<void> {
     const shards = this.#dialect.shards.filter((shard) => !without.includes(shard))
     if (shards.length === 0)
-      refuseArgument('no shard is left for the rows', 'leave one of them out of without')
+      refuseArgument('no shard is left for the rows', 'remove one of them from without')
     await this.#exclusively(`databases/${this.#name}`, async () => {
       let stored = await this.#resolve(tables)
       const moves = movesTo(stored.map, shards)
@@ -128,7 +133,10 @@ export class ShardRouter {
     })
   }
 
-  /** A map that is no older than the one that the session wrote by: a late replica of the former shard would still answer, without that write. */
+  /**
+   * Returns a map at least as recent as the one the session last wrote with. Otherwise a lagging replica of the former
+   * owner could serve a read without that write.
+   */
   currentMap(): Promise<StoredMap> {
     this.#map ??= this.#read({ discovers: true })
     const written = this.#sessions.current?.position(this.#maps.system)
@@ -156,7 +164,7 @@ export class ShardRouter {
     this.#maps.checkNamed(stored.map)
     await Promise.all(this.#dialect.shards.map((shard) => this.#prepare(stored.map, shard)))
     for (const [shard, [epoch, at]] of Object.entries(stored.map.places)) {
-      // One that was emptied may not be named any more.
+      // A drained shard may have been removed from the options.
       if (this.#dialect.shards.includes(shard))
         this.#dialect.requirePosition(shard, { epoch, at: BigInt(at) })
     }
@@ -176,7 +184,7 @@ export class ShardRouter {
       if (stored !== undefined && !isExclusive && newestVersion(states) <= stored.map.version) return stored
       const found = stored || states.size > 0 ? discoverMap(stored?.map, shards, states) : firstMap(shards)
       if (typeof found === 'string') {
-        // The shards turn away whatever the stored map routes wrongly.
+        // The shards reject any statement that the stored map routes wrongly.
         if (stored !== undefined && !isExclusive) return stored
         // Another process is preparing new shards.
         if (stored === undefined && (await this.#maps.read()) !== undefined) continue
@@ -198,7 +206,8 @@ export class ShardRouter {
   async #resolve(tables: ShardTables): Promise<StoredMap> {
     const { map } = await this.#use(await this.#discover({ isExclusive: false }))
     const version = map.version + 1
-    // A target that owns no slots may no longer be named. If the shards are past this move, their staged rows belong to a later one.
+    // A target that owns no slots may have been removed from the options. If the shards are past this move, their
+    // staged rows belong to a later one.
     if (
       map.move !== undefined &&
       this.#dialect.shards.includes(map.move.to) &&
@@ -218,7 +227,7 @@ export class ShardRouter {
     )
   }
 
-  /** Reads the map again, after a shard has turned away a statement that was routed by `used`. */
+  /** Reloads the map after a shard has rejected a statement that was routed by `used`. */
   async #refresh(used: ShardMap, untilMs: number): Promise<ShardMap> {
     await new Promise((resolve) => setTimeout(resolve, RETRY_DELAY_MS))
     let { map } = await (this.#map = this.#read({ discovers: false }))
@@ -228,8 +237,8 @@ export class ShardRouter {
       map = (await (this.#map = this.#read({ discovers: true }))).map
     if (!isLate || (map.version > used.version && map.move === undefined)) return map
     const { from, to } = map.move ?? { from: 'one shard', to: 'another one' }
-    const advice = 'if no process does that any more, call rebalance again'
-    throw new DureError('unavailable', `the rows are on their way from ${from} to ${to}: ${advice}`, {
+    const advice = 'if no rebalance is running, call rebalance again'
+    throw new DureError('unavailable', `the rows are moving from ${from} to ${to}: ${advice}`, {
       retryable: true,
     })
   }
@@ -272,6 +281,6 @@ export class ShardRouter {
   }
 }
 
-/** The parts of a map that decide where statements go and which ones are turned away. */
+/** The parts of a map that decide where statements go and which ones are rejected. */
 const routingOf = ({ version, slots, changedAt, move }: ShardMap, shards: readonly string[]): string =>
   JSON.stringify([version, slots, shards.map((shard) => changedAt[shard] ?? 0), move?.to])

@@ -1,7 +1,10 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { SlotMove } from './shard-map.ts'
 
-/** The number of rows, and the sum of the first 60 bits of each row's MD5 in decimal. A sum ignores order and notices duplicates. */
+/**
+ * The number of rows, and the sum of the first 60 bits of each row's MD5 in decimal. A sum ignores order and detects
+ * duplicates.
+ */
 export interface Digest {
   readonly count: number
   readonly checksum: string
@@ -42,17 +45,19 @@ export function verifyArrival(shard: string, expected: Digests, before: Digests,
   }
 }
 
-/** Every staged row needs a table that is spread. */
+/** Every staged row must belong to a sharded table. */
 export function checkStagedTables(staged: readonly string[], sharded: readonly { name: string }[]): void {
   const missing = staged.find((table) => !sharded.some(({ name }) => name === table))
   if (missing === undefined) return
   throw new DureError(
     'invalid',
-    `an interrupted move holds rows of ${missing}: say in tables by which column it is spread`,
+    `an interrupted move holds rows of ${missing}: name its shard key column in tables`,
   )
 }
 
-/** An error of a constraint or a data type, which the same rows would cause again. Other errors are returned unchanged. */
+/**
+ * Explains a constraint or data type error, which the same rows would cause again. Other errors are returned unchanged.
+ */
 export function explainRejection(error: unknown, sqlState: unknown, table: string, shard: string): unknown {
   if (!/^2[23]/.test(String(sqlState))) return error
   const { message, detail } = error as Error & { readonly detail?: string }
@@ -87,19 +92,19 @@ export function refuseRecovery({ from, to }: SlotMove, returning: unknown, forwa
   )
 }
 
-/** `problems` name a table and a remedy each. */
+/** Each entry of `problems` names a table and a remedy. */
 export function refuseSchema(shard: string, problems: readonly string[]): void {
   if (problems.length === 0) return
   throw new DureError('invalid', `rebalance can't move the tables of ${shard}:\n- ${problems.join('\n- ')}`)
 }
 
 export const unmovedReference = (child: string, parent: string, constraint: string): string =>
-  `${child} does not move, but its foreign key ${constraint} refers to ${parent}, which does: spread ${child} by the same id, or drop the foreign key`
+  `${child} does not move, but its foreign key ${constraint} refers to ${parent}, which does: shard ${child} by the same id, or drop the foreign key`
 
 export function checkSameColumns(table: string, { from, to }: SlotMove, here: string, there: string): void {
   if (here === there) return
   throw new DureError(
     'invalid',
-    `${table} has other columns on the two shards: (${here}) on ${from}, (${there}) on ${to}. Give them the same names, types and order`,
+    `${table} has different columns on the two shards: (${here}) on ${from}, (${there}) on ${to}. Give them the same names, types and order`,
   )
 }

@@ -13,22 +13,22 @@ import { openPool } from './open-pool.ts'
 import { setLockWaitTimeout, xaBranches } from './xa-branches.ts'
 
 /**
- * A MariaDB of your own, by its address or by a pool of `mysql2` that you have.
+ * Your MariaDB database, given as a URL or an existing `mysql2` pool.
  *
  * ```ts
  * import { mariadb, postgres } from 'dure/databases'
  * const both = dure.databases({ shop: postgres('postgres://app@127.0.0.1/shop'), bank: mariadb('mariadb://app@127.0.0.1/bank') })
  * ```
  *
- * It has to be MariaDB 10.5 or later, and the tables InnoDB, as they are by default.
+ * Requires MariaDB 10.5 or later, and InnoDB tables (the default).
  */
 export function mariadb(urlOrPool: string | CallbackPool | Pool): JoinableDatabase {
   const isPool = typeof (urlOrPool as Pool | undefined)?.getConnection === 'function'
   if (typeof urlOrPool === 'string') checkPasswordIsEscaped('the database', urlOrPool)
   if (!isPool && !(typeof urlOrPool === 'string' && /^(mariadb|mysql):\/\//.test(urlOrPool))) {
     refuseArgument(
-      `the database is ${typeof urlOrPool === 'string' ? 'no address of MariaDB' : described(urlOrPool)}`,
-      'give "mariadb://app@127.0.0.1/shop", or a pool of mysql2',
+      `the database is ${typeof urlOrPool === 'string' ? 'not a MariaDB URL' : described(urlOrPool)}`,
+      'pass a URL such as "mariadb://app@127.0.0.1/shop", or a mysql2 pool',
     )
   }
   let opened: Promise<Pool> | undefined
@@ -41,12 +41,12 @@ export function mariadb(urlOrPool: string | CallbackPool | Pool): JoinableDataba
   return {
     branches: xaBranches(pool, isPool),
     async close() {
-      // A pool that was given belongs to who gave it.
+      // A pool passed in by the caller is the caller's to close.
       if (!isPool) await (await opened)?.end()
     },
   }
 }
 
-/** The package has two faces: `mysql2` with callbacks, and `mysql2/promise`. */
+/** The package has two APIs: `mysql2` with callbacks, and `mysql2/promise`. */
 const toPromisePool = (pool: CallbackPool | Pool): Pool =>
   'promise' in pool && typeof pool.promise === 'function' ? pool.promise() : (pool as Pool)

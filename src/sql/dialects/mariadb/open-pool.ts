@@ -9,7 +9,8 @@ export async function openPool(uri: string): Promise<Pool> {
       cause,
     })
   })
-  // Numbers that JavaScript would round come as texts. `trace` would capture a stack for every statement, in case it fails.
+  // Numbers that JavaScript would round are returned as strings. `trace` would capture a stack for every statement, in
+  // case it fails.
   return createPool({
     uri,
     connectionLimit: 4,

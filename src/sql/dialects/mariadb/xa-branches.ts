@@ -7,32 +7,35 @@ import { pooledOrSpare } from '../pooled-or-spare.ts'
 import { codeOf, rethrowTranslated } from './server-errors.ts'
 import { spareConnection } from './spare-connection.ts'
 
-/** A server that has gone silent holds nobody up: what it has prepared is looked at again. */
+/** Keeps an unresponsive server from blocking the caller. Its prepared branches are checked again later. */
 const QUERY_TIMEOUT_MS = 15_000
-/** Before it, prepared transactions went away with their connections. */
+/** Earlier versions roll back a prepared transaction when its connection closes. */
 const VERSION_MIN = [10, 5] as const
 
-/** MariaDB lets a branch be finished by the connection that has prepared it, and by others only once that one has ended. */
+/**
+ * Also returned while the connection that prepared the branch is open: until it closes, no other connection can finish
+ * the branch.
+ */
 const NOT_KNOWN = 'ER_XAER_NOTA'
-/** What a branch that has only read says to a commit by another connection. It is gone then. */
+/** Returned when another connection commits a read-only branch. The branch no longer exists afterwards. */
 const ONLY_READ = 'ER_XA_RBROLLBACK'
 
 /** After a deadlock a transaction can only be rolled back. */
 const ENDED = 'ER_XAER_RMFAIL'
 
-/** Two transactions that wait for each other in different databases: neither server sees the circle. */
+/** Breaks deadlocks that span databases, which neither server can detect. */
 const LOCK_WAIT = 'session innodb_lock_wait_timeout = 10'
 
-/** For a pool that has nothing else to do: its connections need not be told for each transaction. */
+/** Sets the lock timeout once per connection instead of per transaction. Only for a pool that Dure owns. */
 export function setLockWaitTimeout(pool: Pool): Pool {
-  // A connection that breaks is noticed by whoever gets it.
+  // The error is ignored: the next user of a broken connection gets its own.
   pool.pool.on('connection', (connection) => connection.query(`set ${LOCK_WAIT}`, () => undefined))
   return pool
 }
 
 /**
- * Two-phase commit as MariaDB has it: `XA`. Ids hold nothing that needs to be quoted, and up to 64 characters. Connections of a pool that others use as well (`isShared`) are given back as they
- * were.
+ * Two-phase commit with MariaDB's `XA` statements. IDs need no escaping and have at most 64 characters. If the
+ * application also uses the pool (`isShared`), session settings are restored before a connection is released.
  */
 export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBranches {
   const held = new HeldConnections<PoolConnection>((connection) => connection.destroy())
@@ -55,7 +58,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
     }
   }
 
-  /** Nobody waits for it. */
+  /** Restores the settings in the background. */
   const releaseConnection = (connection: PoolConnection): void => {
     if (!isShared) return connection.release()
     runSql(connection, 'set session innodb_lock_wait_timeout = @dure_lock_wait').then(
@@ -74,7 +77,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
         connection.destroy()
         rethrowTranslated(error)
       }
-      // The function can begin meanwhile. Whatever uses the branch waits for this, and hears of its error.
+      // The caller's function can start meanwhile. Every use of the branch awaits `started` and receives its error.
       const started = start(connection, id, isShared).catch(rethrowTranslated)
       started.catch(() => undefined)
       return branchOn(connection, id, started, { preparedHere: held, giveBack: releaseConnection })
@@ -87,7 +90,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
           releaseConnection(own)
           return
         } catch {
-          // Its end lets others finish the branch.
+          // Closing the connection lets another one finish the branch.
           own.destroy()
         }
       }
@@ -98,7 +101,7 @@ export function xaBranches(pool: () => Promise<Pool>, isShared: boolean): SqlBra
           if (codeOf(error) === ONLY_READ) return
           if (codeOf(error) !== NOT_KNOWN) throw error
           if (!(await idsOn(connection)).includes(id)) return
-          const message = `MariaDB: the connection that has prepared ${id} is still there`
+          const message = `MariaDB: the connection that prepared ${id} is still open`
           throw new DureError('unavailable', message, { retryable: true })
         }
       })
@@ -131,13 +134,13 @@ function branchOn(
     async prepare() {
       try {
         await started
-        // One message for both.
+        // One round trip for both statements.
         await runSql(connection, `begin not atomic xa end '${id}'; xa prepare '${id}'; end`)
       } catch (error) {
         connection.destroy()
         if (codeOf(error) !== ENDED) rethrowTranslated(error)
         const message =
-          'MariaDB has rolled back: a statement of the function ran into a deadlock, and the error was swallowed'
+          'MariaDB rolled the transaction back, because a statement deadlocked and its error was caught'
         throw new DureError('aborted', message, { cause: error })
       }
       preparedHere.keep(id, connection)
@@ -145,7 +148,7 @@ function branchOn(
     async rollback() {
       try {
         await started
-        // After a deadlock it has ended already, and says so.
+        // After a deadlock the branch has already ended, so `xa end` fails.
         await runSql(connection, `xa end '${id}'`).catch(() => undefined)
         await runSql(connection, `xa rollback '${id}'`)
         giveBack(connection)
@@ -156,17 +159,17 @@ function branchOn(
   }
 }
 
-/** Values go to the server beside the text, never in it. */
+/** Values are sent as parameters, never interpolated into the SQL. */
 const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlTransaction => ({
   async query(text, values = []) {
-    // Outside of the branch the statement would commit by itself.
+    // Before the branch has started, the statement would autocommit.
     await started
     const response =
       values.length === 0
         ? connection.query<RowDataPacket[] | ResultSetHeader>(text)
         : connection.execute<RowDataPacket[] | ResultSetHeader>(text, values as string[])
     const [result] = await response.catch((error: Error) => {
-      // Without this the stack leads to the socket, and not to the caller.
+      // Otherwise the stack trace points to the socket instead of the caller.
       Error.captureStackTrace(error)
       throw error
     })
@@ -179,7 +182,7 @@ const transactionOn = (connection: PoolConnection, started: Promise<void>): SqlT
 const runSql = async (connection: PoolConnection, sql: string): Promise<RowDataPacket[]> =>
   (await connection.query<RowDataPacket[]>({ sql, timeout: QUERY_TIMEOUT_MS }))[0]
 
-/** Of all databases of the server. */
+/** The prepared branches of all databases on the server. */
 const idsOn = async (connection: PoolConnection): Promise<readonly string[]> =>
   (await runSql(connection, 'xa recover')).map(({ data }) => String(data))
 

@@ -2,7 +2,7 @@ import type { PoolClient, QueryResult } from 'pg'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
 import { canPipeline, sendPipeline } from './pipeline.ts'
 
-/** Two transactions that wait for each other in different databases: neither server sees the circle. */
+/** The lock timeout breaks deadlocks that span databases, which neither server can detect. */
 const BEGIN_STATEMENTS = [{ text: 'begin' }, { text: "set local lock_timeout = '10s'" }]
 
 /** A cursor or a stream. */
@@ -12,8 +12,9 @@ interface Submittable {
 }
 
 /**
- * A transaction that begins in the round trip of its first statement. Nothing else is sent until the server has confirmed the beginning, because a statement
- * outside of the transaction would commit by itself. What waits for `begun` is sent in the order in which it began to wait.
+ * A transaction that sends `begin` in the round trip of its first statement. Nothing else is sent until the server
+ * confirms `begin`, because a statement outside the transaction would autocommit. Statements that wait for `begun` are
+ * sent in call order.
  */
 export class LazyTransaction {
   /** The client, with a `query` that begins the transaction. */
@@ -45,7 +46,7 @@ export class LazyTransaction {
 
   #query(given: readonly unknown[]): unknown {
     const [first, values] = given
-    // A text without values may hold several statements, which a pipeline does not take.
+    // A query without values may contain several statements, which a pipeline does not accept.
     const isPlain = given.length === 2 && typeof first === 'string' && Array.isArray(values)
     if (this.#begun === undefined && isPlain && values.length > 0 && canPipeline(this.#client))
       return this.#beginWith(first, values)
@@ -74,7 +75,7 @@ export class LazyTransaction {
     await this.#begun
     const { error, result } = await outcome
     if (result !== undefined) return result
-    // Without this the stack leads to the socket, and not to the caller.
+    // Otherwise the stack trace points to the socket instead of the caller.
     Error.captureStackTrace(error as Error)
     throw error
   }

@@ -1,6 +1,6 @@
 import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 
-/** A statement of ours that shares a round trip with one of the user. */
+/** One of Dure's statements, sent in the same round trip as the application's. */
 export interface ExtraStatement {
   readonly text: string
   readonly values?: string[]
@@ -9,7 +9,7 @@ export interface ExtraStatement {
 }
 
 export interface Pipeline {
-  /** Not before a query that has a name: pg would take their parsing for that of the query. */
+  /** Must be empty if the query is named: pg would mistake their ParseComplete messages for the query's. */
   readonly before: readonly ExtraStatement[]
   readonly config: string | QueryConfig
   readonly values: unknown[] | undefined
@@ -23,7 +23,7 @@ interface DataRow {
 interface Progress {
   /** How many statements have succeeded. The server skips all that follow an error. */
   completed: number
-  /** The last row of each extra statement that has any, by its place among all statements. */
+  /** The last row of each extra statement that returned rows, indexed by its position among all statements. */
   readonly rows: (DataRow['fields'] | undefined)[]
 }
 
@@ -68,7 +68,10 @@ export const canPipeline = (client: PoolClient, config: string | QueryConfig = '
   !(client as { readonly binary?: boolean }).binary &&
   (typeof config === 'string' || !UNSUPPORTED_OPTIONS.some((option) => option in config))
 
-/** Sends all statements in one round trip, and answers with the result of the user's. Its text must hold one statement. */
+/**
+ * Sends all statements in one round trip, and returns the result of the application's query, which must be a single
+ * statement.
+ */
 export function sendPipeline(client: PoolClient, pipeline: Pipeline, done: PipelineCallback): void {
   let prepared = namesByClient.get(client)
   if (prepared === undefined) namesByClient.set(client, (prepared = new Set()))
@@ -83,7 +86,10 @@ function classOf(client: PoolClient) {
   return classByDriver.get(Base)
 }
 
-/** One text for all statements, where the user's has no values and the others are prepared. The server does less for it than for a pipeline. */
+/**
+ * Joins all statements into one simple query if the application's has no values and the others are prepared. That is
+ * cheaper for the server than a pipeline.
+ */
 function joinedSql({ before, config, values, after }: Pipeline, prepared: Set<string>): string | undefined {
   if (before.length > 0 || typeof config !== 'string' || values?.length) return undefined
   let text = config
@@ -113,10 +119,10 @@ const extend = (Base: QueryClass) =>
         typeof config === 'string' ? (joined ?? config) : Object.create(config),
         values,
         (error: unknown, result?: QueryResult) => {
-          // pg answers twice when it cannot serialize a value.
+          // pg calls back twice when it cannot serialize a value.
           if (isAnswered) return
           isAnswered = true
-          // The server may have skipped their parsing.
+          // After an error, the server may have skipped preparing the named statements.
           if (error) prepared.clear()
           done(error, result, progress)
         },
@@ -159,7 +165,7 @@ const extend = (Base: QueryClass) =>
     #send(wire: Wire, { name, text, values }: ExtraStatement): void {
       if (name === undefined) wire.parse({ text })
       else if (!this.#prepared.has(name)) {
-        // Behind a pooler another client may have prepared it. Closing an unknown name is no error.
+        // Behind a pooler, another client may have prepared this name. Closing an unknown name is not an error.
         wire.close({ type: 'S', name })
         wire.parse({ name, text })
         this.#prepared.add(name)

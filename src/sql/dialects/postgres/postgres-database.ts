@@ -17,7 +17,7 @@ import { isTransientServerError } from './server-errors.ts'
 const CONNECT_MS = 5_000
 
 /**
- * A PostgreSQL of your own, by its address or by a pool of `pg` that you have.
+ * Your PostgreSQL database, given as a URL or an existing `pg` pool.
  *
  * ```ts
  * import { postgres } from 'dure/databases'
@@ -29,8 +29,8 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
   if (typeof urlOrPool === 'string') checkPasswordIsEscaped('the database', urlOrPool)
   if (!isPool && !(typeof urlOrPool === 'string' && /^postgres(ql)?:\/\//.test(urlOrPool))) {
     refuseArgument(
-      `the database is ${typeof urlOrPool === 'string' ? 'no address of PostgreSQL' : described(urlOrPool)}`,
-      'give "postgres://app@127.0.0.1/shop", or a pool of pg',
+      `the database is ${typeof urlOrPool === 'string' ? 'not a PostgreSQL URL' : described(urlOrPool)}`,
+      'pass a URL such as "postgres://app@127.0.0.1/shop", or a pg pool',
     )
   }
   let opened: Promise<Pool> | undefined
@@ -53,7 +53,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
         if ((await client.query('commit')).command === 'ROLLBACK') {
           throw new DureError(
             'invalid',
-            'PostgreSQL rolled the transaction back, because a statement failed and its error was caught: let it pass, or use a savepoint',
+            'PostgreSQL rolled the transaction back, because a statement failed and its error was caught: rethrow it, or use a savepoint',
           )
         }
         isBroken = false
@@ -72,7 +72,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
     branches,
     async close() {
       releaseAll()
-      // A pool that was given belongs to who gave it.
+      // A pool passed in by the caller is the caller's to close.
       if (!isPool) await (await opened)?.end()
     },
   }

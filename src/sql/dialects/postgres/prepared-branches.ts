@@ -8,26 +8,27 @@ import { LazyTransaction } from './lazy-transaction.ts'
 
 /** `undefined_object`: there is no prepared transaction of that name. */
 const NOT_PREPARED = '42704'
-/** `object_not_in_prerequisite_state`: the server keeps none. */
+/** `object_not_in_prerequisite_state`: prepared transactions are disabled. */
 const NOT_ALLOWED = '55000'
 /** `feature_not_supported`: the transaction has used NOTIFY, a temporary table or the like. */
 const NOT_SUPPORTED = '0A000'
-/** A server that has gone silent holds nobody up: what it has prepared is looked at again. */
+/** Keeps an unresponsive server from blocking the caller. Its prepared branches are checked again later. */
 const QUERY_TIMEOUT_MS = 15_000
 
-/** The type lacks it, the client has it. */
+/** pg supports `query_timeout` per query, although its types omit it. */
 const withTimeout = (text: string, values: unknown[] = []) => ({
   text,
   values,
   query_timeout: QUERY_TIMEOUT_MS,
 })
 
-/** Two-phase commit as PostgreSQL has it. Ids hold nothing that needs to be quoted. */
+/** Two-phase commit with PostgreSQL's prepared transactions. IDs need no escaping. */
 export function preparedBranches(
   pool: () => Promise<Pool>,
   refused: (error: unknown) => never,
 ): SqlBranches & Pick<HeldConnections<CheckedOutClient>, 'releaseAll'> {
-  // All other connections of the pool may wait for the locks of a prepared branch: then it could not be finished.
+  // Keeps the connection that prepared each branch. All other connections of the pool may be waiting for the branch's
+  // locks, leaving none to finish it.
   const preparedHere = new HeldConnections<CheckedOutClient>(({ release }) => release())
   const ask = async <Row extends object>(query: ReturnType<typeof withTimeout>) => {
     const from = await pool()
@@ -100,16 +101,20 @@ function branchOn(
         release(true)
         if ((error as { code?: string }).code === NOT_SUPPORTED) throw notPreparableError(error)
         if ((error as { code?: string }).code !== NOT_ALLOWED) refused(error)
-        const advice = 'set max_prepared_transactions to as many as connections, and start the server again'
-        throw new DureError('unsupported', `this PostgreSQL prepares no transactions: ${advice}`, {
-          cause: error,
-        })
+        const advice = 'set max_prepared_transactions to the number of connections, and restart the server'
+        throw new DureError(
+          'unsupported',
+          `prepared transactions are disabled on this PostgreSQL server: ${advice}`,
+          {
+            cause: error,
+          },
+        )
       }
       release()
-      // A statement had failed, and the function went on as if nothing had happened.
+      // A statement failed, and the caller's function caught the error and continued.
       throw new DureError(
         'aborted',
-        'PostgreSQL has rolled back: a statement of the function failed, and the error was swallowed',
+        'PostgreSQL rolled the transaction back, because a statement failed and its error was caught',
       )
     },
     async rollback() {

@@ -1,11 +1,11 @@
-/** Of Node and of the server: it is away, starts, ends, or has become a replica. */
+/** Error codes of Node and the server for: unreachable, starting, shutting down, read-only, and lock conflicts. */
 const TRANSIENT_CODES =
   /^(ECONN|EPIPE|ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|EAI_AGAIN|ENOENT|08|53300|57P0|25006|40001|40P01|55P03)/
 const TRANSIENT_MESSAGES =
   /Connection terminated|timeout|Client has encountered a connection error|not queryable/i
-/** Passwords, rights, names of databases, and texts that the server does not take. */
+/** Authentication, privileges, database names, and invalid SQL or data. */
 const USER_ERROR_CODES = /^(28|3D|42|22|0A)/
-/** A name that is gone, a certificate, a user or a database: another server may still take the connection. */
+/** DNS, certificate, user and database errors. Another server may still accept the connection. */
 const REJECTED_CONNECTION_CODES = /^(ENOTFOUND|28|3D)|CERT|UNABLE_TO_VERIFY/
 
 const codeOf = (error: unknown): string =>

@@ -2,9 +2,9 @@ import { EventEmitter } from 'node:events'
 import type { Driver } from './driver.ts'
 import { type Callback, readArguments, type Statement, type StatementResult } from './statement.ts'
 
-/** What a pool lends, with the methods of a connection of mysql2. A subclass decides where statements go. */
+/** A checked-out connection with the API of a mysql2 connection. Subclasses decide where its statements go. */
 export abstract class CheckedOutConnection extends EventEmitter {
-  /** Of the pool: `mysql2/promise` asks it whether errors get the stack of their callers. */
+  /** The pool's config. `mysql2/promise` reads it to decide whether errors get their caller's stack. */
   readonly config: unknown
   readonly #driver: Driver
 
@@ -15,7 +15,7 @@ export abstract class CheckedOutConnection extends EventEmitter {
   }
 
   abstract run(statement: Statement): Promise<StatementResult>
-  /** Sends a command of mysql2 that tells its rows and errors by events. */
+  /** Sends a mysql2 command that emits its rows and errors as events. */
   abstract stream(statement: Statement, command: EventEmitter): void
   protected abstract checkIn(isToEnd: boolean): void
 
@@ -45,7 +45,7 @@ export abstract class CheckedOutConnection extends EventEmitter {
     this.query('select 1', callback ?? (() => undefined))
   }
 
-  /** As that of mysql2: a second time does nothing. */
+  /** As in mysql2, a second call does nothing. */
   release(): void {
     this.checkIn(false)
   }
@@ -94,7 +94,7 @@ export function commandOf(result: Promise<StatementResult>, callback: Callback):
       command.emit('end')
       callback(error, rows, fields)
     } catch (thrown) {
-      // It is the program's own, and uncaught as with mysql2.
+      // The application's callback threw. As in mysql2, that becomes an uncaught exception.
       process.nextTick(() => {
         throw thrown
       })
@@ -105,4 +105,4 @@ export function commandOf(result: Promise<StatementResult>, callback: Callback):
 }
 
 export const releasedError = (): Error =>
-  new Error('The connection was released to the pool, and takes no statements')
+  new Error('The connection was released to the pool and cannot run statements')

@@ -1,7 +1,7 @@
 import type { EventEmitter } from 'node:events'
 import type mysql from 'mysql2'
 
-/** What `mysql2` exports. Its types lack some of it. */
+/** The exports of `mysql2`, including some that its types omit. */
 export type Driver = typeof mysql & {
   readonly PoolConnection: { readonly prototype: { promise(promiseOf?: PromiseConstructor): unknown } }
   createQuery(options: string | object, values: unknown, callback: undefined, config: unknown): EventEmitter

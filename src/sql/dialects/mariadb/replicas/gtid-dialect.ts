@@ -3,11 +3,14 @@ import type { ProbeQueries, Row } from '../../../replicas/probe.ts'
 
 /** What differs between MariaDB and MySQL: each has its own kind of GTID. */
 export interface GtidDialect extends ProbeQueries {
-  /** After this statement the answer to a write says which change of the log it became. */
+  /** A statement that makes the server report the GTID of each write in its response. */
   readonly track: string
-  /** Where the primary is. */
+  /** A query for the primary's log position. */
   readonly primaryPosition: string
   readonly readPrimaryPosition: (row: Row) => bigint
-  /** Where the log is after this answer: undefined if nothing was committed, `ask` if only `written` can tell. */
+  /**
+   * The log position after this response: undefined if nothing was committed, `ask` if `primaryPosition` must be
+   * queried.
+   */
   readonly positionAfter: (header: ResultSetHeader) => bigint | 'ask' | undefined
 }

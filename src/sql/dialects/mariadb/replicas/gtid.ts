@@ -1,10 +1,10 @@
-/** A change in the log: which server has written it, and its number among all of its domain. */
+/** A global transaction ID: the server that wrote the transaction, and its sequence number within the domain. */
 export interface Gtid {
   readonly server: number
   readonly at: bigint
 }
 
-/** From a list such as `0-1-43,0-2-57`. Domains are logs of their own. */
+/** Parses the GTIDs of one domain from a list such as `0-1-43,0-2-57`. Each domain is an independent log. */
 export const gtidsOf = (text: unknown, domain: number): readonly Gtid[] =>
   String(text ?? '')
     .split(',')
@@ -12,5 +12,5 @@ export const gtidsOf = (text: unknown, domain: number): readonly Gtid[] =>
     .filter((parts) => parts.length === 3 && Number(parts[0]) === domain)
     .map(([, server, at]) => ({ server: Number(server), at: BigInt(at!) }))
 
-/** Up to where a server is that has followed others. */
+/** The sequence number of a domain in a GTID position, or 0 if the domain is absent. */
 export const positionIn = (text: unknown, domain: number): bigint => gtidsOf(text, domain)[0]?.at ?? 0n

@@ -5,7 +5,10 @@ import { systemOfShard } from '../../../shards/shard-map.ts'
 import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
-/** Variables that everybody may read. There is no name that all servers of a database have in common but that of the database itself. */
+/**
+ * Reads only variables that need no privileges. The database name is the only identifier that a primary and all its
+ * replicas share.
+ */
 const REPORT_SQL = `
 select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system, @@gtid_domain_id as domain, @@server_id as server, @@read_only as is_read_only,
   crc32(concat_ws('/', @@hostname, @@port, @@server_id)) as instance,
@@ -15,8 +18,9 @@ select crc32(concat(@@gtid_domain_id, '/', coalesce(database(), ''))) as system,
 const POSITION_SQL = 'select @@gtid_domain_id as domain, @@gtid_slave_pos as replayed'
 
 /**
- * MariaDB counts no epochs, so they are told from the log: that of a primary begins after the last change that another server has written. A replica does not know that number. It says whose change it has
- * got last, and which one: it belongs to the primary that has written it, or that began right after it.
+ * MariaDB has no epochs, so they are derived from the log: a primary's epoch starts after the last transaction that
+ * another server wrote. A replica does not know that number and reports only the last GTID it applied. It belongs to
+ * the primary that wrote that GTID, or whose epoch started right after it.
  */
 export function readReport(row: Row): ServerReport {
   const domain = Number(row.domain)
@@ -43,7 +47,7 @@ const latest = (gtids: readonly Gtid[]): Gtid | undefined =>
 
 const lineageOf = (writer: number | undefined, last: Gtid | undefined): readonly string[] => [
   `${writer}`,
-  // Where nothing was written yet, all are the same.
+  // Servers that have no writes yet all share one lineage.
   `${last?.server ?? 0}-${last?.at ?? 0}`,
 ]
 
@@ -52,7 +56,7 @@ export const mariadbDialect: GtidDialect = {
   readReport,
   position: POSITION_SQL,
   readPosition: ({ domain, replayed }) => positionIn(replayed, Number(domain)),
-  // It compares the numbers of a domain, whichever server is named.
+  // `master_gtid_wait` compares sequence numbers within a domain and ignores the server ID.
   wait: ({ domain }, at, waitMs) =>
     `select master_gtid_wait('${Number(domain)}-1-${BigInt.asUintN(64, at)}', ${waitMs / 1_000})`,
   track: `set session session_track_system_variables = concat(@@session_track_system_variables, ',last_gtid')`,
@@ -64,7 +68,10 @@ export const mariadbDialect: GtidDialect = {
   },
 }
 
-/** Shards on different servers often have the same name of a database. With names of their own, a write on one shard does not send reads of the others to their primaries. */
+/**
+ * Shards on different servers often use the same database name. Giving each shard its own `system` keeps a write on one
+ * shard from sending reads of the others to their primaries.
+ */
 export function dialectOfShard(shard: string): GtidDialect {
   return {
     ...mariadbDialect,

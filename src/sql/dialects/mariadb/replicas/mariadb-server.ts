@@ -5,7 +5,7 @@ import type { ServerReport } from '../../../replicas/server-table.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 import { type Rows, rowsOf } from './statement.ts'
 
-/** `read_only` lets administrators write, and a change of its own would end the replication. */
+/** `read_only` still lets administrators write, and a local write would break replication. */
 const READ_ONLY = 'set session transaction read only'
 
 export class MariadbServer extends PooledServer<PoolConnection> {
@@ -16,7 +16,7 @@ export class MariadbServer extends PooledServer<PoolConnection> {
     super(name, probe)
     this.pool = pool
     this.dialect = dialect
-    // Its answers may be older than those of the server that was there before.
+    // The server may have restarted at an earlier position.
     pool.on('connection', () => probe.resetPosition())
   }
 

@@ -6,14 +6,14 @@ import type { MariadbServer } from './mariadb-server.ts'
 import { isReadOnlyStatement } from './read-only-statement.ts'
 import { rowsOf, type Statement, type StatementResult, sendWithCallback } from './statement.ts'
 
-/** Cancelled by somebody, by the time limit of the server, or by that of the caller. */
+/** The query was killed, or hit the server's or the caller's timeout. */
 const CANCELLED = new Set([
   'ER_QUERY_INTERRUPTED',
   'ER_STATEMENT_TIMEOUT',
   'ER_QUERY_TIMEOUT',
   'PROTOCOL_SEQUENCE_TIMEOUT',
 ])
-/** A write on a server or connection that takes none. */
+/** A write on a read-only server or connection. */
 const READ_ONLY = new Set(['ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION', 'ER_OPTION_PREVENTS_STATEMENT'])
 /** Errors of the server that end the connection. */
 const CONNECTION_ENDED_CODES = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SHUTDOWN)$/
@@ -28,7 +28,7 @@ export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbSer
     return this.#readOnlyCache.of(text)
   }
 
-  /** Answers on a replica that has all that this session knows of, or on the primary. */
+  /** Runs a read on a replica that has reached the session's position, or on the primary. */
   query(statement: Statement): Promise<StatementResult> {
     return this.read<StatementResult>({
       run: (connection, done) => sendWithCallback(connection, statement, done),
@@ -64,7 +64,10 @@ export const mayCall = ({ text }: Statement): boolean => text.includes('(')
 
 export const isReadOnly = (error: unknown): boolean => READ_ONLY.has(codeOf(error))
 
-/** An error of the server leaves the connection as it was, but for those that end it; so does a mistake that mysql2 finds before it sends anything. */
+/**
+ * Whether the connection is unusable. It survives server errors, except those that close it, and errors that mysql2
+ * raises before sending anything.
+ */
 export function isBroken(error: unknown): boolean {
   const { sqlState, fatal } = error as { readonly sqlState?: unknown; readonly fatal?: unknown }
   const code = codeOf(error)

@@ -5,7 +5,7 @@ import type { GtidDialect } from './gtid-dialect.ts'
 
 const EXECUTED = 'select @@global.gtid_executed as executed'
 
-/** `uuid:1-57`: the changes that one server has written. */
+/** The executed GTID sets, one per source server, such as `uuid:1-57`. */
 const sourcesOf = ({ executed }: Row): readonly string[] =>
   String(executed).split(/,\s*/).filter(Boolean).sort()
 
@@ -15,7 +15,10 @@ const positionOf = (row: Row): bigint =>
     .flatMap((source) => source.split(/:[a-z_]\w*/).map((part) => /:(?:\d+-)?(\d+)$/.exec(part)?.[1] ?? 0))
     .reduce((sum, last) => sum + BigInt(last), 0n)
 
-/** An epoch is a primary together with all that it got from other servers. A replica belongs to it if it has exactly that from the others. */
+/**
+ * An epoch is identified by a primary and the transactions it received from other servers. A replica belongs to the
+ * epoch if it has exactly those transactions from the other servers.
+ */
 function readReport(row: Row): ServerReport {
   if (row.mode !== 'ON' || Number(row.is_ordered) !== 1) {
     throw new Error('its positions cannot be compared: set gtid_mode and replica_preserve_commit_order to ON')

@@ -21,7 +21,7 @@ export interface OpenServers {
   readonly onStatus: StatusListener
 }
 
-/** Nothing is connected yet. */
+/** Creates the servers and their pools without connecting. */
 export function openServers({
   driver,
   dialect,
@@ -49,7 +49,10 @@ export function openServers({
   return new MariadbServers(servers, { sessions, limits, onStatus })
 }
 
-/** A pool of mysql2 whose connections are those of several servers. All that it does goes through what is replaced here, so it never connects itself. */
+/**
+ * A mysql2 pool that routes statements to several servers. Every operation goes through the methods replaced here, so
+ * the pool itself never connects.
+ */
 export function routedPool(
   driver: Driver,
   servers: MariadbServers,
@@ -72,7 +75,7 @@ export function routedPool(
   })
 }
 
-/** A pool that tells the events of these databases and ends them. It is for `lending`. */
+/** A pool that forwards the events of these databases and closes them on `end`. Pass it to `delegateConnections`. */
 export function idlePool(driver: Driver, databases: readonly MariadbServers[], settings: PoolOptions): Pool {
   const pool = driver.createPool({ ...settings })
   forwardEvents(
@@ -81,7 +84,7 @@ export function idlePool(driver: Driver, databases: readonly MariadbServers[], s
     ['connection', 'acquire', 'release', 'enqueue'],
   )
   const close = () => Promise.all(databases.map((servers) => servers.close()))
-  // That of mysql2 resolves its module at each call, and a search calls it for each shard.
+  // mysql2's own `promise()` resolves its module on every call, and a search calls it once per shard.
   const PromisePool = pool.promise().constructor as new (...given: unknown[]) => ReturnType<Pool['promise']>
   pool.promise = function (promiseOf) {
     return new PromisePool(this, promiseOf)
@@ -91,7 +94,10 @@ export function idlePool(driver: Driver, databases: readonly MariadbServers[], s
   })
 }
 
-/** Makes a pool lend these connections in place of its own. `read` answers the statements that need no connection of their own. */
+/**
+ * Makes a pool hand out connections from `connect` instead of its own. `read` runs the statements that need no
+ * dedicated connection.
+ */
 export function delegateConnections(
   pool: Pool,
   connect: (config: unknown) => CheckedOutConnection,

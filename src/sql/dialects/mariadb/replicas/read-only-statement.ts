@@ -1,4 +1,4 @@
-/** What they do or tell belongs to one connection, or changes something that no table shows. */
+/** Functions that depend on connection state, or change state outside tables. */
 const CONNECTION_FUNCTIONS: ReadonlySet<string> = new Set(
   `connection_id found_rows get_lock is_free_lock is_used_lock last_insert_id last_value lastval nextval release_all_locks release_lock row_count setval`.split(
     ' ',
@@ -16,7 +16,8 @@ const WRITE_KEYWORDS: ReadonlySet<string> = new Set([
 ])
 
 /**
- * Whether a statement only reads, judged by its words. One that calls a function which writes is refused by a replica, as its connections take no writes, and goes on to the primary.
+ * Whether a statement is read-only, judged by its tokens. If it calls a function that writes, the replica's read-only
+ * connection rejects it and it is retried on the primary.
  */
 export function isReadOnlyStatement(text: string): boolean {
   let isFirst = true
@@ -27,7 +28,7 @@ export function isReadOnlyStatement(text: string): boolean {
       isFirst = false
     }
     if (word === '(' && CONNECTION_FUNCTIONS.has(before)) return false
-    // Variables belong to a connection; `replace(…)` is a function, too.
+    // User variables are connection state. `replace(…)` is also a string function.
     if (word === '' || word === ';' || word === '@') return false
     if (WRITE_KEYWORDS.has(before) && !(before === 'replace' && word === '(')) return false
     if (before === 'for' && word === 'share') return false
@@ -39,16 +40,22 @@ export function isReadOnlyStatement(text: string): boolean {
   return !isFirst && !WRITE_KEYWORDS.has(before)
 }
 
-/** In turn: blank and comments; texts in either quotes; names in quotes; words; all else. A text that does not end matches nothing. */
+/**
+ * The alternatives, in order: whitespace and comments; string literals; quoted identifiers; words; anything else. An
+ * unterminated literal does not match.
+ */
 const TOKEN =
   /(\s+|--(?=\s|$)[^\n]*|#[^\n]*|\/\*(?![!+M])(?:[^*]|\*(?!\/))*\*\/)|('(?:[^'\\]|\\[\s\S]|'')*'|"(?:[^"\\]|\\[\s\S]|"")*")|(`(?:[^`]|``)*`)|([\w$\u0080-\uffff]+)|(\/(?!\*)|[^'"`/])/iy
 
-/** Lower-case words and signs. Texts and names keep their quotes, and comments are left out; '' stands for what can't be read, such as a comment that MariaDB carries out. */
+/**
+ * Yields lower-case words and punctuation. Literals and identifiers keep their quotes, and comments are skipped. Yields
+ * '' for input that cannot be tokenized, such as an executable comment.
+ */
 export function* wordsOf(text: string): Iterable<string> {
   for (const { word } of tokensOf(text)) yield word
 }
 
-/** The same, each with the place in the text where it ends. */
+/** Like `wordsOf`, with the end offset of each token. */
 export function* tokensOf(text: string): Iterable<{ readonly word: string; readonly end: number }> {
   for (let at = 0; at < text.length; at = TOKEN.lastIndex) {
     TOKEN.lastIndex = at
@@ -56,7 +63,7 @@ export function* tokensOf(text: string): Iterable<{ readonly word: string; reado
     if (found === null) return yield { word: '', end: at }
     const [, blank, quoted, name, word, sign] = found
     if (blank !== undefined) continue
-    // A semicolon at the very end belongs to no other statement.
+    // A trailing semicolon does not start another statement.
     if (sign === ';' && text.slice(TOKEN.lastIndex).trim() === '') return
     yield { word: word?.toLowerCase() ?? sign ?? name ?? quoted!, end: TOKEN.lastIndex }
   }

@@ -17,20 +17,23 @@ import { mysqlDialect } from './mysql-dialect.ts'
 import { openServers, routedPool } from './open-servers.ts'
 
 export interface ReplicatedMariadbOptions extends ReplicaOptions {
-  /** Without it the database is a PostgreSQL. */
+  /** Required: without `kind`, `dure.databases` assumes PostgreSQL. */
   readonly kind: 'mariadb' | 'mysql'
-  /** `mariadb://user:password@host:3306/database`. After a failover the one of all these servers that leads is found. */
+  /**
+   * `mariadb://user:password@host:3306/database`. After a failover, Dure finds the new primary among all listed
+   * servers.
+   */
   readonly primary: string
-  /** What a pool of mysql2 takes besides the address, such as `connectionLimit` or `ssl`: for each server. */
+  /** mysql2 pool options other than the address, such as `connectionLimit` or `ssl`. They apply to each server. */
   readonly pool?: PoolOptions
-  /** What `import mysql2 from 'mysql2'` gives. Needed in a bundle that holds mysql2. */
+  /** The default export of `mysql2`. Required if mysql2 is bundled with the application. */
   readonly mysql2?: object
 }
 
 const CONNECT_MS = 5_000
 
 /**
- * A MariaDB or MySQL of yours on a primary and its replicas.
+ * A MariaDB or MySQL database with a primary and read replicas.
  *
  * ```ts
  * const db = dure.databases({ kind: 'mariadb', primary: 'mariadb://app@db1/shop', replicas: ['mariadb://app@db2/shop'] })
@@ -40,14 +43,18 @@ const CONNECT_MS = 5_000
  */
 export class ReplicatedMariadb implements AsyncDisposable {
   /**
-   * A pool of mysql2, for everything. Statements that only read are answered by a replica that has what their session has written; all others, and whole transactions, by the primary.
+   * A mysql2 pool for all statements. Read-only statements run on a replica that has replayed the session's writes. All
+   * other statements, and whole transactions, run on the primary.
    *
-   * Guarantee: as that of `ReplicatedDatabase`.
+   * Guarantee: read-your-writes, as for `ReplicatedDatabase`.
    */
   readonly pool: Pool
-  /** A pool of mysql2 on the primary alone. */
+  /** A mysql2 pool that uses only the primary. */
   readonly primary: Pool
-  /** A pool of mysql2 on the replicas alone, for reads that take long and may be up to `lagMs` behind. A connection keeps its replica until it is released. */
+  /**
+   * A mysql2 pool that uses only replicas, for long reads that may be up to `lagMs` stale. A connection stays on one
+   * replica until it is released.
+   */
   readonly replica: Pool
   readonly #servers: MariadbServers
 
@@ -83,12 +90,12 @@ export class ReplicatedMariadb implements AsyncDisposable {
     this.replica = routedPool(driver, this.#servers, 'replica', pool)
   }
 
-  /** Asks every server how it is, for a second at most. */
+  /** Probes every server and returns its status. Waits at most one second. */
   async status(): Promise<readonly DatabaseServer[]> {
     return this.#servers.status()
   }
 
-  /** Ends all connections. So does `end` of any of its pools. */
+  /** Closes all connections. Calling `end` on any of the pools does the same. */
   close(): Promise<void> {
     return this.#servers.close()
   }

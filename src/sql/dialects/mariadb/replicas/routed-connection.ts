@@ -6,25 +6,26 @@ import type { Driver } from './driver.ts'
 import { isBroken, isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
 import { headerOf, type Statement, type StatementResult, send } from './statement.ts'
 
-/** Bits of the status that the server sends. */
+/** Bits of the server status flags. */
 const IN_TRANSACTION = 1
 const AUTOCOMMIT = 2
 
-/** Where the statements of a connection go: each by what it does, or all to one kind of server. */
+/** Where a connection's statements go: routed one by one, or all to one kind of server. */
 export type Route = 'by-statement' | 'primary' | 'replica'
 
 /**
- * What a pool lends. It takes a connection when it has a statement to send, as libraries connect before they have one: a read borrows a replica for itself, and anything
- * else holds the primary until the connection is released, so that a transaction sees what it has done.
+ * The connection that a routed pool hands out. Libraries connect before they have a statement, so the real connection
+ * is acquired lazily. Each read borrows a replica connection. Any other statement holds a primary connection until
+ * release, so that a transaction sees its own writes.
  */
 export class RoutedConnection extends CheckedOutConnection {
   readonly #servers: MariadbServers
   readonly #route: Route
   #holding: Promise<ServerConnection<PoolConnection>> | undefined
-  /** Settled when no read of this connection runs elsewhere: a later statement must not overtake it. */
+  /** Settles when this connection has no reads in flight, so that a later statement cannot overtake them. */
   #reads: Promise<unknown> | undefined
   #isReleased = false
-  /** Whether whoever gets the connection next would write into somebody else's transaction. */
+  /** Whether a transaction may be open, which the next user of the connection would inherit. */
   #isOpen = false
 
   constructor(servers: MariadbServers, route: Route, driver: Driver, config: unknown) {
@@ -33,15 +34,15 @@ export class RoutedConnection extends CheckedOutConnection {
     this.#route = route
   }
 
-  /** Rows that come one by one keep a connection busy for as long as they are read. */
+  /** A stream occupies its connection until all rows are read, so it uses the held connection. */
   stream({ text }: Statement, command: EventEmitter): void {
     const { session } = this.#servers
     this.#hold().then(
       ({ client, report }) => {
-        // Its answer does not pass here.
+        // The response bypasses this class, so the position of a streamed write is unknown.
         if (!this.#servers.onlyReads(text))
           command.prependOnceListener('end', () => session.markInDoubt(report.system))
-        // What this returns looks like a promise, and is none.
+        // The return value has a `then` method but is not a promise.
         client.query(command as never)
       },
       (error) => command.emit('error', error),
@@ -67,14 +68,14 @@ export class RoutedConnection extends CheckedOutConnection {
         await this.#servers.pollNow()
         throw error
       }
-      // Nothing has happened yet. Behind a proxy a connection outlives the role of its server.
+      // Nothing has been written, so a retry is safe. Behind a proxy, a connection can outlive its server's role.
       this.#end(true)
       await this.#servers.pollNow()
       return this.#write(statement)
     }
   }
 
-  /** Nothing when it turns out to write, so that replicas refuse it. */
+  /** Returns undefined if the replica rejects the statement as a write. */
   #read(statement: Statement): Promise<StatementResult | undefined> {
     const result = this.#servers.query(statement).catch((error: unknown) => {
       if (isReadOnly(error)) return undefined
@@ -92,7 +93,7 @@ export class RoutedConnection extends CheckedOutConnection {
     const { client, report } = await this.#hold()
     try {
       const response = await send(client, statement)
-      // It is done, whatever becomes of the question.
+      // The write has succeeded, even if the query for its position fails.
       const at = await this.#writtenAt(client, statement, response).catch(() =>
         session.markInDoubt(report.system),
       )
@@ -104,7 +105,7 @@ export class RoutedConnection extends CheckedOutConnection {
     }
   }
 
-  /** Which change of the log the statement became, if it has committed one. */
+  /** The log position of the statement's commit, if it committed anything. */
   async #writtenAt(
     client: PoolConnection,
     statement: Statement,
@@ -117,7 +118,8 @@ export class RoutedConnection extends CheckedOutConnection {
       const at = this.#servers.dialect.positionAfter(header)
       return at === 'ask' ? this.#servers.positionOf(client) : at
     }
-    // Rows have no room for it: `insert … returning`, a procedure, several statements in one text.
+    // A response with rows carries no GTID: `insert … returning`, a procedure call, or several statements in one
+    // string.
     if (this.#isOpen || (this.#servers.onlyReads(statement.text) && !mayCall(statement))) return undefined
     return this.#servers.positionOf(client)
   }

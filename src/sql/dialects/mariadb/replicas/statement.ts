@@ -5,7 +5,7 @@ import type { Row } from '../../../replicas/probe.ts'
 export type Rows = readonly Row[]
 export type Callback = (error: Error | null, rows?: unknown, fields?: unknown) => void
 
-/** What `query` or `execute` of mysql2 was given, but for its callback. */
+/** The arguments of mysql2's `query` or `execute`, without the callback. */
 export interface Statement {
   readonly method: 'query' | 'execute'
   readonly text: string
@@ -18,14 +18,15 @@ export interface StatementResult {
   readonly fields: unknown
 }
 
-/** A text or an object, with or without values, with or without a callback. */
+/** Normalizes the overloads: a string or an object, with optional values and an optional callback. */
 export function readArguments(
   method: Statement['method'],
   options: string | { readonly sql: string },
   values: unknown,
   callback: unknown,
 ): { readonly statement: Statement; readonly callback: Callback | undefined } {
-  if (options === null || options === undefined) throw new TypeError(`${method} was given no statement`)
+  if (options === null || options === undefined)
+    throw new TypeError(`${method} was called without a statement`)
   const text = String(typeof options === 'string' ? options : options.sql)
   const found = typeof values === 'function' ? values : typeof callback === 'function' ? callback : undefined
   return {
@@ -41,13 +42,13 @@ export function sendWithCallback(
 ): void {
   const onResult = (error: Error | null, rows: unknown, fields: FieldPacket[]) =>
     error ? done(error) : done(undefined, { rows, fields })
-  // The types know each form by itself, and this passes on whichever it was given.
+  // The types declare each overload separately, and this forwards whichever one was used.
   const send = connection[method] as (...given: unknown[]) => unknown
   try {
     if (values === undefined) send.call(connection, options, onResult)
     else send.call(connection, options, values, onResult)
   } catch (error) {
-    // What mysql2 finds wrong before it sends anything.
+    // mysql2 throws synchronously for errors that it detects before sending.
     done(error)
   }
 }
@@ -59,11 +60,11 @@ export const send = (connection: Connection, statement: Statement): Promise<Stat
     )
   })
 
-/** One of our own. */
+/** Runs one of Dure's own statements and returns its rows. */
 export const rowsOf = async (connection: Connection, text: string): Promise<Rows> =>
   (await send(connection, { method: 'query', text, options: text, values: undefined }))
     .rows as RowDataPacket[]
 
-/** What the server says of a statement that has no rows. */
+/** The result header of a statement that returns no rows. */
 export const headerOf = ({ rows }: StatementResult): ResultSetHeader | undefined =>
   Array.isArray(rows) ? undefined : (rows as ResultSetHeader)

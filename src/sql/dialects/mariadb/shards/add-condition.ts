@@ -2,16 +2,17 @@ import { StatementCache } from '../../../replicas/statement-cache.ts'
 import { tokensOf } from '../replicas/read-only-statement.ts'
 import type { Statement } from '../replicas/statement.ts'
 
-/** The text before and after the place of the condition. */
+/** The SQL before and after the point where the condition is inserted. */
 type Around = readonly [before: string, after: string]
 
 const known = new StatementCache((text) => aroundCondition(text) ?? false)
 
 /**
- * The same select, which has no rows unless `condition` holds. Undefined where its place is not certain.
+ * Rewrites a select so that it returns no rows unless `condition` holds. Returns undefined if there is no safe
+ * insertion point.
  *
- * A `having` also silences aggregates, but MariaDB then chooses its index as if there were no `limit`. So a statement with a limit gets a `where`; a search takes none
- * that has both a limit and an aggregate.
+ * `having` also suppresses the rows of aggregates, but MariaDB then chooses its index as if there were no `limit`. So a
+ * statement with a limit gets a `where` instead; a search rejects statements with both a limit and an aggregate.
  */
 export function withCondition(
   { method, text, options, values }: Statement,
@@ -21,7 +22,7 @@ export function withCondition(
   if (around === false) return undefined
   const sql = around[0] + condition + around[1]
   if (typeof options === 'string') return { method, text: sql, options: sql, values }
-  // The values of an object may come from a getter of its class.
+  // `values` may be a getter on the prototype, which a spread does not copy.
   return { method, text: sql, options: { ...options, sql, values: (options as Statement).values }, values }
 }
 
@@ -29,7 +30,7 @@ function aroundCondition(text: string): Around | undefined {
   const ends = outermostWords(text)
   if (ends === undefined) return undefined
   const endBefore = (...words: string[]) => ends.find((_, i) => words.includes(ends[i + 1]?.word ?? ''))?.end
-  // A value may bring a comment that reaches to the end of its line.
+  // An interpolated value may contain a line comment, so the condition starts on a new line.
   if (!ends.some(({ word }) => word === 'limit')) {
     const at = endBefore('order') ?? ends.at(-1)!.end
     return [`${text.slice(0, at)}\nhaving `, ` ${text.slice(at)}`]
@@ -44,11 +45,14 @@ function aroundCondition(text: string): Around | undefined {
   return [before, ` ${text.slice(at)}`]
 }
 
-/** Outside of brackets, with where each ends. A word after a dot is a name, and is given as the dot. */
+/**
+ * The tokens outside parentheses, with their end offsets. A word after a dot is an identifier, and is returned as the
+ * dot.
+ */
 function outermostWords(
   text: string,
 ): readonly { readonly word: string; readonly end: number }[] | undefined {
-  // Where a text in quotes ends would depend on sql_mode.
+  // With a backslash, the end of a string literal depends on sql_mode.
   if (text.includes('\\')) return undefined
   const found = []
   let [depth, before] = [0, '']

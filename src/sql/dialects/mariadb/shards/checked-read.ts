@@ -4,13 +4,13 @@ import { isBroken, type MariadbServers, mayCall } from '../replicas/mariadb-serv
 import { type Rows, rowsOf, type Statement, type StatementResult, send } from '../replicas/statement.ts'
 
 export interface CheckedResult extends StatementResult {
-  /** What the check found after the read. Without a row the read may have found too little. */
+  /** The row returned by the ownership check after the read. If there is none, the read may have missed rows. */
   readonly check: Row | undefined
-  /** The connection that has answered. It is back in its pool. */
+  /** The connection that ran the read. It has already been returned to its pool. */
   readonly connection: PoolConnection
 }
 
-/** Reads, and then asks the same connection whether the rows are still there. */
+/** Runs a read, then checks on the same connection that the shard still owns the rows. */
 export async function readAndCheck(
   connection: PoolConnection,
   statement: Statement,
@@ -23,13 +23,13 @@ export async function readAndCheck(
   return { rows, fields, check: found, connection }
 }
 
-/** Lets `read` send the statement on a server that may answer it. */
+/** Calls `read` with a connection to a server that may serve the statement. */
 export function readOnShard(
   servers: MariadbServers,
   statement: Statement,
   read: (connection: PoolConnection) => Promise<CheckedResult>,
 ): Promise<CheckedResult> {
-  // A primary would let a function write, and no lock would keep the slot meanwhile.
+  // On the primary a function could write without holding the slot lock, so the transaction is read-only.
   const readOnly = async (connection: PoolConnection): Promise<CheckedResult> => {
     await rowsOf(connection, 'start transaction read only')
     const result = await read(connection).catch(async (error: unknown) => {
@@ -46,7 +46,10 @@ export function readOnShard(
   })
 }
 
-/** With its option `pipelining`, mysql2 sends a second statement in the next tick, without waiting for the first answer. Both go in one packet here. */
+/**
+ * With the `pipelining` option, mysql2 sends a second statement in the next tick without waiting for the first
+ * response. This sends both in one packet.
+ */
 function sendPipelined(
   connection: PoolConnection,
   statement: Statement,

@@ -4,14 +4,17 @@ import { wordsOf } from '../replicas/read-only-statement.ts'
 
 const setOf = (words: string): ReadonlySet<string> => new Set(words.split(/\s+/))
 
-/** The one collation whose equality and order are those of the bytes: the others ignore case, accents or blanks at the end. */
+/** The only collation that compares bytewise. The others ignore case, accents or trailing spaces. */
 export const EXACT = 'utf8mb4_nopad_bin'
 
 export const AGGREGATES = setOf(
   'avg bit_and bit_or bit_xor count group_concat json_arrayagg json_objectagg max min std stddev stddev_pop stddev_samp sum var_pop var_samp variance',
 )
 
-/** What may stand before a bracket: words of the language, and functions of one row. Only administrators can see whether a stored function is an aggregate. */
+/**
+ * Words allowed before a parenthesis: keywords and scalar functions. Stored functions are excluded, because only
+ * administrators can see whether one is an aggregate.
+ */
 const SCALAR_FUNCTIONS = setOf(
   `all and any as between binary by case char datetime decimal distinct div else exists from in index interval is join key like mod not on or regexp rlike select some then using when where xor
   abs ascii bit_length cast ceil ceiling char_length character_length coalesce concat concat_ws conv convert convert_tz crc32 curdate current_date current_timestamp date date_add date_format
@@ -22,7 +25,7 @@ const SCALAR_FUNCTIONS = setOf(
   unix_timestamp upper utc_date utc_timestamp week weekday year yearweek`,
 )
 
-/** Other names for what is refused, and words that would hide the parts of a statement. */
+/** Synonyms of unsupported constructs, and keywords that would prevent splitting a statement into clauses. */
 const NEVER =
   /^(distinctrow|unique|minus|rollup|rownum|procedure|for|high_priority|sql_(\w+_result|(no_)?cache))$/
 
@@ -44,8 +47,8 @@ function refine(plan: MergePlan, select: Select): MergePlan {
   checkWords(words)
   if ((clauses.get('limit')?.length ?? 0) > 1)
     refuseMerge(
-      '"limit" with an offset works on the rows of one shard',
-      'go on after the last row by a condition',
+      '"limit" with an offset applies to each shard separately',
+      'paginate with a condition on the last row',
     )
   for (const term of clauses.get('order') ?? []) {
     const column = /^(asc|desc)$/.test(term.at(-1)!) ? term.slice(0, -1) : term
@@ -57,7 +60,7 @@ function refine(plan: MergePlan, select: Select): MergePlan {
     )
   }
   checkGrouped(select)
-  // A star shifts the places of what follows it.
+  // A `*` shifts the positions of the columns after it.
   const star = selected.findLastIndex((term) => term.at(-1) === '*')
   const exact = selected.flatMap((term, i) => {
     if (term.slice(-2).join(' ') !== `collate ${EXACT}`) return []
@@ -72,26 +75,25 @@ function checkWords(words: Words): void {
     const before = words[i - 1]
     const isModifier = /^(all|straight_join)$/.test(word) && /^(select|distinct)$/.test(before ?? '')
     if (isModifier || (before !== '.' && NEVER.test(word)))
-      refuseMerge(`the statement has "${word}"`, 'leave it out, or do it with the merged rows')
+      refuseMerge(`the statement has "${word}"`, 'remove it, or apply it to the merged rows')
     if (words[i + 1] !== '(' || !/^["\w$\u0080-\uffff]/.test(word)) continue
     if (before !== '.' && (SCALAR_FUNCTIONS.has(word) || AGGREGATES.has(word))) continue
     refuseMerge(
-      `${word}() is not known to work on one row alone`,
+      `${word}() is not a known scalar function`,
       'select its arguments, and compute with the merged rows',
     )
   }
 }
 
-/** MariaDB takes a column that is not grouped from any row of the group, so each shard would choose its own. */
+/** MariaDB takes an ungrouped column from an arbitrary row of the group, so shards could choose different values. */
 function checkGrouped({ clauses, names, combine, columnOf }: Select): void {
   const groups = clauses.get('group')
   if (combine === undefined) return
   if (groups === undefined && Object.keys(combine).length === 0) {
     if (clauses.get('select')?.[0]?.[0] === 'distinct') return
-    refuseMerge('combine would make one row of equal ones, and the statement does not', 'select distinct')
+    refuseMerge('combine would merge equal rows, but the statement keeps them', 'select distinct')
   }
   const grouped = new Set(groups?.map(columnOf))
   const loose = names.find((name) => !grouped.has(name) && !Object.hasOwn(combine, name))
-  if (loose !== undefined)
-    refuseMerge(`${loose} is neither grouped nor an aggregate`, 'name it in "group by"')
+  if (loose !== undefined) refuseMerge(`${loose} is neither grouped nor an aggregate`, 'add it to "group by"')
 }

@@ -30,7 +30,7 @@ const BATCH_ROWS_MAX = 20_000
 
 type Tables = readonly ShardedTable[]
 
-/** The rows of one attempt of a move, as they are staged on the target. */
+/** The rows that one attempt of a move has staged on the target. */
 export interface StagedRows {
   readonly name: string
   parts: number
@@ -85,7 +85,10 @@ async function countOrphans(runSql: RunSql, { child, parent, columns }: ForeignK
   return Number(row!.count)
 }
 
-/** The table with a condition, for one range of ids at a time. Ids are compared by their bytes: 'Kim' and 'kim' have different slots, and are equal in most collations. */
+/**
+ * Yields a table-and-condition SQL fragment for each range of IDs. IDs are compared bytewise: 'Kim' and 'kim' have
+ * different slots but are equal in most collations.
+ */
 async function* pagesOf(
   runSql: RunSql,
   { name, key, literalOf }: ShardedTable,
@@ -155,7 +158,7 @@ export interface InsertOptions {
   /** The target, where the rows are staged. */
   readonly staging: RunSql
   readonly copy: StagedRows
-  /** Undefined if the move has recorded none; the staged rows are then the reference. */
+  /** Undefined if the move recorded no digests; the staged rows are then the reference. */
   readonly digests: Digests | undefined
 }
 
@@ -176,7 +179,7 @@ export async function insertStagedRows(
     if (part === undefined)
       throw new DureError(
         'invalid',
-        `a part of the rows staged on ${moving.to} is gone: check the address, and whether that database has lost writes`,
+        `some rows staged on ${moving.to} are missing: check the address, and whether that database has lost writes`,
       )
     checkStagedTables([part.into_table!], tables)
     const { name, columns } = tables.find((table) => table.name === part.into_table)!

@@ -11,7 +11,10 @@ import { checkMovable, type RunSql, readTables } from './sharded-tables.ts'
 
 const LOCK_SECONDS_MAX = 10
 
-/** Rows must arrive as they left, whatever the settings of the servers are. An application may have left a transaction open. */
+/**
+ * Fixed session settings, so that rows are copied exactly however the servers are configured. The lock timeout guards
+ * against a transaction that the application left open.
+ */
 const SETTINGS = `set names utf8mb4, session sql_mode = 'STRICT_ALL_TABLES,NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES', time_zone = '+00:00', autocommit = 1,
   foreign_key_checks = 1, unique_checks = 1, check_constraint_checks = 1, sql_auto_is_null = 0, sql_big_selects = 1, sql_quote_show_create = 1, max_statement_time = 0,
   completion_type = 'NO_CHAIN', sql_select_limit = 18446744073709551615, sql_safe_updates = 0, innodb_lock_wait_timeout = ${LOCK_SECONDS_MAX}, @dure_moving = 1`
@@ -23,7 +26,7 @@ export async function sqlRunner(connection: Connection): Promise<RunSql> {
     return (await send(connection, { method: 'query', text, options, values: undefined })).rows
   }) as RunSql
   await runSql(SETTINGS)
-  // It sees what the writers that it waited for have committed, and locks no gaps.
+  // At `read committed` the move sees the commits of the writers it waited for, and takes no gap locks.
   await runSql('set session transaction isolation level read committed')
   return runSql
 }
@@ -79,7 +82,7 @@ export async function recoverMove(
   moving: MoveContext,
 ): Promise<void> {
   const [from, to] = [await sqlRunner(leaving), await sqlRunner(arriving)]
-  // Rows return to where they were, in any order.
+  // Disabling the checks lets rows be restored in any order.
   await from('set session foreign_key_checks = 0')
   const left = await lockState(from)
   await lockState(to)

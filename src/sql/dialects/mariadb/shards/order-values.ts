@@ -8,15 +8,15 @@ import type { ShardResult } from '../../../shards/shard-result.ts'
 import { EXACT } from './grammar.ts'
 
 export interface MariadbShardResult extends ShardResult<FieldPacket> {
-  /** As `isUnchangedSql` tells it; it may be empty if no field is a timestamp. */
+  /** The time zone as reported by `isUnchangedSql`. May be empty if no field is a timestamp. */
   readonly serverZone: string
-  /** Whether mysql2 makes dates in the time zone of this process. */
+  /** Whether mysql2 creates dates in the local time zone of this process. */
   readonly isLocalTime: boolean
 }
 
 type Kind = 'integer' | 'decimal' | 'double' | 'time' | 'bytes' | 'text'
 
-/** By the numbers that the protocol gives its types. */
+/** Keyed by the protocol's column type codes. */
 const KINDS: ReadonlyMap<number | undefined, Kind> = new Map([
   ...[1, 2, 3, 8, 9, 13].map((type) => [type, 'integer'] as const),
   ...[0, 246].map((type) => [type, 'decimal'] as const),
@@ -28,10 +28,10 @@ const BINARY = 63
 const ENUM_OR_SET = 256 | 2048
 /** A `double` with fewer decimals is rounded when it is sent. */
 const ALL_DECIMALS = 31
-/** MariaDB sorts by the beginning of longer values (`max_sort_length`). */
+/** MariaDB sorts longer values by a prefix only (`max_sort_length`). */
 const SORTED_BYTES_MAX = 1_020
 
-/** The server shows it in the time zone of the connection. */
+/** The server renders a timestamp in the connection's time zone. */
 export const isTimestamp = ({ columnType }: FieldPacket): boolean => columnType === 7
 
 function kindOf({ columnType, characterSet, flags, decimals }: FieldPacket): Kind | undefined {
@@ -58,12 +58,15 @@ export function checkValues(
       const result = results[i]!
       const field = fieldOf(result, column)
       if (field === undefined || !isOfOneType(field, model))
-        refuseMerge(`there is no column ${column} of one type in all results`, 'select it under this name')
+        refuseMerge(
+          `column ${column} is missing from a result, or its type differs between shards`,
+          'select it under this name',
+        )
       const kind = checkField(field, plans[i]!)
       const { serverZone } = result
       if (isTimestamp(field) && (shifts(serverZone) || serverZone !== first.serverZone)) {
         refuseMerge(
-          `the timestamp ${column} is shown in a time zone that has summer time, or differs between shards`,
+          `the timestamp ${column} is rendered in a time zone that has daylight saving time, or differs between shards`,
           `select unix_timestamp(${column}), or give all servers the time_zone '+00:00'`,
         )
       }
@@ -91,7 +94,7 @@ function checkField(field: FieldPacket, { binary, divides }: MergePlan): Kind {
     )
   }
   if ((kind === 'text' || kind === 'bytes') && columnLength > SORTED_BYTES_MAX)
-    refuseMerge(`${name} may be so long that MariaDB sorts by its beginning`, `select left(${name}, 255)`)
+    refuseMerge(`${name} may be so long that MariaDB sorts it by a prefix only`, `select left(${name}, 255)`)
   if (kind === 'decimal' && divides)
     refuseMerge(`the statement divides, so each shard may have rounded ${name}`, 'divide in the merged rows')
   return kind
@@ -99,15 +102,22 @@ function checkField(field: FieldPacket, { binary, divides }: MergePlan): Kind {
 
 function checkValue(value: unknown, { name, decimals }: FieldPacket, kind: Kind, isShifting: boolean): void {
   if (value === undefined)
-    refuseMerge(`the rows have no ${name}`, 'give the column the same name in the statement and in the rows')
+    refuseMerge(
+      `the rows have no column ${name}`,
+      'give the column the same name in the statement and in the rows',
+    )
   if (typeof value === 'number' && kind === 'decimal')
-    refuseMerge(`the decimal ${name} came as a number, which may be rounded`, 'leave decimalNumbers out')
+    refuseMerge(
+      `the decimal ${name} was returned as a number, which may be rounded`,
+      'remove the decimalNumbers option',
+    )
   if (typeof value === 'number' && kind === 'integer' && !Number.isSafeInteger(value))
-    refuseMerge(`mysql2 has rounded ${name} to ${value}`, 'give pool: { supportBigNumbers: true }')
+    refuseMerge(`mysql2 has rounded ${name} to ${value}`, 'set pool: { supportBigNumbers: true }')
   if (!(value instanceof Date)) return
-  // A Date has no microseconds and no hour that summer time skips. mysql2 makes a day of 1899, or no date, of '0000-00-00'.
+  // A Date has no microseconds and cannot represent the hour skipped by daylight saving time. mysql2 converts
+  // '0000-00-00' to a day in 1899 or an invalid date.
   if (decimals > 3 || isShifting || !(value.getFullYear() >= 1900))
-    refuseMerge(`a Date may not hold ${name} exactly`, 'give pool: { dateStrings: true }')
+    refuseMerge(`a Date may not hold ${name} exactly`, 'set pool: { dateStrings: true }')
 }
 
 function shifts(serverZone: string): boolean {
@@ -129,15 +139,15 @@ const compareOthers = (one: unknown, other: unknown): number =>
     ? Buffer.compare(one, other)
     : compareValues(one, other)
 
-/** For results that have passed `checkValues`. */
+/** Comparison rules for results that have passed `checkValues`. */
 export const mariadbValues: ValueRules<MariadbShardResult> = {
-  // A double is one group by its value, and its text may have an exponent.
+  // Doubles are grouped by value instead of as decimal strings, because their string form may have an exponent.
   isNumber: (field) => isNumber(field) && kindOf(field) !== 'double',
   comparatorFor({ column, isDescending }, results) {
     const compare = isNumber(fieldOf(results[0]!, column)!) ? compareDecimals : compareOthers
     const sign = isDescending ? -1 : 1
     return ({ [column]: one }, { [column]: other }) => {
-      // Null counts as the smallest.
+      // MariaDB sorts null first.
       if (one === null || other === null) return one === other ? 0 : sign * (one === null ? -1 : 1)
       return sign * compare(one, other)
     }

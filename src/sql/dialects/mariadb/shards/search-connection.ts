@@ -12,7 +12,7 @@ import { readForSearch } from './search-read.ts'
 /** One search on one shard. */
 export interface Search {
   readonly servers: MariadbServers
-  /** The version of the map at which the shard last got or lost slots. */
+  /** The map version at which the shard last gained or lost slots. */
   readonly version: number
   readonly statements: Omit<MariadbShardResult, 'rows' | 'shard'>[]
   hasMoved: boolean
@@ -21,10 +21,10 @@ export interface Search {
 const onlyReads = (): DureError =>
   new DureError(
     'invalid',
-    'this pool takes only what certainly reads, and no stream: write by on(id), or by each',
+    'this pool accepts only read-only statements and no streams: write through on(id) or each',
   )
 
-/** Only reads, and notes each statement for the merge. */
+/** Runs a statement if it is read-only, and records it for the merge. */
 export async function runInSearch(search: Search, statement: Statement): Promise<StatementResult> {
   const { servers, version, statements } = search
   if (!servers.onlyReads(statement.text)) throw onlyReads()
@@ -35,7 +35,8 @@ export async function runInSearch(search: Search, statement: Statement): Promise
     throw new DureError('unavailable', 'rows have moved to another shard', { retryable: true })
   }
   const options = statement.options as { readonly values?: unknown; readonly timezone?: string }
-  // `query` writes its values into the text, and they may be names. The two differ in which values they prefer.
+  // `query` interpolates its values into the SQL, where they may be identifiers. `query` and `execute` also differ in
+  // which of the two value lists takes precedence.
   const usesTextProtocol = statement.method === 'query'
   const values = usesTextProtocol
     ? (statement.values ?? options.values)
@@ -50,7 +51,7 @@ export async function runInSearch(search: Search, statement: Statement): Promise
   return result
 }
 
-/** What the pool of a search lends. */
+/** The connection that a search's pool hands out. */
 export class SearchConnection extends CheckedOutConnection {
   readonly #search: Search
 

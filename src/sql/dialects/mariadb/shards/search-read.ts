@@ -6,13 +6,14 @@ import { type CheckedResult, readAndCheck } from './checked-read.ts'
 import { isTimestamp } from './order-values.ts'
 import { isUnchangedCondition, isUnchangedSql } from './shard-schema.ts'
 
-/** What `isUnchangedSql` found last on each connection that has shown a timestamp. */
+/** The latest result of `isUnchangedSql` on each connection that has returned a timestamp. */
 const zones = new WeakMap<PoolConnection, Row>()
 const NO_ZONE: Row = { zone: '' }
 
 /**
- * One statement of a search, with the proof that the shard has not changed since `version`. The proof travels inside it as a condition, so rows come only if it holds.
- * A second query is needed when no rows come, and for the first timestamps on a connection, whose time zone is not known yet.
+ * Runs one statement of a search and verifies that the shard's slots have not changed since `version`. The check is
+ * embedded as a condition, so any returned row proves it. A second query is needed if no rows are returned, and for the
+ * first timestamps on a connection, whose time zone is not known yet.
  */
 export async function readForSearch(
   connection: PoolConnection,
@@ -32,7 +33,9 @@ export async function readForSearch(
   return isOtherZone ? readForSearch(connection, statement, version) : { rows, fields, check, connection }
 }
 
-/** Such a statement has not run. It is sent again as it was written, so that an error tells of the program's own text. */
+/**
+ * A malformed statement has not run. It is sent again unmodified, so that the error quotes the application's own SQL.
+ */
 function unlessMalformed(error: unknown): StatementResult | undefined {
   if ((error as { readonly sqlState?: string }).sqlState?.startsWith('42')) return undefined
   throw error

@@ -6,8 +6,9 @@ import { rowsOf } from '../replicas/statement.ts'
 import { hexOf, type RunSql } from './sharded-tables.ts'
 
 /**
- * What a shard knows of itself. Every slot has a row, so that a lock never falls into a gap: `since` is the version of the map with which it came, and null while it is
- * elsewhere. `state` names the copy of the rows that left last. `staged` holds rows that arrive, until their slots do.
+ * Dure's tables on each shard. Every slot has a row, so that locking one never takes a gap lock; `since` is the map
+ * version at which the slot arrived, or null while another shard owns it. `state` identifies the staged copy of the
+ * rows that left last. `staged` holds incoming rows until the shard owns their slots.
  */
 const TABLES = [
   'dure_shards_slot (slot int primary key, since bigint)',
@@ -39,7 +40,7 @@ export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'posit
   return { version: Number(rows[0].version), slots, departure: await readDeparture(runSql) }
 }
 
-/** Makes our tables once. The slots are those that the map gives to this shard when it is new. */
+/** Creates Dure's tables unless they exist. A new shard starts with the slots that the map assigns to it. */
 export async function createShard(connection: Connection, map: ShardMap, shard: string): Promise<void> {
   const runSql = (text: string) => rowsOf(connection, text)
   const isMade = await runSql('select 1 from dure_shards_state').then(
@@ -54,7 +55,7 @@ export async function createShard(connection: Connection, map: ShardMap, shard: 
   )
   await runSql('start transaction')
   try {
-    // A second process waits here for the first one, and finds the row.
+    // A concurrent process blocks here until the first commits, then fails with a duplicate key.
     await runSql(`insert into dure_shards_state (only_one, version) values (1, ${map.changedAt[shard] ?? 0})`)
     await runSql(`insert into dure_shards_slot values ${slots.join()}`)
     await runSql('commit')
@@ -64,19 +65,28 @@ export async function createShard(connection: Connection, map: ShardMap, shard: 
   }
 }
 
-/** A row while the shard has the slot, and has had it since that version of the map: a slot that has just come back may have been away during the read. */
+/**
+ * Returns a row if the shard has owned the slot continuously since that map version. A slot that has just moved back
+ * may have been absent during the read.
+ */
 export const hasSlotSql = (slot: number, version: number): string =>
   `select 1 from dure_shards_slot where slot = ${slot} and since <= ${version}`
 
-/** The same, and the slot stays until the transaction has ended. */
+/** Like `hasSlotSql`, and locks the slot against moves until the transaction ends. */
 export const lockSlotSql = (slot: number, version: number): string =>
   `${hasSlotSql(slot, version)} lock in share mode`
 
-/** A row while the shard has got and lost nothing since that version of the map. It tells what time the connection shows at midnight UTC in January and in July. */
+/**
+ * Returns a row if the shard has not gained or lost slots since that map version. The row identifies the connection's
+ * time zone by the local time of midnight UTC in January and in July.
+ */
 export const isUnchangedSql = (version: number): string =>
   `select concat(time(from_unixtime(1736899200)), ' ', time(from_unixtime(1752537600)), ' ', day(from_unixtime(1736899200))) as zone,
     crc32(@@time_zone) as zone_sum from dure_shards_state where version = ${version}`
 
-/** The same as a condition for another statement, which also fails if the time zone has changed. MariaDB computes it once, in the snapshot of that statement. */
+/**
+ * `isUnchangedSql` as a condition for another statement; it is also false if the time zone has changed. MariaDB
+ * evaluates it once, in that statement's snapshot.
+ */
 export const isUnchangedCondition = (version: number, zoneSum: number | undefined): string =>
   `(select version from dure_shards_state) = ${version}${zoneSum === undefined ? '' : ` and crc32(@@time_zone) = ${zoneSum}`}`

@@ -32,16 +32,16 @@ import { SlotConnection } from './slot-connection.ts'
 export interface ShardedMariadbOptions
   extends Omit<ReplicatedMariadbOptions, 'kind' | 'primary' | 'replicas'> {
   readonly kind: 'mariadb'
-  /** By names that stay: an address, or a primary with replicas. */
+  /** The shards by name, each a URL or a primary with replicas. Names must not change. */
   readonly shards: Readonly<Record<string, string | Pick<ReplicatedMariadbOptions, 'primary' | 'replicas'>>>
-  /** The name of the map in the store, for programs that have several; `default` by default. */
+  /** The name of the shard map in the store, for applications that have several (default `default`). */
   readonly name?: string
 }
 
 type Run = (pool: Pool, shard: string) => PromiseLike<object>
 
 /**
- * Rows spread over several MariaDB by an id.
+ * Rows sharded by ID across several MariaDB databases.
  *
  * ```ts
  * const shop = dure.databases({ kind: 'mariadb', shards: { a: 'mariadb://app@db1/shop', b: 'mariadb://app@db2/shop' } })
@@ -53,13 +53,13 @@ export class ShardedMariadb implements AsyncDisposable {
   readonly #databases: ReadonlyMap<string, ReplicatedMariadb>
   readonly #router: ShardRouter
   readonly #driver: Driver
-  /** The pools of ids and searches inherit from it. */
+  /** The prototype of the pools created for `on` and `search`. */
   readonly #pool: Pool
   readonly #pools = new Map<number, Pool>()
 
   constructor(options: ShardedMariadbOptions, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
-      primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
+      primary: 'set it for each shard: { shards: { a: { primary, replicas } } }',
     })
     if (options.kind !== 'mariadb')
       throw new DureError(
@@ -104,9 +104,11 @@ export class ShardedMariadb implements AsyncDisposable {
   }
 
   /**
-   * The shard that has this id, as a pool of mysql2. It takes statements about rows, and transactions; definitions, `call` and `set` are refused as `invalid`.
+   * A mysql2 pool for the shard that owns this ID. It accepts row statements and transactions; DDL, `call` and `set`
+   * are rejected as `invalid`.
    *
-   * Guarantee: a statement is answered where the rows of the id are, also while they move to another shard. A transaction is about one id.
+   * Guarantee: a statement runs on the shard that holds the ID's rows, even while they move. A transaction covers one
+   * ID.
    */
   on(id: string | number | bigint): { readonly pool: Pool } {
     const slot = checkedSlotOf(id)
@@ -124,9 +126,10 @@ export class ShardedMariadb implements AsyncDisposable {
   }
 
   /**
-   * Asks all shards, and merges what they say. The function is called for each of them, and may run again. It returns what mysql2 gives, or the rows.
+   * Queries all shards and merges the results (scatter-gather). `run` is called for each shard and may be called again.
+   * It returns mysql2's result, or the rows.
    *
-   * Guarantee: as that of `search` of `ShardedDatabase`.
+   * Guarantee: the same as for `ShardedDatabase.search`.
    */
   search<Row extends object = RowDataPacket>(
     run: (pool: Pool, shard: string) => PromiseLike<readonly [unknown, readonly FieldPacket[]]>,
@@ -152,15 +155,16 @@ export class ShardedMariadb implements AsyncDisposable {
     return mergeRows(asked, options, plans[0]!, mariadbValues)
   }
 
-  /** Runs a function for each shard, one after another: for their tables, and all else that each needs. */
+  /** Calls `run` for each shard in sequence, for example to migrate its schema. */
   async each(run: (database: ReplicatedMariadb, shard: string) => unknown): Promise<void> {
     for (const [shard, database] of this.#databases) await run(database, shard)
   }
 
   /**
-   * Gives each shard its share: call it after a new one was named. `tables` says by which column each table is spread, and `without` names shards that are to be empty.
+   * Distributes the slots evenly over the shards; call it after adding one. `tables` names the shard key column of each
+   * table, and `without` lists shards to drain.
    *
-   * Guarantee: as that of `rebalance` of `ShardedDatabase`. The tables must be InnoDB.
+   * Guarantee: the same as for `ShardedDatabase.rebalance`. The tables must be InnoDB.
    */
   async rebalance(
     tables: ShardTables,
@@ -208,7 +212,7 @@ export class ShardedMariadb implements AsyncDisposable {
       const rows = isPair ? result[0] : 'rows' in result ? result.rows : result
       return { shard, rows, text, values, fields, serverZone, isLocalTime }
     } catch (error) {
-      // Libraries wrap what a pool throws.
+      // Checks a flag instead of the error, because libraries wrap what a pool throws.
       if (search.hasMoved) return undefined
       throw error
     }
@@ -218,7 +222,7 @@ export class ShardedMariadb implements AsyncDisposable {
   async #refuseShadowed(shard: string, grouped: GroupAliases): Promise<void> {
     const text =
       'select lower(column_name) as name from information_schema.columns where lower(table_name) in (?)'
-    // No table is called as a text in quotes, and the catalogue can't be compared with one that has an emoji.
+    // A string literal is never a table name, and comparing the catalog with one that contains an emoji fails.
     const words = grouped.sources.filter((word) => !word.startsWith("'"))
     const [rows] = await this.#databases
       .get(shard)!
@@ -244,7 +248,7 @@ export class ShardedMariadb implements AsyncDisposable {
     return dialect.readReport((await rowsOf(connection, dialect.report))[0]!).position
   }
 
-  /** The connection is ended afterwards, with its settings and whatever is open on it. */
+  /** Closes the connection afterwards, which discards its settings and any open transaction. */
   async #onPrimary<Result>(
     shard: string,
     run: (connection: PoolConnection) => Promise<Result>,

@@ -2,22 +2,22 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { checkTablesNamed, type ShardTables } from '../../../shards/shard-options.ts'
 import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 
-/** Sends a statement of a move. Every value of its rows is a text, or null. */
+/** Runs a statement of a move. Every returned value is a string or null. */
 export type RunSql = (
   text: string,
 ) => Promise<readonly Readonly<Record<string, string | null>>[] & { readonly affectedRows?: number }>
 
 export interface ShardedTable {
   readonly name: string
-  /** Quoted. */
+  /** The quoted shard key column. */
   readonly key: string
-  /** Writes an id as a value that an index of the key can look up. */
+  /** Formats an ID as a literal that can use an index on the key. */
   readonly literalOf: (id: string) => string
-  /** Quoted, and without those that MariaDB computes. */
+  /** The quoted column list, without generated columns. */
   readonly columns: string
-  /** An expression that gives a row as the values of an insert, or null if that is too long for the server. */
+  /** An expression that renders a row as the values of an insert, or null if that exceeds the server's size limit. */
   readonly content: string
-  /** What must be the same on both shards. */
+  /** A description of the schema, which must be equal on both shards. */
   readonly shape: string
 }
 
@@ -27,10 +27,10 @@ export const hexOf = (text: string): string => `x'${Buffer.from(text).toString('
 const INTERNAL_TABLES = /^dure_/
 const INTEGER = /^(tiny|small|medium|big)?int$/
 
-/** For each type an expression whose text, read by an insert, is the same value. */
+/** For each type, an expression that renders a value as a literal that inserts without loss. */
 const WRITERS: readonly (readonly [RegExp, (column: string) => string])[] = [
   [/^((tiny|small|medium|big)?int|decimal|year)$/, (column) => column],
-  // The text of a float has six digits only.
+  // A float is rendered with only six digits, so it is cast to double.
   [/^(float|double)$/, (column) => `concat('''', cast(${column} as double), '''')`],
   [/^(bit|enum|set)$/, (column) => `cast(${column} + 0 as unsigned)`],
   [/^(date|time|datetime|timestamp|uuid|inet4|inet6)$/, (column) => `concat('''', ${column}, '''')`],
@@ -46,10 +46,10 @@ function refuse(found: string): never {
 
 export interface ForeignKey {
   readonly name: string
-  /** With its database, if that is another one. */
+  /** The referencing table, qualified if it is in another database. */
   readonly child: string
   readonly parent: string
-  /** Quoted. */
+  /** Pairs of quoted column names. */
   readonly columns: readonly (readonly [child: string, parent: string])[]
 }
 
@@ -94,7 +94,7 @@ export async function checkMovable(
   ])
 }
 
-/** The tables that are spread. Every table must be named. */
+/** Reads the schemas of the sharded tables. `tables` must list every table of the database. */
 export async function readTables(runSql: RunSql, tables: ShardTables): Promise<readonly ShardedTable[]> {
   const found =
     await runSql(`select table_name as name, table_type as type, engine from information_schema.tables
@@ -111,7 +111,7 @@ export async function readTables(runSql: RunSql, tables: ShardTables): Promise<r
     if (key === null) return []
     const { type, engine } = found.find((each) => each.name === name)!
     if (engine !== 'InnoDB')
-      refuse(`${name} is a table of ${engine}, and a move needs transactions: alter it to InnoDB`)
+      refuse(`${name} uses the ${engine} engine, but a move needs transactions: alter it to InnoDB`)
     if (type !== 'BASE TABLE')
       refuse(`${name} is system-versioned, and its history can't move: drop the versioning`)
     const columns = all.filter(({ owner }) => owner === name)
@@ -121,7 +121,7 @@ export async function readTables(runSql: RunSql, tables: ShardTables): Promise<r
     const isInteger = INTEGER.test(by.type!) && !by.whole!.includes('zerofill')
     if (!isInteger && !/^((var)?char|uuid)$/.test(by.type!))
       refuse(
-        `${name} is spread by ${key}, which is ${by.whole}: an id must be an integer, a char, a varchar or a uuid`,
+        `${name} is sharded by ${key}, which is ${by.whole}: an id must be an integer, a char, a varchar or a uuid`,
       )
     const stored = columns.filter(({ computed }) => computed === 'NEVER')
     const values = stored.map((column) => {

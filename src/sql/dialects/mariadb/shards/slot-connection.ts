@@ -16,28 +16,31 @@ export interface Slot {
   readonly serversOf: (shard: string) => MariadbServers
 }
 
-/** `doubted`: a statement has failed, and may have taken the transaction with it. `lost`: it has. */
+/** `doubted`: a statement failed, which may have rolled the transaction back. `lost`: it was rolled back. */
 type Transaction = 'none' | 'open' | 'doubted' | 'lost'
 
 const own = (text: string): Statement => ({ method: 'query', text, options: text, values: undefined })
 
-/** With `innodb_snapshot_isolation` the lock of a slot that has moved since the snapshot fails, and the transaction has to begin anew. */
+/**
+ * With `innodb_snapshot_isolation`, locking a slot that has moved since the snapshot fails, and the transaction must
+ * restart.
+ */
 function unlessChanged(error: unknown): false {
   if ((error as { readonly code?: unknown }).code === 'ER_CHECKREAD') return false
   throw error
 }
 
-/** What the pool of an id lends. Nothing is written through it but in a transaction that has locked the slot. */
+/** The connection that the pool of `on(id)` hands out. Every write runs in a transaction that has locked the slot. */
 export class SlotConnection extends CheckedOutConnection {
   readonly #slot: Slot
   readonly #driver: Driver
   #route: SlotRoute | undefined
-  /** Kept from the first write until the release, so that `last_insert_id()` is that of this connection. */
+  /** Held from the first write until release, so that `last_insert_id()` refers to this connection's writes. */
   #primary: RoutedConnection | undefined
   #transaction: Transaction = 'none'
-  /** `set transaction`, until its transaction has begun where the slot is. */
+  /** `set transaction` statements, kept for replay until the transaction has started on the slot's owner. */
   #settings: Statement[] = []
-  /** Statements take turns: one that was sent without waiting must not run after an error has ended the transaction. */
+  /** Serializes statements, so that one sent without awaiting cannot run after an error has ended the transaction. */
   #lastStatement: Promise<unknown> = Promise.resolve()
   #isReleased = false
   #isDestroyed = false
@@ -55,11 +58,11 @@ export class SlotConnection extends CheckedOutConnection {
   stream(statement: Statement, command: EventEmitter): void {
     this.#serialized(async () => {
       if (this.#transaction === 'none' || kindOf(statement.text) !== 'rows') {
-        const advice = 'give a callback, or use it for rows in a transaction of on(id)'
-        throw new DureError('invalid', `rows may move to another shard under a stream: ${advice}`)
+        const advice = 'pass a callback, or stream rows inside a transaction of on(id)'
+        throw new DureError('invalid', `rows may move to another shard while a stream reads them: ${advice}`)
       }
       await this.#requireOpen()
-      // Its errors do not pass here.
+      // A stream's errors bypass this class.
       this.#transaction = 'doubted'
       this.#held().stream(statement, command)
     }).catch((error: unknown) => process.nextTick(() => command.emit('error', error)))
@@ -103,16 +106,16 @@ export class SlotConnection extends CheckedOutConnection {
     }
     if (this.#transaction !== 'none') return this.#runInTransaction(statement)
     if (kind === 'of-last') {
-      const advice = 'ask in the same transaction, or take affectedRows'
+      const advice = 'call them in the same transaction, or use affectedRows'
       throw new DureError(
         'invalid',
-        `row_count() and found_rows() would tell of a statement of Dure: ${advice}`,
+        `row_count() and found_rows() would refer to one of Dure's own statements: ${advice}`,
       )
     }
     return this.#runAutocommit(statement)
   }
 
-  /** Undefined when it turns out to write. */
+  /** Returns undefined if the statement turns out to write. */
   async #read(statement: Statement): Promise<StatementResult | undefined> {
     for (const route = this.#route!; ; await route.refresh()) {
       try {
@@ -128,7 +131,7 @@ export class SlotConnection extends CheckedOutConnection {
     }
   }
 
-  /** A statement of its own gets a transaction, so that the slot stays until it is committed. */
+  /** Wraps a single statement in a transaction, so that the slot stays locked until it commits. */
   async #runAutocommit(statement: Statement): Promise<StatementResult> {
     await this.#begin(own('start transaction'))
     const response = await this.#runInTransaction(statement).catch(async (error: unknown) => {
@@ -149,7 +152,7 @@ export class SlotConnection extends CheckedOutConnection {
     }
   }
 
-  /** After a deadlock MariaDB has rolled back, and would commit each further statement by itself. */
+  /** After a deadlock MariaDB has rolled back, and would autocommit each further statement. */
   async #requireOpen(): Promise<void> {
     if (this.#transaction === 'doubted') {
       const isOpen = await this.#finds('select 1 from dual where @@in_transaction')
@@ -157,10 +160,12 @@ export class SlotConnection extends CheckedOutConnection {
     }
     if (this.#transaction !== 'lost') return
     const found = 'MariaDB has rolled this transaction back after an error, such as a deadlock'
-    throw new DureError('unavailable', `${found}: roll back, and run all of it again`, { retryable: true })
+    throw new DureError('unavailable', `${found}: roll back, and retry the whole transaction`, {
+      retryable: true,
+    })
   }
 
-  /** Begins the transaction where the slot is. */
+  /** Starts the transaction on the shard that owns the slot. */
   async #begin(statement: Statement): Promise<StatementResult> {
     const route = this.#route!
     try {

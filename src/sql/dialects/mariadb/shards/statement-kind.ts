@@ -1,7 +1,7 @@
 import { DureError } from '../../../../foundation/errors.ts'
 import { wordsOf } from '../replicas/read-only-statement.ts'
 
-/** `rows` can't end a transaction but by an error. `of-last` is the same, and asks about the statement before it. */
+/** `rows`: can end a transaction only by failing. `of-last`: the same, and refers to the previous statement. */
 export type StatementKind = 'setting' | 'begin' | 'commit' | 'rollback' | 'rows' | 'of-last'
 
 const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
@@ -13,18 +13,20 @@ const KINDS: readonly (readonly [RegExp, StatementKind])[] = [
   [/^rollback( work)?$/, 'rollback'],
 ]
 
-/** Refuses every statement that is not known to leave a transaction open: MariaDB commits before many, and that would free the slot. */
+/**
+ * Rejects any statement that is not known to leave a transaction open. Many cause an implicit commit in MariaDB, which
+ * would release the slot lock.
+ */
 export function kindOf(text: string): StatementKind {
   const words = [...wordsOf(text)]
-  if (words.includes(';')) refuse('several statements in one text', 'send each by itself')
-  if (words.includes(''))
-    refuse('a comment that MariaDB carries out, or a quote that does not end', 'leave it out')
+  if (words.includes(';')) refuse('several statements in one query', 'send each one separately')
+  if (words.includes('')) refuse('an executable comment or an unterminated quote', 'remove it')
   const start = words.slice(0, 8).join(' ')
   const kind = KINDS.find(([form]) => form.test(start))?.[1]
   if (kind === undefined) {
     refuse(
       `"${words.slice(0, 2).join(' ')}", which may end a transaction or change the connection`,
-      'use select, insert, update, delete, replace and transactions here, and each for all else',
+      'use select, insert, update, delete, replace and transactions here, and each() for other statements',
     )
   }
   const isOfLast = words.some((word, i) => /^(row_count|found_rows)$/.test(word) && words[i + 1] === '(')
@@ -32,5 +34,5 @@ export function kindOf(text: string): StatementKind {
 }
 
 function refuse(found: string, advice: string): never {
-  throw new DureError('invalid', `on(id) does not take ${found}: ${advice}`)
+  throw new DureError('invalid', `on(id) does not accept ${found}: ${advice}`)
 }

@@ -7,7 +7,10 @@ export interface CheckedOutClient {
 
 const ignore = (): void => {}
 
-/** A client of a pool that breaks between two statements emits an error, which would end the process. This one fails its next statement instead. */
+/**
+ * Checks out a client with an error listener. Without one, a connection that breaks between statements would crash the
+ * process; with it, the next statement fails instead.
+ */
 export async function checkOut(pool: Pool): Promise<CheckedOutClient> {
   const client = await pool.connect()
   client.on('error', ignore)

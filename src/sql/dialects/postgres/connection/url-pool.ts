@@ -133,7 +133,7 @@ class Routes {
 
   constructor(url: string, hasSslSetting: boolean) {
     const urls = splitHosts(url)
-    // A single host leaves nothing to choose.
+    // With a single host, the attribute is ignored.
     const attrs = urls.length > 1 ? parameterOf(url, 'target_session_attrs') : undefined
     const passes = attrs === 'prefer-standby' ? ['standby', 'any'] : [attrs]
     this.#all = passes
@@ -170,7 +170,7 @@ class Routes {
     if (weaker !== undefined || (isUnreachable && nextHost.host !== route.host))
       this.#retryable.add(error as object)
     const firstStep = this.#all.find(({ host }) => host === route.host)!
-    // Connections fail together, and only the first failure advances.
+    // Several connections may fail together; only the first failure advances the route.
     if (this.current === route) this.current = weaker ?? (isUnreachable ? nextHost : firstStep)
   }
 }

@@ -24,7 +24,7 @@ export interface OpenServers {
   readonly onStatus: StatusListener
 }
 
-/** Nothing is connected yet. */
+/** Creates the servers and their pools without connecting. */
 export function openServers({
   driver,
   urls,
@@ -47,8 +47,8 @@ export function openServers({
 }
 
 /**
- * A pool of pg whose connections are those of several servers. Libraries look whether they were given one, and all that it does goes through
- * `connect`; so it is one that never connects itself.
+ * A pg pool that routes statements to several servers. It is a real `Pool` because libraries check for one. Every
+ * operation goes through the replaced `connect`, so the pool itself never connects.
  */
 export function routedPool(driver: Driver, servers: PostgresServers, route: Route): Pool {
   const checkOut = async (): Promise<RoutedClient> => new RoutedClient(servers, route)
@@ -62,7 +62,7 @@ export function routedPool(driver: Driver, servers: PostgresServers, route: Rout
   return pool
 }
 
-/** `query` for a pool. Most statements are reads of their own, and need no client that could hold a connection. */
+/** The `query` method of a routed pool. Most statements are standalone reads, which skip creating a client. */
 function poolQuery(
   { query }: Pool,
   servers: PostgresServers,
@@ -78,7 +78,10 @@ function poolQuery(
   } as Pool['query']
 }
 
-/** A pool for one search. It inherits from the pool of its shard, because making a new one costs as much as the search. */
+/**
+ * A pool for one search. It inherits from the pool of its shard, because creating a new pool costs as much as the
+ * search.
+ */
 export function searchPool(pool: Pool, servers: PostgresServers, ownership: OwnershipCheck): Pool {
   const guarded = Object.create(pool) as Pool
   guarded.connect = poolConnect(async () => new RoutedClient(servers, 'by-statement', ownership))
@@ -96,7 +99,7 @@ const poolConnect = (checkOut: () => Promise<RoutedClient>): Pool['connect'] =>
     return undefined
   }) as Pool['connect']
 
-/** A pool of pg that lends what it is given. */
+/** A pg pool that hands out the clients returned by `checkOut`. */
 export function delegatingPool(
   driver: Driver,
   databases: readonly PostgresServers[],

@@ -14,7 +14,7 @@ export class PostgresServer extends PooledServer<PoolClient> {
     this.#report = report
     this.pool = pool
     pool.on('connect', () => {
-      // Its answers may be older than those of the server that was there before.
+      // The server may have restarted at an earlier position.
       this.probe.resetPosition()
     })
   }

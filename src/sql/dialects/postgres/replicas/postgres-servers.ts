@@ -9,11 +9,11 @@ import { lsnOf, waitForPositionStatement } from './probe-queries.ts'
 import { type Statement, send } from './statement.ts'
 import { StatementClassifier } from './statement-classifier.ts'
 
-/** What was cancelled, by its caller or by a time limit, is not done again. */
+/** A query cancelled by its caller or by a timeout is not retried. */
 const CANCELLED = '57014'
-/** A write on a server that takes none. */
+/** A write on a read-only server. */
 export const READ_ONLY = '25006'
-/** There is no such table or schema; or the row went away while the transaction began. */
+/** The table or schema does not exist, or the row was deleted after the transaction's snapshot. */
 const MISSING = /^(42P01|3F000|40001)$/
 /** The connection has lost a prepared statement, as it does behind some poolers. */
 const NOT_PREPARED = '26000'
@@ -24,7 +24,7 @@ const NEW_SNAPSHOT: readonly ExtraStatement[] = [{ text: 'begin' }, { text: 'com
 const SESSION_SETTING =
   /(^|;)\s*set\s+(?!local\b|transaction\b|constraints\b)|\bset_config\s*\([^;]*?,\s*false\s*\)/i
 
-/** What a statement is about is on another shard now. */
+/** The rows that a statement refers to have moved to another shard. */
 export class Moved extends Error {}
 
 export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServer> {
@@ -47,8 +47,8 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   }
 
   /**
-   * Answers on a replica that has all that this session knows of, or on the primary. `check`: asked after it on the same connection. Without a row in its answer the read found too little, and
-   * ends as `Moved`.
+   * Runs a read on a replica that has reached the session's position, or on the primary. `check` runs afterwards on the
+   * same connection. If it returns no row, the read may have missed rows and fails with `Moved`.
    */
   query(statement: Statement, check?: ExtraStatement): Promise<QueryResult> {
     const { config, values } = statement
@@ -59,7 +59,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
         if (error) isWrite ||= codeOf(error) === READ_ONLY
         done(error, result)
       }
-      // The types know a call back only beside a text.
+      // pg's types allow a callback only with a string query.
       if (check === undefined) client.query(config as string, values as unknown[], end)
       else this.#checked(client, statement, check, end)
     }
@@ -84,7 +84,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
         if (error) {
           // The connection may be left in a transaction. This error makes the pool end it.
           if (completed > 0 && completed < before.length)
-            return done(new Error('the question before a read was interrupted', { cause: error }))
+            return done(new Error('the position check before a read was interrupted', { cause: error }))
           if (isBroken(error) || this.isFinal(error)) return done(error)
           if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
         }
@@ -108,7 +108,7 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
       if (!error) return rows[1] !== undefined ? done(undefined, result) : done(new Moved())
       if (codeOf(error) === NOT_PREPARED) this.#keepsPrepared = false
       else if (!MISSING.test(codeOf(error))) return done(error)
-      // Asked one by one, they tell which of them has failed.
+      // Running the statements separately shows which one failed.
       querySeparately()
     })
   }
@@ -145,8 +145,9 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
 }
 
 /**
- * What was committed is synced before its answer comes, but without `synchronous_commit`: then it is only certain that it has been written down. That place may be
- * reached later, as other things are written down and not sent yet.
+ * Queries the WAL position that covers this connection's commits. A commit is normally flushed before it returns, so
+ * the flush position suffices. With `synchronous_commit` off, only the insert position is certain to cover it. Replicas
+ * may take longer to reach that one, because it includes WAL that has not been sent yet.
  */
 export const positionSql = (isAsync: boolean): string =>
   `select pg_wal_lsn_diff(case when ${isAsync} or current_setting('synchronous_commit') = 'off'
@@ -162,10 +163,10 @@ async function checkSeparately(
   return result
 }
 
-/** Whether the answer has a row. Where there are no tables of ours yet it has none. */
+/** Whether the query returns a row. False if Dure's tables do not exist yet. */
 export async function hasRow(client: PoolClient, check: string, values?: string[]): Promise<boolean> {
   try {
-    // Of several statements in one text, the last.
+    // If `check` has several statements, use the last result.
     const response = [(await client.query(check, values)) as QueryResult | QueryResult[]].flat().at(-1)!
     return response.rowCount !== 0
   } catch (error) {
@@ -174,7 +175,7 @@ export async function hasRow(client: PoolClient, check: string, values?: string[
   }
 }
 
-/** An error of the server leaves the connection as it was, but for those that end it. */
+/** Whether the connection is unusable. It survives server errors, except those that close it. */
 export function isBroken(error: unknown): boolean {
   if (error instanceof Moved) return false
   const { severity, code } = error as { readonly severity?: unknown; readonly code?: unknown }

@@ -7,8 +7,9 @@ const ROLE_COLUMNS = `(extract(epoch from pg_postmaster_start_time()) * 1e6)::bi
   pg_is_in_recovery()::text as is_replica, current_setting('server_version_num') as version`
 
 /**
- * A role that may not see the receiver learns of a new timeline when the replica writes it into its own records, within `checkpoint_timeout`.
- * Clones share the system identifier, so the time of the start tells them apart. A timeline has eight hexadecimal digits in the names of files.
+ * A role without access to `pg_stat_wal_receiver` sees a new timeline only when the replica writes it to its control
+ * file, within `checkpoint_timeout`. Clones share the system identifier, so the start time distinguishes them. The
+ * timeline is the first eight hexadecimal digits of a WAL file name.
  */
 const REPORT_SQL = `
 select system_identifier::text as system, ${ROLE_COLUMNS},
@@ -51,9 +52,11 @@ export const lsnOf = (at: bigint): string =>
   `${(at >> 32n).toString(16)}/${(at & 0xffff_ffffn).toString(16)}`.toUpperCase()
 
 /**
- * Where a replica is, after up to three pauses of a millisecond for it to reach `at`. A longer wait could hold up its replay, because the statement has a snapshot.
+ * Queries a replica's position, after sleeping up to three times for 1 ms until it reaches `at`. A longer wait could
+ * delay replay, because the statement holds a snapshot.
  *
- * The last column fails on a server that was promoted, so that the read behind it is skipped: a view can hide a write, and the read may run again.
+ * The last column fails on a promoted server, so that the pipelined read is skipped: a view can hide a write, and the
+ * read may be retried.
  */
 export const waitForPositionStatement = (at: bigint): ExtraStatement => ({
   name: 'dure_place_soon',
@@ -61,7 +64,7 @@ export const waitForPositionStatement = (at: bigint): ExtraStatement => ({
   values: [lsnOf(BigInt.asUintN(64, at))],
 })
 
-/** The types lack what pools use. */
+/** Methods that pg's pool uses and its types omit. */
 interface ProbeClient extends Client {
   ref(): void
   unref(): void
@@ -72,7 +75,7 @@ export const readReport = (row: Row): ServerReport => ({
   instance: BigInt(row.started as string).toString(36),
   isPrimary: row.is_replica !== 'true',
   ...(row.hides_position !== undefined && { hidesPosition: true }),
-  // A replica that has replayed nothing yet says null.
+  // The position is null on a replica that has replayed nothing yet.
   position: { epoch: Number(row.epoch), at: BigInt((row.at as string | null) ?? 0) },
 })
 
@@ -96,7 +99,7 @@ export const probeOf = (connect: (settings: ClientConfig) => Promise<Client>, re
       client.on('end', onEnd)
       return {
         async rows(text) {
-          // An idle connection keeps no program from ending.
+          // The connection is referenced only during a query, so an idle one does not keep the process alive.
           client.ref()
           const rows = text === REPORT_SQL ? await report.rows(client) : (await client.query(text)).rows
           client.unref()

@@ -1,6 +1,7 @@
 /**
- * Whether a statement only reads, judged by its words. There are statements that read and are not recognized; they go to the primary, as everything did before
- * there were replicas. What a function does can't be seen in a statement, so `harmless` tells whether the server calls it free of effects.
+ * Whether a statement is read-only, judged by its tokens. Reads that are not recognized go to the primary, which is
+ * always safe. The statement does not show what a function does, so `isSideEffectFree` reports how the server declares
+ * it.
  */
 export function isReadOnlyStatement(text: string, isSideEffectFree: (name: string) => boolean): boolean {
   let isFirst = true
@@ -11,7 +12,7 @@ export function isReadOnlyStatement(text: string, isSideEffectFree: (name: strin
       isFirst = false
     }
     if (word === '(' && isCall(before) && !isSideEffectFree(nameOf(before))) return false
-    // "for" stands in substring(… for …), too.
+    // "for" also occurs in substring(… for …), so only the word after it indicates a lock.
     if (WRITE_KEYWORDS.has(word) || word === ';' || word === '') return false
     if (before === 'for' && LOCK_KEYWORDS.has(word)) return false
     before = word
@@ -31,7 +32,7 @@ const WRITE_KEYWORDS: ReadonlySet<string> = new Set([
 ])
 const LOCK_KEYWORDS: ReadonlySet<string> = new Set(['update', 'share', 'no', 'key'])
 
-/** Words of the language that stand before a bracket and call nothing that has an effect. */
+/** Keywords that can precede a parenthesis without calling a function that has side effects. */
 const SQL_KEYWORDS: ReadonlySet<string> = new Set(
   `all and any array as asc between bit by case cast char character coalesce collate cross cube current_time current_timestamp dec decimal desc distinct else end except exists extract filter float
   from full greatest group grouping having in inner intersect interval is join json json_array json_arrayagg json_exists json_objectagg json_query json_scalar
@@ -47,19 +48,22 @@ const nameOf = (word: string): string =>
   word.startsWith('"') ? word.slice(1, -1).replaceAll('""', '"') : word
 
 /**
- * In turn: blank, comments; texts, with what may stand before them; names in quotes; words, numbers and parameters; texts in dollars; all else. A text that does not end
- * matches nothing.
+ * The alternatives, in order: whitespace and comments; string literals with their prefix; quoted identifiers; words,
+ * numbers and parameters; dollar-quoted strings; anything else. An unterminated literal does not match.
  */
 const TOKEN =
   /(\s+|--[^\n]*)|(?:[eE]'(?:[^'\\]|\\[\s\S]|'')*'|'(?:[^']|'')*')|("(?:[^"]|"")*")|(\$\d+|[\w\u0080-\uffff][\w$\u0080-\uffff]*)|\$([a-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$[\s\S]*?\$\4\$|([^'"\\$])/iy
 
-/** Lower-case words, names in their quotes, and signs. A text is given with one more quote before it, and comments are left out; '' stands for what can't be read, and ends the words. */
+/**
+ * Yields lower-case words, quoted identifiers and punctuation, and skips comments. A string literal gets an extra
+ * leading quote. Yields '' and stops at input that cannot be tokenized.
+ */
 export function* wordsOf(text: string): Iterable<string> {
   TOKEN.lastIndex = 0
   for (let at = 0; at < text.length; at = TOKEN.lastIndex) {
     if (text.startsWith('/*', at)) {
       const end = text.indexOf('*/', at)
-      // They can be nested, which is rare and hard to follow.
+      // Nested comments are rare, and are treated as input that cannot be tokenized.
       if (end < 0 || text.slice(at + 2, end).includes('/*')) return yield ''
       TOKEN.lastIndex = end + 2
       continue
@@ -69,7 +73,7 @@ export function* wordsOf(text: string): Iterable<string> {
     if (found === null) return yield ''
     const [, blank, name, word, , sign] = found
     if (blank !== undefined) continue
-    // A semicolon at the very end belongs to no other statement.
+    // A trailing semicolon does not start another statement.
     if (sign === ';' && text.slice(TOKEN.lastIndex).trim() === '') return
     yield name ?? word?.toLowerCase() ?? sign ?? `'${found[0]}`
   }

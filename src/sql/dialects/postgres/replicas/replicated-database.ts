@@ -16,16 +16,16 @@ import { openServers, routedPool } from './open-servers.ts'
 import type { PostgresServers } from './postgres-servers.ts'
 
 export interface ReplicatedDatabaseOptions extends ReplicaOptions {
-  /** What a pool of pg takes besides the address, such as `max` or `ssl`: for each server. */
+  /** pg pool options other than the address, such as `max` or `ssl`. They apply to each server. */
   readonly pool?: PoolConfig
-  /** What `import pg from 'pg'` gives. Needed in a bundle that holds pg. */
+  /** The default export of `pg`. Required if pg is bundled with the application. */
   readonly pg?: object
 }
 
 const CONNECT_MS = 5_000
 
 /**
- * A database of yours on a primary and its replicas.
+ * A PostgreSQL database with a primary and read replicas.
  *
  * ```ts
  * const db = dure.databases({ primary: 'postgres://app@db1/shop', replicas: ['postgres://app@db2/shop'] })
@@ -34,15 +34,20 @@ const CONNECT_MS = 5_000
  */
 export class ReplicatedDatabase implements AsyncDisposable {
   /**
-   * A pool of pg, for everything. Statements that only read are answered by a replica that has what their session has written; all others, and whole transactions, by the primary.
+   * A pg pool for all statements. Read-only statements run on a replica that has replayed the session's writes. All
+   * other statements, and whole transactions, run on the primary.
    *
-   * Guarantee: a read sees all writes that its session was told of. A session is what `sessions` of `dure/hono` and its like make of a visitor's requests; outside of one it is this
-   * process. What others wrote may be missing for `lagMs`.
+   * Guarantee (read-your-writes): a read sees every write that was acknowledged to its session. The `sessions`
+   * middleware of `dure/hono` and the other integrations gives each visitor a session; outside a request, the session
+   * is this process. Writes of other sessions may be invisible for up to `lagMs`.
    */
   readonly pool: Pool
-  /** A pool of pg on the primary alone. */
+  /** A pg pool that uses only the primary. */
   readonly primary: Pool
-  /** A pool of pg on the replicas alone, for reads that take long and may be up to `lagMs` behind. A client keeps its replica until it is released. */
+  /**
+   * A pg pool that uses only replicas, for long reads that may be up to `lagMs` stale. A client stays on one replica
+   * until it is released.
+   */
   readonly replica: Pool
   readonly #servers: PostgresServers
 
@@ -71,12 +76,12 @@ export class ReplicatedDatabase implements AsyncDisposable {
     this.replica = routedPool(driver, this.#servers, 'replica')
   }
 
-  /** Asks every server how it is, for a second at most. */
+  /** Probes every server and returns its status. Waits at most one second. */
   async status(): Promise<readonly DatabaseServer[]> {
     return this.#servers.status()
   }
 
-  /** Ends all connections. So does `end` of any of its pools. */
+  /** Closes all connections. Calling `end` on any of the pools does the same. */
   close(): Promise<void> {
     return this.#servers.close()
   }

@@ -7,7 +7,7 @@ import { hasRow, isBroken, Moved, type PostgresServers, positionSql, READ_ONLY }
 import { promiseOrCallback, readArguments, type Statement, send } from './statement.ts'
 
 const COMMIT = /^\s*(commit|end)(\s+(work|transaction))?\s*;?\s*$/i
-/** Nothing is written by these, unless another statement follows in the same text. */
+/** Matches a single transaction-control or `set` statement, which writes nothing. */
 const NON_WRITING = /^\s*(begin|start|set|rollback|abort)\b[^;]*;?\s*$/i
 const OPENING = /^\s*(begin|start|set)\b/i
 const CLOSING = /^\s*(rollback|abort)\b/i
@@ -15,21 +15,24 @@ const BEGIN: Statement = { text: 'begin', config: 'begin', values: undefined }
 const ROLLBACK: Statement = { text: 'rollback', config: 'rollback', values: undefined }
 const EVENTS = ['error', 'notification', 'notice', 'drain', 'end'] as const
 
-/** Keeps statements from a shard that does not have any more what they are about. Its questions may change after `moved`. */
+/** Keeps statements off a shard that no longer owns their rows. The queries may change after `moved` is called. */
 export interface OwnershipCheck {
-  /** Asked after each read: no row means that it found too little. */
+  /** Runs after each read. No row means that the read may have missed rows. */
   readonly afterRead: ExtraStatement
-  /** Asked in each transaction before its first statement: no row means that it must not write here. Undefined where nothing is written. */
+  /**
+   * Runs before the first statement of each transaction. No row means that it must not write on this shard. Undefined
+   * for a read-only pool.
+   */
   readonly beforeWrite: string | undefined
-  /** Told when a transaction has passed `beforeWrite`. */
+  /** Called when a transaction has passed `beforeWrite`. */
   readonly onEnter?: () => void
-  /** Told of each read and its result. */
+  /** Called with each read and its result. */
   readonly onRead?: (statement: Statement, result: QueryResult) => void
-  /** Where it is now. */
+  /** Called when a check fails. Returns the servers of the new owner. */
   moved(): Promise<PostgresServers>
 }
 
-/** Reads where the rows are, however often that changes. */
+/** Runs a read on the shard that owns the rows, following them through any number of moves. */
 export async function readWithOwnershipCheck(
   first: PostgresServers,
   ownership: OwnershipCheck,
@@ -49,29 +52,30 @@ export async function readWithOwnershipCheck(
   }
 }
 
-/** Where the statements of a client go: each by what it does, or all to one kind of server. */
+/** Where a client's statements go: routed one by one, or all to one kind of server. */
 export type Route = 'by-statement' | 'primary' | 'replica'
 
 /**
- * What a pool lends. It takes a connection when it has a statement to send, as libraries connect before they have one: a read borrows a replica for itself, and anything
- * else holds the primary until the client is released, so that a transaction sees what it has done.
+ * The client that a routed pool hands out. Libraries connect before they have a statement, so the real connection is
+ * acquired lazily. Each read borrows a replica connection. Any other statement holds a primary connection until
+ * release, so that a transaction sees its own writes.
  */
 export class RoutedClient extends EventEmitter {
   #servers: PostgresServers
   readonly #route: Route
   readonly #ownership: OwnershipCheck | undefined
-  /** What the transaction began with, until it has passed the guard. */
+  /** The transaction's opening statements, kept for replay until it has passed the ownership check. */
   #opening: Statement[] = []
   #holding: Promise<ServerConnection<PoolClient>> | undefined
   #held: PoolClient | undefined
   readonly #listeners = EVENTS.map((event) => [event, this.#forwarder(event)] as const)
-  /** Settled when no read of this client runs elsewhere: a later statement must not overtake it. */
+  /** Settles when this client has no reads in flight, so that a later statement cannot overtake them. */
   #reads: Promise<unknown> | undefined
   #isReleased = false
   #afterStream: (() => void) | undefined
-  /** Whether it may have written something whose place is not known to its session. */
+  /** Whether the client may have made a write whose position the session has not recorded. */
   #hasWritten = false
-  /** Whether a statement spoke of `synchronous_commit`, so that a commit may not wait for the disk. */
+  /** Whether a statement mentioned `synchronous_commit`, so that a commit may return before it is flushed. */
   #isAsync = false
 
   constructor(servers: PostgresServers, route: Route, ownership?: OwnershipCheck) {
@@ -90,7 +94,7 @@ export class RoutedClient extends EventEmitter {
     return promiseOrCallback(this.#run(asked.statement), asked.callback)
   }
 
-  /** As that of pg: the connection goes back to the pool, or is ended after an error. */
+  /** As in pg: returns the connection to the pool, or closes it if `error` is set. */
   release(error?: Error | boolean): void {
     if (this.#isReleased) {
       throw new Error('Release called on client which has already been released to the pool.')
@@ -101,7 +105,7 @@ export class RoutedClient extends EventEmitter {
     this.#releaseConnection(error)
   }
 
-  /** As that of pg. */
+  /** As in pg: `I` when idle, `T` in a transaction, `E` in a failed transaction. */
   getTransactionStatus(): string {
     return this.#held?.getTransactionStatus() ?? 'I'
   }
@@ -137,7 +141,7 @@ export class RoutedClient extends EventEmitter {
         void this.#servers.pollNow()
         throw error
       }
-      // Nothing has happened yet. Behind a proxy a connection outlives the role of its server.
+      // Nothing has been written, so a retry is safe. Behind a proxy, a connection can outlive its server's role.
       this.#releaseConnection(true)
       await this.#servers.pollNow()
       return this.#write(statement)
@@ -161,15 +165,18 @@ export class RoutedClient extends EventEmitter {
     return result
   }
 
-  /** A statement of its own gets a transaction, so that the guard holds until it is committed. */
+  /** Wraps a single statement in a transaction, so that the slot stays locked until it commits. */
   async #runWithOwnershipCheck(ownership: OwnershipCheck, statement: Statement): Promise<QueryResult> {
     if (ownership.beforeWrite === undefined) {
-      throw new DureError('invalid', 'this pool takes only what certainly reads: write by on(id), or by each')
+      throw new DureError(
+        'invalid',
+        'this pool accepts only read-only statements: write through on(id) or each',
+      )
     }
     if ((OPENING.test(statement.text) || CLOSING.test(statement.text)) && !NON_WRITING.test(statement.text)) {
       throw new DureError(
         'invalid',
-        'on a shard, begin, set and rollback must stand alone: send what follows the semicolon by another query',
+        'on a shard, begin, set and rollback must stand alone: send what follows the semicolon as a separate query',
       )
     }
     if (OPENING.test(statement.text)) {
@@ -190,7 +197,7 @@ export class RoutedClient extends EventEmitter {
     }
   }
 
-  /** Begins the transaction where its rows are. */
+  /** Starts the transaction on the shard that owns its rows. */
   async #enter(ownership: OwnershipCheck, isToBegin: boolean): Promise<void> {
     const { client } = await this.#hold()
     let isHere = await hasRow(client, `${isToBegin ? 'begin; ' : ''}${ownership.beforeWrite}`)
@@ -216,7 +223,7 @@ export class RoutedClient extends EventEmitter {
     try {
       const result = await send(client, statement)
       if (!this.#hasWritten || client.getTransactionStatus() !== 'I') return result
-      // It is done, whatever becomes of the question.
+      // The write has succeeded, even if the query for its position fails.
       await this.#servers.positionOf(client, this.#isAsync).then(
         (at) => this.#servers.recordWrite(report, session, at),
         () => session.markInDoubt(report.system),
@@ -229,7 +236,7 @@ export class RoutedClient extends EventEmitter {
     }
   }
 
-  /** In one message with the question where the primary is then. */
+  /** Commits and queries the primary's position in one round trip. */
   async #commit(): Promise<QueryResult> {
     const { session } = this.#servers
     const { client, report } = await this.#hold()
@@ -246,7 +253,7 @@ export class RoutedClient extends EventEmitter {
     }
   }
 
-  /** Cursors and streams keep a connection busy for as long as they are read. */
+  /** A cursor or stream occupies its connection until all rows are read, so it uses the held connection. */
   async #submit(
     query: Submittable & { handleError?(error: unknown, connection: unknown): void },
   ): Promise<void> {
@@ -258,7 +265,7 @@ export class RoutedClient extends EventEmitter {
         if (this.#ownership.beforeWrite === undefined || this.getTransactionStatus() === 'I') {
           throw new DureError(
             'invalid',
-            'rows may move to another shard under a cursor or stream: use it in a transaction of on(id)',
+            'rows may move to another shard while a cursor or stream reads them: use it inside a transaction of on(id)',
           )
         }
         await this.#enter(this.#ownership, false)
@@ -266,7 +273,8 @@ export class RoutedClient extends EventEmitter {
       const { session } = this.#servers
       const { client, report } = await this.#hold()
       this.#hasWritten = true
-      // Its end is not told here. Until the client is released, its reads go to the same connection.
+      // This class is not notified when the stream ends. Until the client is released, its reads use the same
+      // connection.
       if (this.#route !== 'replica') this.#afterStream = () => session.markInDoubt(report.system)
       client.query(query)
     } catch (error) {
@@ -299,7 +307,7 @@ export class RoutedClient extends EventEmitter {
     holding?.then(
       ({ client }) => {
         for (const [event, tell] of this.#listeners) client.removeListener(event, tell)
-        // In an open transaction whoever gets it next would write into it, and nobody would commit.
+        // Close a connection with an open transaction: its next user would write into it, and it would never commit.
         client.release(error || client.getTransactionStatus() !== 'I')
       },
       () => undefined,
@@ -308,7 +316,7 @@ export class RoutedClient extends EventEmitter {
 
   #forwarder(event: string): (...values: unknown[]) => void {
     return (...values) => {
-      // Whatever runs on it fails by itself; without a listener this would end the process.
+      // An `error` event without a listener would crash the process. Running statements fail with their own errors.
       if (event !== 'error' || this.listenerCount('error') > 0) this.emit(event, ...values)
     }
   }

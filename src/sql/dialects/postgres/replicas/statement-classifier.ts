@@ -3,7 +3,7 @@ import { StatementCache } from '../../../replicas/statement-cache.ts'
 import { isReadOnlyStatement } from './read-only-statement.ts'
 
 const REFRESH_MS = 60_000
-/** Called volatile because their results change, and not for what they do. */
+/** Functions declared volatile because their results vary, although they have no side effects. */
 const WITHOUT_EFFECT = [
   'clock_timestamp',
   'gen_random_uuid',
@@ -13,7 +13,10 @@ const WITHOUT_EFFECT = [
   'timeofday',
 ]
 
-/** Which statements only read. The server tells which functions are declared to have no effect; one that it does not list may have one. */
+/**
+ * Decides which statements are read-only. The server's catalog lists the functions declared free of side effects; any
+ * other function is assumed to write.
+ */
 export class StatementClassifier {
   #withoutSideEffects: ReadonlySet<string> = new Set()
   #aggregates: ReadonlySet<string> = new Set()
@@ -27,12 +30,12 @@ export class StatementClassifier {
     return this.#cache.of(text)
   }
 
-  /** The functions that make one value of many rows. Each refresh makes a new set. */
+  /** The names of the aggregate functions. Each refresh creates a new set. */
   get aggregates(): ReadonlySet<string> {
     return this.#aggregates
   }
 
-  /** By whichever server is asked first. */
+  /** Reloads the function lists through the first probe that calls this, at most once per `REFRESH_MS`. */
   refresh(probe: Probe): Promise<void> {
     if (performance.now() - this.#readAtMs < REFRESH_MS) return Promise.resolve()
     this.#refreshing ??= this.#read(probe).finally(() => {

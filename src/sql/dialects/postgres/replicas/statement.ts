@@ -1,6 +1,6 @@
 import type { PoolClient, QueryConfig, QueryResult } from 'pg'
 
-/** What `query` of pg takes, but for its callback. */
+/** The arguments of pg's `query`, without the callback. */
 export interface Statement {
   readonly text: string
   readonly config: string | QueryConfig
@@ -14,13 +14,13 @@ interface QueryArguments {
   readonly callback: Callback | undefined
 }
 
-/** The three ways to call `query`: with a text or an object, with or without values, with or without a callback. */
+/** Normalizes the overloads of `query`: a string or an object, with optional values and an optional callback. */
 export function readArguments(
   config: string | QueryConfig,
   values: unknown,
   callback: unknown,
 ): QueryArguments {
-  if (config === null || config === undefined) throw new TypeError('query was given no statement')
+  if (config === null || config === undefined) throw new TypeError('query was called without a statement')
   const last = typeof values === 'function' ? values : typeof callback === 'function' ? callback : undefined
   return {
     statement: {
@@ -35,7 +35,7 @@ export function readArguments(
 export const send = (client: PoolClient, { config, values }: Statement): Promise<QueryResult> =>
   client.query(config as QueryConfig, values)
 
-/** Settles for whoever wants a promise, and calls back who does not. */
+/** Passes the result to the callback if there is one, and otherwise returns the promise. */
 export function promiseOrCallback(
   result: Promise<QueryResult>,
   callback: Callback | undefined,

@@ -11,20 +11,20 @@ function refine(plan: MergePlan, select: Select): MergePlan {
     const name = unquoted(word!)
     if (termsCalled(name, select).every((term) => isColumn(term, name))) continue
     refuseMerge(
-      `it orders by ${name} with "collate", which means the column of the table, and the result has something else called ${name}`,
+      `it orders by ${name} with "collate", which refers to the table's column, but the result has a different column called ${name}`,
       `order by the selected expression itself, as in 'lower(${name}) collate "C"', or give the alias another name`,
     )
   }
   return plan
 }
 
-/** The terms of the list that may give the column of the result with this name. There are none if it comes from a star. */
+/** The select-list terms that may produce the result column with this name. Empty if it comes from a `*`. */
 function termsCalled(name: string, { clauses, selected, names }: Select): readonly Words[] {
   const place = names.indexOf(name)
   if (place < 0) return []
   const stars = selected.flatMap((term, i) => (term.at(-1) === '*' ? [i] : []))
   if (stars.length === 0 || place < stars[0]!) return [selected[place]!]
-  // A star shifts the places of what follows it.
+  // A `*` shifts the positions of the columns after it.
   const shifted = place - names.length + selected.length
   if (shifted > stars.at(-1)!) return [selected[shifted]!]
   const listed = clauses.get('select')!
@@ -32,7 +32,7 @@ function termsCalled(name: string, { clauses, selected, names }: Select): readon
   return selected.filter((_, i) => isBetween(i) && listed[i]!.map(unquoted).includes(name))
 }
 
-/** It may name its table, and a collation. */
+/** Whether the term is the plain column, optionally with a table qualifier and a collation. */
 function isColumn(term: Words, name: string): boolean {
   const plain = term.at(-2) === 'collate' ? term.slice(0, -2) : term
   return unquoted(plain.at(-1)!) === name && plain.every((word, i) => i % 2 === 0 || word === '.')

@@ -97,7 +97,7 @@ async function checkReferences(runSql: RunSql, tables: Tables, move: SlotMove): 
   }
 }
 
-/** Streams rows in chunks of bounded size. They travel as the server writes them, so that nothing is rounded. */
+/** Streams rows in chunks of bounded size. They are copied in the server's text format, so that nothing is rounded. */
 export async function stage(from: RunSql, to: RunSql, table: string, rows: string): Promise<void> {
   const chunks = `select array_agg(content)::text as value from (
     select content, sum(octet_length(content)) over (rows unbounded preceding) / ${CHUNK_BYTES} as chunk from (${rows}) copied

@@ -27,7 +27,7 @@ const SETTINGS: Readonly<Record<string, string>> = {
   quote_all_identifiers: 'off',
   // A policy that would hide rows raises an error instead.
   row_security: 'off',
-  // An application may have left a transaction open.
+  // Guards against a transaction that the application left open.
   lock_timeout: '10s',
   // One shard is idle while the other works. Keepalives release the locks of a mover whose machine is gone.
   statement_timeout: '0',

@@ -7,13 +7,16 @@ import type { ShardResult } from '../../../shards/shard-result.ts'
 
 type Row = Readonly<Record<string, unknown>>
 
-/** By the numbers that PostgreSQL gives its types. */
+/** Type OIDs of the numeric types. */
 const NUMBERS: ReadonlySet<number> = new Set([20, 21, 23, 26, 700, 701, 1700])
-/** Dates, times, `uuid` and `bool`: their texts have the order of their values. */
+/** Dates, timestamps, `uuid` and `bool`: their string forms sort like their values. */
 const ORDERED_AS_STRINGS: ReadonlySet<number> = new Set([16, 1082, 1114, 1184, 2950])
 const TEXTS: ReadonlySet<number> = new Set([25, 1042, 1043])
 
-/** The order of PostgreSQL, where it is the same everywhere: that of words depends on language and version. */
+/**
+ * Reproduces PostgreSQL's order for types that sort alike on every server. Text order depends on locale and version, so
+ * it requires the "C" collation.
+ */
 function comparatorFor(
   { column, isDescending }: SortKey,
   results: readonly ShardResult<FieldDef>[],
@@ -22,7 +25,10 @@ function comparatorFor(
   const types = results.map(({ fields }) => fields.find(({ name }) => name === column)?.dataTypeID)
   const type = types[0]
   if (type === undefined || types.some((other) => other !== type))
-    refuseMerge(`there is no column ${column} of one type in all results`, 'select it under this name')
+    refuseMerge(
+      `column ${column} is missing from a result, or its type differs between shards`,
+      'select it under this name',
+    )
   const isBinary = TEXTS.has(type) && isCollatedC
   if (!NUMBERS.has(type) && !ORDERED_AS_STRINGS.has(type) && !isBinary) {
     const advice = TEXTS.has(type) ? `order by ${column} collate "C"` : 'order by a number, a date or a uuid'
@@ -31,7 +37,7 @@ function comparatorFor(
   const compare = NUMBERS.has(type) ? compareDecimals : compareValues
   const sign = isDescending ? -1 : 1
   return ({ [column]: one }, { [column]: other }) => {
-    // Null counts as the largest.
+    // PostgreSQL sorts null last.
     if (one === null || other === null) return one === other ? 0 : sign * (one === null ? 1 : -1)
     return sign * compare(one, other)
   }

@@ -8,8 +8,8 @@ select attname::text as name from pg_attribute join pg_class c on c.oid = attrel
 union all select unnest(proargnames) from pg_proc where proname = any($1::name[])`
 
 /**
- * In `group by` PostgreSQL prefers a column of the input to an alias of the same name. The result then lacks what tells its groups apart, and the merge
- * would make one of several.
+ * In `group by`, PostgreSQL prefers an input column to an alias of the same name. The result then lacks the column that
+ * distinguishes its groups, and the merge would collapse them.
  */
 export async function refuseShadowedColumns(pool: Pool, grouped: GroupAliases): Promise<void> {
   const { rows } = await pool.query<{ name: string }>(COLUMNS, [grouped.sources])

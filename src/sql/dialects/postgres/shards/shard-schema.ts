@@ -5,8 +5,9 @@ import type { ExtraStatement } from '../pipeline.ts'
 import type { RunSql } from './move-session.ts'
 
 /**
- * What a shard knows of itself. Whoever writes locks the row of its slot, as a foreign key does with what it refers to; a slot that leaves takes its row with it.
- * `since` is the version of the map with which it came; shards of an earlier release lack that column. `staged` holds rows that arrive, until their slots do.
+ * Dure's tables on each shard. A writer locks its slot's row, as a foreign key locks the referenced row, and the row is
+ * deleted when the slot leaves. `since` is the map version at which the slot arrived; shards created by an earlier
+ * release lack that column. `staged` holds incoming rows until the shard owns their slots.
  */
 const TABLES = `
 create schema if not exists dure_shards;
@@ -40,10 +41,10 @@ export async function readState(runSql: RunSql): Promise<Omit<ShardState, 'posit
   return { version: Number(row.version), slots, departure: await readDeparture(runSql) }
 }
 
-/** A row if the shard has these tables as they are now. */
+/** Returns a row if the shard has the current version of these tables. */
 export const SCHEMA_EXISTS_SQL = `select from pg_attribute where attrelid = to_regclass('dure_shards.slot') and attname = 'since'`
 
-/** Makes them once; the slots are those that the map gives to this shard when it is new. */
+/** Creates Dure's tables unless they exist. A new shard starts with the slots that the map assigns to it. */
 export function createShardSql(map: ShardMap, shard: string): string {
   const slots = map.slots.flatMap((owner, slot) => (owner === shard ? [`(${slot})`] : []))
   const isNew = 'not exists (select from dure_shards.state)'
@@ -59,18 +60,21 @@ insert into dure_shards.state (version) select ${map.changedAt[shard] ?? 0} wher
 commit`
 }
 
-/** A row while the shard has the slot, and has had it since that version of the map: a slot that has just come back may have been away during the read. */
+/**
+ * Returns a row if the shard has owned the slot continuously since that map version. A slot that has just moved back
+ * may have been absent during the read.
+ */
 export const hasSlotSql = (slot: number, version: number): ExtraStatement => ({
   name: 'dure_has_slot',
   text: 'select from dure_shards.slot where slot = $1 and since <= $2',
   values: [String(slot), String(version)],
 })
 
-/** The same, and the slot stays until the transaction has ended. */
+/** Like `hasSlotSql`, and locks the slot against moves until the transaction ends. */
 export const lockSlotSql = (slot: number, version: number): string =>
   `select from dure_shards.slot where slot = ${checked(slot)} and since <= ${version} for key share`
 
-/** A row while the shard has got and lost nothing since that version of the map. */
+/** Returns a row if the shard has not gained or lost slots since that map version. */
 export const isUnchangedSql = (version: number): ExtraStatement => ({
   name: 'dure_is_unchanged',
   text: 'select from dure_shards.state where version = $1',

@@ -38,14 +38,14 @@ import {
 } from './shard-schema.ts'
 
 export interface ShardedDatabaseOptions extends Omit<ReplicatedDatabaseOptions, 'primary' | 'replicas'> {
-  /** By names that stay: an address, or a primary with replicas. */
+  /** The shards by name, each a URL or a primary with replicas. Names must not change. */
   readonly shards: Readonly<Record<string, string | Pick<ReplicatedDatabaseOptions, 'primary' | 'replicas'>>>
-  /** Of the map in the store, for programs that have several; `default` by default. */
+  /** The name of the shard map in the store, for applications that have several (default `default`). */
   readonly name?: string
 }
 
 /**
- * Rows spread over several databases by an id.
+ * Rows sharded by ID across several PostgreSQL databases.
  *
  * ```ts
  * const shop = dure.databases({ shards: { a: 'postgres://app@db1/shop', b: 'postgres://app@db2/shop' } })
@@ -61,7 +61,7 @@ export class ShardedDatabase implements AsyncDisposable {
 
   constructor(options: ShardedDatabaseOptions, dependencies: ShardDependencies) {
     checkNames('the options of databases', options, names, {
-      primary: 'a shard has it: { shards: { a: { primary, replicas } } }',
+      primary: 'set it for each shard: { shards: { a: { primary, replicas } } }',
     })
     const { shards, name = 'default', ...common } = options
     checkShards(shards, 'postgres')
@@ -92,9 +92,10 @@ export class ShardedDatabase implements AsyncDisposable {
   }
 
   /**
-   * The shard that has this id: a pool of pg, as that of `ReplicatedDatabase`.
+   * A pg pool for the shard that owns this ID. It routes statements like `ReplicatedDatabase.pool`.
    *
-   * Guarantee: a statement is answered where the rows of the id are, also while they move to another shard. A transaction is about one id.
+   * Guarantee: a statement runs on the shard that holds the ID's rows, even while they move. A transaction covers one
+   * ID.
    */
   on(id: string | number | bigint): { readonly pool: Pool } {
     const slot = checkedSlotOf(id)
@@ -114,10 +115,11 @@ export class ShardedDatabase implements AsyncDisposable {
   }
 
   /**
-   * Asks all shards, and merges what they say. The function is called for each of them, and may run again.
+   * Queries all shards and merges the results (scatter-gather). `run` is called for each shard and may be called again.
    *
-   * Guarantee: the result is that of one database with all rows, each seen once, also while some move. What can't be merged for certain is refused as `invalid`, with the
-   * reason. Each shard answers from its own rows: a join finds what lies on the same shard.
+   * Guarantee: the result equals that of one database holding all rows. Each row is seen once, even during a move. A
+   * query that cannot be merged exactly is rejected as `invalid`, with the reason. Each shard queries only its own
+   * rows, so a join matches only rows on the same shard.
    */
   async search<Row extends object>(
     run: (pool: Pool, shard: string) => PromiseLike<readonly Row[] | { readonly rows: readonly Row[] }>,
@@ -134,24 +136,27 @@ export class ShardedDatabase implements AsyncDisposable {
     return mergeRows(asked, options, plans[0]!, postgresValues) as Row[]
   }
 
-  /** Runs a function for each shard, one after another: for their tables, and all else that each needs. */
+  /** Calls `run` for each shard in sequence, for example to migrate its schema. */
   async each(run: (database: ReplicatedDatabase, shard: string) => unknown): Promise<void> {
     for (const [shard, database] of this.#databases) await run(database, shard)
   }
 
   /**
-   * Gives each shard its share: call it after a new one was named. `tables` says by which column each table is spread.
+   * Distributes the slots evenly over the shards; call it after adding one. `tables` names the shard key column of each
+   * table.
    *
    * ```ts
    * await shop.rebalance({ customers: 'id', orders: 'customer_id', countries: null })
    * ```
    *
-   * `without`: shards that are to be empty, and can be left out of `databases` afterwards.
+   * `without`: shards to drain. They can be removed from `databases` afterwards.
    *
-   * Guarantee: each row is on one shard, whatever fails. Rows leave a shard only after the target holds the same count and checksum. Writers of moving rows wait.
-   * After a failure, call it again with the same `without` to retry, or with the previous one to undo.
+   * Guarantee: each row is on one shard, whatever fails. Rows leave a shard only after the target holds the same count
+   * and checksum. Writers of moving rows wait. After a failure, call it again with the same `without` to retry, or with
+   * the previous one to undo.
    *
-   * Errors: `invalid` for a schema that can't be moved exactly, before anything moves, and for rows that the target rejects.
+   * Errors: `invalid` for a schema that can't be moved exactly, before anything moves, and for rows that the target
+   * rejects.
    */
   async rebalance(
     tables: ShardTables,
@@ -235,7 +240,7 @@ export class ShardedDatabase implements AsyncDisposable {
       const only = onlyStatement(asked)
       return { shard, rows: ('rows' in result ? result.rows : result) as ShardResult['rows'], ...only }
     } catch (error) {
-      // Libraries wrap what a pool throws.
+      // Checks a flag instead of the error, because libraries wrap what a pool throws.
       if (hasMoved) return undefined
       throw error
     }
@@ -272,7 +277,7 @@ const names: Names<ShardedDatabaseOptions> = {
   pg: true,
 }
 
-/** Replicas that are earlier know nothing of the move. */
+/** The primary's position. Replicas behind it have not replayed the move. */
 async function positionOf(client: PoolClient): Promise<Position> {
   return readReport((await new ReportQuery().rows(client))[0]!).position
 }

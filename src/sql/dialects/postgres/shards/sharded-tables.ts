@@ -3,16 +3,16 @@ import { refuseSchema, unmovedReference } from '../../../shards/verify-move.ts'
 import type { RunSql } from './move-session.ts'
 
 export interface ShardedTable {
-  /** As in `tables`. */
+  /** The name as written in `tables`. */
   readonly name: string
   readonly oid: string
-  /** Quoted, with its schema. */
+  /** The quoted, schema-qualified name. */
   readonly relation: string
-  /** Quoted. */
+  /** The quoted shard key column. */
   readonly key: string
-  /** Quoted; without generated columns. */
+  /** The quoted column names, without generated columns. */
   readonly columns: readonly string[]
-  /** What must be the same on both shards. */
+  /** A description of the schema, which must be equal on both shards. */
   readonly shape: string
 }
 
@@ -67,7 +67,10 @@ interface Column {
   readonly generated: string | null
 }
 
-/** The tables that are spread. Every table must be named, because a forgotten one would leave its rows behind. */
+/**
+ * Reads the schemas of the sharded tables. `tables` must list every table, because a forgotten one would leave its rows
+ * behind.
+ */
 export async function readTables(
   runSql: RunSql,
   shard: string,
@@ -81,7 +84,7 @@ export async function readTables(
     const all = JSON.parse(row.columns!) as readonly Column[]
     const by = all.find((column) => column.name === key)
     if (by === undefined) refuseSchema(shard, [`${name} has no column ${key}: name the column with the id`])
-    // The program routes by the id 1, and a move would place the row by the text 1.00.
+    // The application would route by the ID 1, but a move would hash the string 1.00.
     if (/^(money|numeric\(\d+,[1-9]\d*\))$/.test(by!.type)) {
       refuseSchema(shard, [
         `the id ${key} of ${name} is ${by!.type}, which is printed with decimals: use an integer or text column`,
