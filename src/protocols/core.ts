@@ -1,38 +1,41 @@
 import type { NodeId } from '../foundation/ids.ts'
 
-/** What happens to one node of a protocol. A core is made from what it saved, and `started` is its first event. */
+/** An input to one protocol node. A core is created from its saved state, and its first event is `started`. */
 export type CoreEvent<Message> =
   | { readonly type: 'started' }
   | { readonly type: 'received'; readonly from: NodeId; readonly message: Message }
-  /** The timer of that name went off. */
+  /** The named timer fired. */
   | { readonly type: 'timeout'; readonly timer: string }
 
-/** What a host must do, in the order given. */
+/** An action that the host must perform. Effects are performed in order. */
 export type CoreEffect<Message, Saved> =
-  /** Replaces what was saved before, and is durable before any later effect happens. */
+  /** Replaces the saved state. It must be durable before any later effect is performed. */
   | { readonly type: 'save'; readonly saved: Saved }
   | { readonly type: 'send'; readonly to: NodeId; readonly message: Message }
-  /** Replaces the timer of that name. */
+  /** Sets the named timer, replacing an earlier one. */
   | { readonly type: 'timer'; readonly timer: string; readonly delayMs: number }
-  /** The log has this value at this place, for ever. Told in order of places, from 0 in each life of the node. */
+  /** The value at this log position is final. Emitted in position order, starting from 0 after each restart. */
   | { readonly type: 'decided'; readonly place: number; readonly value: string }
 
-/** One node of a protocol: it owns no clock, no network and no disk. */
+/** One node of a protocol, as a pure state machine without a clock, network or disk. */
 export interface Core<Message, Saved> {
   step(event: CoreEvent<Message>): readonly CoreEffect<Message, Saved>[]
 }
 
-/** What a node believes about who leads. */
+/** A node's view of the current leadership. */
 export interface LeadershipView {
   /** Its term, ballot, epoch or view. */
   readonly term: number
   readonly isLeader: boolean
 }
 
-/** A node that agrees with others on a log of values. */
+/** A node of a consensus protocol that replicates a log of values. */
 export interface LogCore<Message, Saved> extends Core<Message, Saved> {
-  /** A liar has none. */
+  /** Undefined for a Byzantine node. */
   readonly standing?: LeadershipView
-  /** What a client asks of all nodes, again and again until the value is decided. Nodes that cannot help ignore it. */
+  /**
+   * Proposes a value. Clients send it to all nodes and retry until it is decided. Nodes that cannot propose it ignore
+   * it.
+   */
   propose(value: string): readonly CoreEffect<Message, Saved>[]
 }

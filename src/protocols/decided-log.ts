@@ -1,11 +1,13 @@
 import type { CoreEffect } from './core.ts'
 
-/** What a node knows to be decided. News may come in any order, and are told in order of places. */
+/**
+ * The entries that a node knows to be decided. They may be learned in any order, and are delivered in position order.
+ */
 export class DecidedLog<Entry extends { readonly value: string }> {
   readonly #entries = new Map<number, Entry>()
   #deliveredCount = 0
 
-  /** The first place of which nothing is known. */
+  /** The first position that is not known to be decided. */
   get next(): number {
     return this.#deliveredCount
   }

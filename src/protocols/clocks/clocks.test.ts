@@ -6,18 +6,18 @@ import { VectorClock, type VectorTime } from './vector-clock.ts'
 
 const HOUR_MS = 3_600_000
 
-/** Three nodes: each step is an event of one of them, which may have heard of an earlier event. */
+/** Three nodes. Each step is an event on one of them, which may be the receipt of an earlier event. */
 const histories = fc.array(fc.record({ node: fc.nat(2), heard: fc.option(fc.nat(30)) }), { maxLength: 30 })
 
 interface Stamped {
   readonly lamport: number
   readonly vector: VectorTime
   readonly hybrid: number
-  /** All earlier events that can have caused it. */
+  /** All events that happened before this one. */
   readonly causes: ReadonlySet<number>
 }
 
-/** The clocks on the wall are up to 400 ms apart, and one of them goes backwards. */
+/** The wall clocks are up to 400 ms apart, and one of them runs backwards. */
 function play(steps: readonly { readonly node: number; readonly heard: number | null }[]): Stamped[] {
   const events: Stamped[] = []
   const nodes = [0, 1, 2].map((node) => ({
@@ -119,15 +119,15 @@ test('each clock goes on from its JSON form', () => {
 })
 
 test.for([
-  [() => new LamportClock().receive('7' as never), 'found "7" in place of a time'],
-  [() => new LamportClock(-1), 'found -1 in place of a time'],
-  [() => new VectorClock(''), 'found "" in place of the name of this node'],
+  [() => new LamportClock().receive('7' as never), 'returned by tick(); got "7"'],
+  [() => new LamportClock(-1), 'returned by tick(); got -1'],
+  [() => new VectorClock(''), 'the node name must be a non-empty string; got ""'],
   [() => new VectorClock('a').receive(7 as never), 'found 7 in a time'],
   [() => VectorClock.compare({ a: 1.5 }, {}), 'found 1.5 in a time'],
-  [() => new HybridClock(Date.now() as never), "in place of the machine's clock: give Date.now"],
+  [() => new HybridClock(Date.now() as never), 'must be a function such as Date.now'],
   [() => new HybridClock(Date.now, { aheadMsMac: 5 } as never), 'did you mean "aheadMsMax"?'],
-  [() => new HybridClock(() => Number.NaN).tick(), 'the clock of this machine says NaN'],
-  [() => new HybridClock(Date.now).receive(Number.NaN), 'found NaN in place of a time'],
+  [() => new HybridClock(() => Number.NaN).tick(), 'the wall clock returned NaN'],
+  [() => new HybridClock(Date.now).receive(Number.NaN), 'returned by tick(); got NaN'],
 ] as const)('%s is refused: %s', ([call, message]) => {
   expect(call).toThrow(message)
 })

@@ -3,21 +3,21 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 export interface HybridClockOptions {
-  /** Goes on from a stored time, so that none is given twice even if the machine's clock was set back. */
+  /** A stored timestamp to resume from, so that none is issued twice even if the wall clock was set back. */
   readonly time?: number
-  /** A time that is further ahead of this machine's clock is refused: 500 unless given. */
+  /** A received timestamp that is further ahead of the local wall clock than this is rejected (default 500). */
   readonly aheadMsMax?: number
 }
 
 const names: Names<HybridClockOptions> = { time: true, aheadMsMax: true }
 const AHEAD_MS_MAX = 500
-/** Times in one millisecond. With 42 bits of milliseconds, a time is a safe integer until the year 2109. */
+/** Logical ticks per millisecond. With 42 bits of milliseconds, a timestamp is a safe integer until the year 2109. */
 const TIMES_PER_MS = 2 ** 11
 const WALL_MS_END = 2 ** 42
 
 /**
- * Gives times that are near those on the wall and still never smaller for an effect than for its cause, however far the clocks of
- * the machines are apart.
+ * A hybrid logical clock. Its timestamps stay close to wall time, and an effect never has a smaller one than its cause,
+ * whatever the clock skew between machines.
  *
  * ```ts
  * const clock = new HybridClock(Date.now)
@@ -26,53 +26,56 @@ const WALL_MS_END = 2 ** 42
  * new Date(HybridClock.wallMs(clock.time))
  * ```
  *
- * A time is a number that holds milliseconds and a counter. Two machines can give the same one: let the names of the machines
- * decide then. After Kulkarni and others, _Logical Physical Clocks_.
+ * A timestamp is one number that holds milliseconds and a counter. Two machines can issue the same one; break such ties
+ * by machine name. See Kulkarni et al., _Logical Physical Clocks_.
  */
 export class HybridClock {
   readonly #wallMs: () => number
   readonly #aheadMsMax: number
   #time: number
 
-  /** `wallMs` reads the machine's clock, in milliseconds since 1970. */
+  /** `wallMs` returns the wall time in milliseconds since the Unix epoch. */
   constructor(wallMs: () => number, options: HybridClockOptions = {}) {
     if (typeof wallMs !== 'function') {
       throw new DureError(
         'invalid',
-        `found ${described(wallMs)} in place of the machine's clock: give Date.now`,
+        `the wall clock must be a function such as Date.now; got ${described(wallMs)}`,
       )
     }
     checkNames('the options', options, names)
     const { time = 0, aheadMsMax = AHEAD_MS_MAX } = options
     if (typeof aheadMsMax !== 'number' || !(aheadMsMax >= 0)) {
-      throw new DureError('invalid', `aheadMsMax is ${described(aheadMsMax)}: give milliseconds, from 0`)
+      throw new DureError(
+        'invalid',
+        `aheadMsMax is ${described(aheadMsMax)}: pass a number of milliseconds, 0 or more`,
+      )
     }
     this.#wallMs = wallMs
     this.#aheadMsMax = aheadMsMax
     this.#time = checkedTime(time)
   }
 
-  /** The milliseconds since 1970 in a time. */
+  /** The wall-time part of a timestamp, in milliseconds since the Unix epoch. */
   static wallMs(time: number): number {
     return Math.floor(checkedTime(time) / TIMES_PER_MS)
   }
 
-  /** That of the last event. */
+  /** The timestamp of the latest event. */
   get time(): number {
     return this.#time
   }
 
-  /** The time of an event here, such as sending a message. */
+  /** Returns the timestamp for a local event, such as sending a message. */
   tick(): number {
     this.#time = Math.max(this.#time + 1, Math.floor(this.#readWallMs()) * TIMES_PER_MS)
     return this.#time
   }
 
   /**
-   * The time of receiving a message that was sent at `time`.
+   * Returns the timestamp for receiving a message that was sent at `time`.
    *
-   * @throws {DureError} `invalid` when that is too far ahead of this machine's clock. This clock stays as it was: otherwise one
-   * wrong clock would take all others along.
+   * @throws {DureError} `invalid` if `time` is too far ahead of the local wall clock. This clock is then left
+   * unchanged, so that one wrong clock cannot drag all others forward.
    */
   receive(time: number): number {
     if (checkedTime(time) > this.#time) {
@@ -92,7 +95,7 @@ export class HybridClock {
     if (wallMs >= 0 && wallMs < WALL_MS_END) return wallMs
     throw new DureError(
       'invalid',
-      `the clock of this machine says ${described(wallMs)}: give one that returns milliseconds since 1970, as Date.now`,
+      `the wall clock returned ${described(wallMs)}: it must return milliseconds since 1970, as Date.now does`,
     )
   }
 
@@ -107,5 +110,5 @@ export class HybridClock {
 
 function checkedTime(time: number): number {
   if (Number.isSafeInteger(time) && time >= 0) return time
-  throw new DureError('invalid', `found ${described(time)} in place of a time: give what tick() returned`)
+  throw new DureError('invalid', `a time must be a value returned by tick(); got ${described(time)}`)
 }

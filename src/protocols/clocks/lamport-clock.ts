@@ -2,7 +2,8 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 /**
- * Counts events so that a cause has a smaller number than its effects. Of two other events the numbers tell nothing.
+ * A Lamport clock: numbers events so that a cause has a smaller timestamp than its effects. The timestamps of
+ * concurrent events imply nothing.
  *
  * ```ts
  * const clock = new LamportClock()
@@ -10,27 +11,27 @@ import { DureError } from '../../foundation/errors.ts'
  * onMessage((message) => clock.receive(message.time))
  * ```
  *
- * After Lamport, _Time, Clocks, and the Ordering of Events in a Distributed System_.
+ * See Lamport, _Time, Clocks, and the Ordering of Events in a Distributed System_.
  */
 export class LamportClock {
   #time: number
 
-  /** Goes on from a stored `time`; from 0 unless given. */
+  /** Resumes from a stored `time` (default 0). */
   constructor(time = 0) {
     this.#time = checkedTime(time)
   }
 
-  /** That of the last event. */
+  /** The timestamp of the latest event. */
   get time(): number {
     return this.#time
   }
 
-  /** The time of an event here, such as sending a message. */
+  /** Returns the timestamp for a local event, such as sending a message. */
   tick(): number {
     return ++this.#time
   }
 
-  /** The time of receiving a message that was sent at `time`. */
+  /** Returns the timestamp for receiving a message that was sent at `time`. */
   receive(time: number): number {
     this.#time = Math.max(this.#time, checkedTime(time))
     return this.tick()
@@ -43,5 +44,5 @@ export class LamportClock {
 
 function checkedTime(time: number): number {
   if (Number.isSafeInteger(time) && time >= 0 && time < Number.MAX_SAFE_INTEGER) return time
-  throw new DureError('invalid', `found ${described(time)} in place of a time: give what tick() returned`)
+  throw new DureError('invalid', `a time must be a value returned by tick(); got ${described(time)}`)
 }

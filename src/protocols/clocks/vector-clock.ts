@@ -4,11 +4,11 @@ import { DureError } from '../../foundation/errors.ts'
 /** For each node, how many of its events are known: `{ phone: 2, shop: 1 }`. */
 export type VectorTime = Readonly<Record<string, number>>
 
-/** How one event stands to another. Neither of two `concurrent` ones knew of the other. */
+/** The causal order of two events. They are `concurrent` if neither happened before the other. */
 export type EventOrder = 'before' | 'after' | 'same' | 'concurrent'
 
 /**
- * Tells for any two events which one came first, or that neither can have caused the other.
+ * A vector clock: determines for any two events which happened before the other, or that they are concurrent.
  *
  * ```ts
  * const phone = new VectorClock('phone')
@@ -18,28 +18,25 @@ export type EventOrder = 'before' | 'after' | 'same' | 'concurrent'
  * VectorClock.compare(login, purchase) // 'before'
  * ```
  *
- * A time has one number for each node that took part.
+ * A timestamp has one counter for each node that took part.
  */
 export class VectorClock {
   readonly #node: string
   #counts: ReadonlyMap<string, number>
 
   /**
-   * Goes on from a stored `time`. A node that may have lost its last times has to take a new name, because the old one would
-   * give the same time to two events.
+   * Resumes from a stored `time`. A node that may have lost its latest timestamp must use a new name; with the old one,
+   * two events could get the same timestamp.
    */
   constructor(node: string, time: VectorTime = {}) {
     if (typeof node !== 'string' || node === '') {
-      throw new DureError(
-        'invalid',
-        `found ${described(node)} in place of the name of this node: give a text`,
-      )
+      throw new DureError('invalid', `the node name must be a non-empty string; got ${described(node)}`)
     }
     this.#node = node
     this.#counts = countsOf(time)
   }
 
-  /** How the event at `left` stands to the one at `right`: `before` when it came first. */
+  /** Compares two timestamps. Returns `before` if `left` happened before `right`. */
   static compare(left: VectorTime, right: VectorTime): EventOrder {
     const [leftCounts, rightCounts] = [countsOf(left), countsOf(right)]
     const leftIsKnown = isWithin(leftCounts, rightCounts)
@@ -48,18 +45,18 @@ export class VectorClock {
     return rightIsKnown ? 'after' : 'concurrent'
   }
 
-  /** That of the last event. */
+  /** The timestamp of the latest event. */
   get time(): VectorTime {
     return Object.fromEntries(this.#counts)
   }
 
-  /** The time of an event here, such as sending a message. */
+  /** Returns the timestamp for a local event, such as sending a message. */
   tick(): VectorTime {
     this.#counts = new Map(this.#counts).set(this.#node, (this.#counts.get(this.#node) ?? 0) + 1)
     return this.time
   }
 
-  /** The time of receiving a message that was sent at `time`. */
+  /** Returns the timestamp for receiving a message that was sent at `time`. */
   receive(time: VectorTime): VectorTime {
     const counts = new Map(this.#counts)
     for (const [node, count] of countsOf(time)) counts.set(node, Math.max(count, counts.get(node) ?? 0))
@@ -72,7 +69,7 @@ export class VectorClock {
   }
 }
 
-/** All that `counts` knows is known to `others`. */
+/** Whether no counter in `counts` exceeds the same counter in `others`. */
 function isWithin(counts: ReadonlyMap<string, number>, others: ReadonlyMap<string, number>): boolean {
   for (const [node, count] of counts) if (count > (others.get(node) ?? 0)) return false
   return true
@@ -86,4 +83,7 @@ function countsOf(time: VectorTime): ReadonlyMap<string, number> {
 }
 
 const notTime = (found: unknown): DureError =>
-  new DureError('invalid', `found ${described(found)} in a time: give what tick() returned, as { phone: 1 }`)
+  new DureError(
+    'invalid',
+    `found ${described(found)} in a time: pass a value returned by tick(), such as { phone: 1 }`,
+  )

@@ -11,7 +11,7 @@ import {
   type Stage,
 } from './message.ts'
 
-/** Asks all participants whether they can commit, and tells them what follows from their votes. */
+/** The coordinator of two-phase or three-phase commit: collects the participants' votes and broadcasts the decision. */
 export class Coordinator implements Core<CommitMessage, CommitSaved> {
   readonly #participants: readonly NodeId[]
   readonly #options: CommitOptions
@@ -38,13 +38,14 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
   }
 
   #begin(): CommitEffect[] {
-    // Saved before it asks, so that its next life knows that there is a transaction.
+    // Saved before requesting votes, so that the coordinator knows of the transaction after a restart.
     return [this.#save('working'), ...this.#toAll({ type: 'prepare' }), this.#timeoutTimer()]
   }
 
   #return(): CommitEffect[] {
     if (isDecision(this.#stage)) return this.#toAll({ type: 'decision', decision: this.#stage })
-    // With two phases nobody else can have decided to commit. With three the participants may have gone on alone.
+    // In two-phase commit only the coordinator can decide to commit. In three-phase commit the participants may have
+    // decided without it.
     if (this.#options.phases === 2) return this.#decide('aborted')
     return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]
   }
@@ -89,7 +90,8 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
   #timeout(): CommitEffect[] {
     if (isDecision(this.#stage)) return []
     if (this.#wasRestarted) return this.#return()
-    // Whoever did not answer a pre-commit has crashed, if the network is well, and learns the decision when it is back.
+    // Assuming no partition, a participant that did not acknowledge the pre-commit has crashed, and learns the decision
+    // when it restarts.
     return this.#decide(this.#stage === 'pre-committed' ? 'committed' : 'aborted')
   }
 

@@ -3,25 +3,25 @@ import type { CoreEffect } from '../core.ts'
 export type Decision = 'committed' | 'aborted'
 
 /**
- * How far a participant is. `ready` has voted yes, and can no longer abort by itself. `pre-committed`, which only three
- * phases have, knows that everybody voted yes.
+ * A participant's state. `ready`: it voted yes and can no longer abort unilaterally. `pre-committed` (three-phase
+ * commit only): it knows that all participants voted yes.
  */
 export type Stage = 'working' | 'ready' | 'pre-committed' | Decision
 
-/** `turn` says who leads: 0 is the coordinator, and each participant that takes over has a higher one. */
+/** `turn` identifies the leader: 0 is the coordinator, and each participant that takes over uses a higher turn. */
 export type CommitMessage =
   | { readonly type: 'prepare' }
   | { readonly type: 'vote'; readonly isYes: boolean }
   | { readonly type: 'pre-commit'; readonly turn: number }
   | { readonly type: 'pre-committed'; readonly turn: number }
   | { readonly type: 'decision'; readonly decision: Decision }
-  /** From a participant that takes over: how far are you? */
+  /** A participant that takes over requests the state of the others. */
   | { readonly type: 'ask-stage'; readonly turn: number }
   | { readonly type: 'stage'; readonly turn: number; readonly stage: Stage }
-  /** From a node that was away: who knows the decision? */
+  /** A node that missed the decision requests it. */
   | { readonly type: 'ask-decision' }
 
-/** What a node has on its disk. */
+/** A node's durable state. */
 export interface CommitSaved {
   readonly stage: Stage
 }
@@ -30,7 +30,10 @@ export type CommitEffect = CoreEffect<CommitMessage, CommitSaved>
 
 export interface CommitOptions {
   readonly phases: 2 | 3
-  /** A round trip takes less than this when the network is well. Three phases rely on it, and two do not. */
+  /**
+   * The upper bound of a round trip on a healthy network. Three-phase commit relies on it for safety; two-phase commit
+   * does not.
+   */
   readonly roundTripMs: number
 }
 

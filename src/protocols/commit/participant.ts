@@ -14,21 +14,21 @@ import {
 export interface ParticipantOptions extends CommitOptions {
   readonly self: NodeId
   readonly coordinator: NodeId
-  /** All of them, in the order in which they take over. */
+  /** All participants, in the order in which they take over from a failed coordinator. */
   readonly participants: readonly NodeId[]
-  /** Whether it can do its part. */
+  /** Whether this participant votes yes. */
   readonly canCommit: boolean
 }
 
-/** A node that does a part of the transaction. Once it has voted yes it keeps its locks until it knows the decision. */
+/** A participant in the transaction. After voting yes, it holds its locks until it learns the decision. */
 export class Participant implements Core<CommitMessage, CommitSaved> {
   readonly #options: ParticipantOptions
   readonly #others: readonly NodeId[]
   readonly #wasRestarted: boolean
   #stage: Stage
-  /** The highest turn it has heard of: it no longer obeys lower ones. */
+  /** The highest turn seen. Messages of lower turns are ignored. */
   #turn = 0
-  /** The last turn that it led itself, and what the others said in it. */
+  /** The last turn that this participant led, and the states that the others reported in it. */
   #ownTurn = 0
   #stages = new Map<NodeId, Stage>()
 
@@ -70,10 +70,10 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
       case 'decision':
         return isDecision(this.#stage) ? [] : [this.#save(message.decision)]
       case 'ask-stage': {
-        // After a crash it may have missed a turn, so what it knows is not what counts.
+        // After a crash it may have missed a turn, so its undecided state must not be counted.
         if (message.turn < this.#turn || (this.#wasRestarted && !isDecision(this.#stage))) return []
         this.#turn = message.turn
-        // It has promised nothing yet, and now it never will.
+        // It has not voted yet, so it aborts and can never vote yes later.
         const saved = this.#stage === 'working' ? [this.#save('aborted')] : []
         return [
           ...saved,
@@ -99,15 +99,15 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     if (this.#wasRestarted) return this.#requestDecision()
     if (this.#stage === 'working') return [this.#save('aborted')]
     if (timer === 'patience') return this.#takeOver()
-    // Another one has taken over since.
+    // Another participant has taken over since.
     if (this.#turn !== this.#ownTurn) return []
     return timer === 'stages' ? this.#decideFromStages() : this.#decide('committed')
   }
 
-  /** The coordinator is silent: it asks the others how far they are. */
+  /** Starts the termination protocol after a coordinator timeout, by requesting the state of the others. */
   #takeOver(): CommitEffect[] {
     const { participants, self, roundTripMs } = this.#options
-    // Turns go round, so that no two participants lead the same one.
+    // Turns are assigned round-robin, so that no two participants lead the same one.
     do this.#turn++
     while (participants[(this.#turn - 1) % participants.length] !== self)
     this.#ownTurn = this.#turn
@@ -122,7 +122,7 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     const stages = [this.#stage, ...this.#stages.values()]
     const decision = stages.find(isDecision)
     if (decision !== undefined) return this.#decide(decision)
-    // Everybody who answered voted yes, and the coordinator may have decided either way: nothing to do but wait.
+    // All respondents voted yes, and the coordinator may have decided either way, so two-phase commit must block.
     if (this.#options.phases === 2) {
       return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]
     }
@@ -139,7 +139,7 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
   }
 
   #requestDecision(): CommitEffect[] {
-    // It crashed before it voted, so nobody can have committed.
+    // It crashed before voting, so no node can have committed.
     if (this.#stage === 'working') return [this.#save('aborted')]
     if (isDecision(this.#stage)) return []
     return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]
@@ -150,7 +150,7 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     return { type: 'save', saved: { stage } }
   }
 
-  /** One after the other takes over, so that the first has finished before the second begins. */
+  /** Timeouts are staggered, so that one participant finishes its takeover before the next one starts. */
   #timeoutTimer(): CommitEffect {
     const { participants, self, roundTripMs } = this.#options
     const delayMs = roundTripMs * (2 + 3 * participants.indexOf(self))

@@ -9,8 +9,8 @@ import { changesBelow } from './replica.ts'
 import type { Element, MergeableState, MergeableType } from './state.ts'
 
 /**
- * Values that merge, under keys. A key is there as soon as something is changed below it, and until it is deleted. Where one replica
- * deletes a key while another one changes something below it, that change stays.
+ * An add-wins map of CRDTs. A key exists from the first change to its value until it is deleted. A change that is
+ * concurrent with the deletion of its key survives.
  *
  * ```ts
  * const profile = new AddWinsMap('phone')
@@ -20,7 +20,7 @@ import type { Element, MergeableState, MergeableType } from './state.ts'
  * ```
  */
 export class AddWinsMap extends Mergeable {
-  /** `actor` names this replica, and no other one has the name. */
+  /** `actor` is the unique name of this replica. */
   constructor(actor: string, state?: MergeableState)
   /** @internal */
   constructor(view: View)
@@ -36,7 +36,7 @@ export class AddWinsMap extends Mergeable {
     return new AddWinsSet<Item>(this.#below('add-wins-set', key))
   }
 
-  /** One of which the last writer wins. */
+  /** The last-writer-wins register under `key`. */
   register<Value = unknown>(key: string): Part<LastWriterRegister<Value>> {
     return new LastWriterRegister<Value>(this.#below('last-writer-register', key))
   }
@@ -53,13 +53,13 @@ export class AddWinsMap extends Mergeable {
     return this.keys().includes(key)
   }
 
-  /** In the order of the alphabet. */
+  /** The keys in sorted order. */
   keys(): string[] {
     const ofAllTypes = [...(this.#pathNode()?.below.values() ?? [])].flatMap(({ below }) => [...below.keys()])
     return [...new Set(ofAllTypes as string[])].sort()
   }
 
-  /** Deletes all that is known below a key. Returns the change for the others. */
+  /** Deletes everything that this replica has seen under a key. Returns a delta for other replicas to merge. */
   delete(key: string): MergeableState {
     const nodes = [...(this.#pathNode()?.below.values() ?? [])].map(({ below }) => below.get(key))
     return this.view.replica.delete(nodes.flatMap((node) => [...changesBelow(node)]))
@@ -69,10 +69,10 @@ export class AddWinsMap extends Mergeable {
     return this.view.replica.at(this.view.path)
   }
 
-  /** The type is part of the place, so that two replicas cannot make different things of one key. */
+  /** The type is part of the path, so that replicas that use one key with different types do not conflict. */
   #below(type: MergeableType, key: string): View {
     if (typeof key !== 'string') {
-      throw new DureError('invalid', `found ${described(key)} in place of a key: give a text`)
+      throw new DureError('invalid', `a key must be a string; got ${described(key)}`)
     }
     return new View(this.view.replica, [...this.view.path, type, key])
   }

@@ -3,7 +3,7 @@ import { Mergeable, type View } from './mergeable.ts'
 import type { Element, MergeableState } from './state.ts'
 
 /**
- * A set from which elements can be deleted. Where one replica adds an element while another one deletes it, the element stays.
+ * An add-wins (observed-remove) set. If one replica adds an element while another deletes it, the element stays.
  *
  * ```ts
  * const cart = new AddWinsSet<string>('phone')
@@ -12,7 +12,7 @@ import type { Element, MergeableState } from './state.ts'
  * ```
  */
 export class AddWinsSet<Item extends Element = Element> extends Mergeable {
-  /** `actor` names this replica, and no other one has the name. */
+  /** `actor` is the unique name of this replica. */
   constructor(actor: string, state?: MergeableState)
   /** @internal */
   constructor(view: View)
@@ -28,18 +28,18 @@ export class AddWinsSet<Item extends Element = Element> extends Mergeable {
     return this.view.replica.at(this.#pathOf(item)) !== undefined
   }
 
-  /** In the order in which this replica heard of them. */
+  /** The elements, in the order in which this replica learned of them. */
   values(): Item[] {
     return [...(this.view.replica.at(this.view.path)?.below.keys() ?? [])] as Item[]
   }
 
-  /** Returns the change for the others. */
+  /** Returns a delta for other replicas to merge. */
   add(item: Item): MergeableState {
     const path = this.#pathOf(checkedElement(item))
     return this.view.replica.put(path, true, this.view.replica.at(path)?.changes ?? [])
   }
 
-  /** Returns the change for the others. An element that is added elsewhere at the same time stays. */
+  /** Returns a delta for other replicas to merge. A concurrent add on another replica wins. */
   delete(item: Item): MergeableState {
     return this.view.replica.delete(this.view.replica.at(this.#pathOf(item))?.changes ?? [])
   }

@@ -1,9 +1,9 @@
-/** For each actor the changes that are known: all up to the first number, and each of those after it. */
+/** For each actor, the sequence numbers seen: all up to the first number, plus each of the remaining numbers. */
 export type SeenState = Readonly<Record<string, readonly number[]>>
 
 /**
- * Which changes a replica has heard of, those that were replaced or deleted since among them. It is small, because an actor counts its
- * changes without gaps; a gap closes when the lost message, or the whole state, arrives.
+ * The changes that a replica has seen, including those since replaced or deleted. It stays small because each actor
+ * numbers its changes consecutively; a gap closes when the lost delta or a full state arrives.
  */
 export class CausalContext {
   readonly #upTo = new Map<string, number>()
@@ -19,7 +19,7 @@ export class CausalContext {
     return count <= (this.#upTo.get(actor) ?? 0) || this.#beyond.get(actor)?.has(count) === true
   }
 
-  /** The highest that is known of this actor. */
+  /** The highest sequence number seen from this actor. */
   last(actor: string): number {
     let last = this.#upTo.get(actor) ?? 0
     for (const count of this.#beyond.get(actor) ?? []) last = Math.max(last, count)
@@ -45,7 +45,7 @@ export class CausalContext {
     }
   }
 
-  /** In the order of names and numbers, so that what knows the same looks the same. */
+  /** Sorted by actor and number, so that equal contexts serialize identically. */
   toJSON(): SeenState {
     const actors = [...new Set([...this.#upTo.keys(), ...this.#beyond.keys()])].sort()
     return Object.fromEntries(

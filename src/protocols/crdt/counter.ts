@@ -4,7 +4,8 @@ import { Mergeable, type View } from './mergeable.ts'
 import type { MergeableState } from './state.ts'
 
 /**
- * A number that several replicas raise and lower at once. No change is lost, and none counts twice.
+ * A counter that several replicas increment and decrement concurrently (PN-counter). No change is lost or counted
+ * twice.
  *
  * ```ts
  * const [phone, laptop] = [new Counter('phone'), new Counter('laptop')]
@@ -13,7 +14,7 @@ import type { MergeableState } from './state.ts'
  * ```
  */
 export class Counter extends Mergeable {
-  /** `actor` names this replica, and no other one has the name. */
+  /** `actor` is the unique name of this replica. */
   constructor(actor: string, state?: MergeableState)
   /** @internal */
   constructor(view: View)
@@ -25,16 +26,16 @@ export class Counter extends Mergeable {
     return this.view.replica.latestAt(this.view.path).reduce((sum, { value }) => sum + (value as number), 0)
   }
 
-  /** Adds a whole number, or takes one away when it is below 0. Returns the change for the others. */
+  /** Adds an integer, which may be negative. Returns a delta for other replicas to merge. */
   add(difference: number): MergeableState {
     const { replica, path } = this.view
     const own = replica.ownAt(path)
-    // One number for each actor: all that it has added so far.
+    // Each actor stores one number: the sum of everything it has added.
     const total = ((own?.value as number | undefined) ?? 0) + difference
     if (!Number.isSafeInteger(difference) || !Number.isSafeInteger(total)) {
       throw new DureError(
         'invalid',
-        `asked to add ${described(difference)} to a counter: add whole numbers, whose sum stays within 2^53`,
+        `cannot add ${described(difference)} to a counter: add whole numbers whose sum stays within 2^53`,
       )
     }
     return replica.put(path, total, own === undefined ? [] : [own])

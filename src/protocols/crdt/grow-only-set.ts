@@ -5,7 +5,7 @@ import { checkedElement } from './elements.ts'
 import type { Element } from './state.ts'
 
 /**
- * A set to which elements are only added. Its JSON form is the list of them, and it needs no name for its replica.
+ * A grow-only set (G-set). Its JSON form is the array of its elements, and it needs no replica name.
  *
  * ```ts
  * const seen = new GrowOnlySet<string>()
@@ -15,7 +15,10 @@ import type { Element } from './state.ts'
 export class GrowOnlySet<Item extends Element = Element> {
   readonly #items = new Set<Item>()
 
-  /** The type of the elements is given as `GrowOnlySet<string>`: taken from `items` it would allow those alone. */
+  /**
+   * Specify the element type explicitly, as in `GrowOnlySet<string>`. Inferred from `items`, it would allow only those
+   * values.
+   */
   constructor(items: readonly NotInferred<Item>[] = []) {
     this.merge(items)
   }
@@ -28,27 +31,27 @@ export class GrowOnlySet<Item extends Element = Element> {
     return this.#items.has(item)
   }
 
-  /** In the order in which this replica heard of them. */
+  /** The elements, in the order in which this replica learned of them. */
   values(): Item[] {
     return [...this.#items]
   }
 
-  /** Returns the change for the others. */
+  /** Returns a delta for other replicas to merge. */
   add(item: Item): Item[] {
     this.#items.add(checkedElement(item))
     return [item]
   }
 
-  /** Takes over the elements of another replica, of its JSON form, or of what its `add` returned. */
+  /** Merges another replica, its JSON form, or a delta returned by its `add`. */
   merge(other: GrowOnlySet<Item> | readonly Item[]): void {
     const items = other instanceof GrowOnlySet ? other.values() : other
     if (!Array.isArray(items)) {
-      throw new DureError('invalid', `found ${described(items)} in place of elements: give a list of them`)
+      throw new DureError('invalid', `the elements must be an array; got ${described(items)}`)
     }
     for (const item of items.map(checkedElement)) this.#items.add(item)
   }
 
-  /** In an order that depends on the elements alone, so that equal sets look the same. */
+  /** Sorted, so that equal sets serialize identically. */
   toJSON(): Item[] {
     const texts = new Map(this.values().map((item) => [item, JSON.stringify(item)]))
     return this.values().sort((left, right) => (texts.get(left)! < texts.get(right)! ? -1 : 1))

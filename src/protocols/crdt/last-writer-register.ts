@@ -7,17 +7,17 @@ import type { MergeableState } from './state.ts'
 type Written<Value> = readonly [value: Value, time: number]
 
 /**
- * One value, of which the last one written stays. Who knew of a value and replaced it wrote later, whatever the clocks say. Between
- * two that did not know of each other the larger time decides, and between equal times the name of the actor.
+ * A last-writer-wins register. A write always replaces the values that its replica had seen, regardless of timestamps.
+ * Among concurrent writes the larger timestamp wins, and ties are broken by actor name.
  *
  * ```ts
- * const clock = new HybridClock(Date.now) // of dure/clocks
+ * const clock = new HybridClock(Date.now) // from dure/clocks
  * const theme = new LastWriterRegister<string>('phone')
  * theme.set('dark', clock.tick())
  * ```
  */
 export class LastWriterRegister<Value = unknown> extends Mergeable {
-  /** `actor` names this replica, and no other one has the name. */
+  /** `actor` is the unique name of this replica. */
   constructor(actor: string, state?: MergeableState)
   /** @internal */
   constructor(view: View)
@@ -30,17 +30,17 @@ export class LastWriterRegister<Value = unknown> extends Mergeable {
     return this.#last()?.[0]
   }
 
-  /** That of the value. */
+  /** The timestamp of the current value. */
   get time(): number | undefined {
     return this.#last()?.[1]
   }
 
-  /** Writes a value that JSON has a form for. Returns the change for the others. */
+  /** Writes a JSON-serializable value. Returns a delta for other replicas to merge. */
   set(value: Value, time: number): MergeableState {
     if (!Number.isFinite(time)) {
       throw new DureError(
         'invalid',
-        `found ${described(time)} in place of a time: give that of a clock, such as tick() of a HybridClock`,
+        `the time must be a number from a clock, such as tick() of a HybridClock; got ${described(time)}`,
       )
     }
     const { replica, path } = this.view

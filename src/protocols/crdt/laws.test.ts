@@ -4,7 +4,7 @@ import { AddWinsMap } from './add-wins-map.ts'
 import { GrowOnlySet } from './grow-only-set.ts'
 import type { MergeableState } from './state.ts'
 
-/** More of them where somebody asks. */
+/** Set `DURE_CRDT_HISTORIES` for a longer run. */
 const numRuns = Number(process.env.DURE_CRDT_HISTORIES ?? 100)
 const actors = ['a', 'b', 'c'] as const
 type Actor = 0 | 1 | 2
@@ -28,7 +28,7 @@ const anySteps = fc.array(
   { size: 'max', maxLength: 40 },
 )
 
-/** One map with each of the types, nested ones too, so that all obey the laws together. */
+/** One map that holds every type, including nested maps, so that the laws are tested on all of them together. */
 function change(map: AddWinsMap, operation: Operation, item: number, time: number): MergeableState {
   switch (operation) {
     case 'add':
@@ -38,7 +38,7 @@ function change(map: AddWinsMap, operation: Operation, item: number, time: numbe
     case 'write':
       return map.multiValueRegister('title').set(time)
     case 'choose':
-      // Clocks that disagree: later changes often have the smaller time.
+      // Skewed clocks: later changes often have smaller timestamps.
       return map.map('settings').register('theme').set(time, item)
     case 'like':
       return map.counter('likes').add(item - 1)
@@ -47,7 +47,7 @@ function change(map: AddWinsMap, operation: Operation, item: number, time: numbe
   }
 }
 
-/** What a user sees of it. */
+/** The values that an application reads from the map. */
 const valuesOf = (map: AddWinsMap) => ({
   tags: map.set<number>('tags').values().sort(),
   title: map.multiValueRegister<number>('title').values,
@@ -60,7 +60,7 @@ interface Event {
   readonly item: number
   readonly actor: Actor
   readonly time: number
-  /** The events that its replica knew. */
+  /** The events that its replica had seen. */
   readonly known: ReadonlySet<Event>
 }
 
@@ -82,7 +82,7 @@ function play(steps: readonly Step[]) {
   return { replicas, known, deltas }
 }
 
-/** The same values by their definition: from the events and who knew of which, without any merging. */
+/** The expected values, computed from the events and their causal order without any merging. */
 function expected(events: ReadonlySet<Event>): ReturnType<typeof valuesOf> {
   const all = [...events]
   const of = (operation: Operation) => all.filter((event) => event.operation === operation)

@@ -1,7 +1,7 @@
 import { Replica } from './replica.ts'
 import type { Element, MergeableState, MergeableType } from './state.ts'
 
-/** Where a view finds its value: a whole replica, or a place in that of a map. */
+/** Locates a value: a whole replica, or a path within a map's replica. */
 export class View {
   readonly replica: Replica
   readonly path: readonly Element[]
@@ -12,7 +12,7 @@ export class View {
   }
 }
 
-/** What all types that merge have in common. */
+/** The base class of the CRDTs. */
 export abstract class Mergeable {
   /** @internal */
   protected readonly view: View
@@ -22,14 +22,14 @@ export abstract class Mergeable {
   }
 
   /**
-   * Takes over what another replica has changed: the replica itself, its JSON form, or what one of its changes returned. In any order,
-   * and any number of times.
+   * Merges another replica, its JSON form, or a delta returned by one of its changes. Merging is commutative and
+   * idempotent.
    */
   merge(other: this | MergeableState): void {
     this.view.replica.merge(other instanceof Mergeable ? other.toJSON() : other)
   }
 
-  /** All that this replica knows: to store it, and to send it to others. */
+  /** The full state of this replica, for storage or for sending to other replicas. */
   toJSON(): MergeableState {
     return this.view.replica.toJSON()
   }

@@ -3,7 +3,7 @@ import { Mergeable, type View } from './mergeable.ts'
 import type { MergeableState } from './state.ts'
 
 /**
- * One value, or several where replicas wrote at once without knowing of each other. The next `set` settles it.
+ * A multi-value register: holds one value, or several after concurrent writes. The next `set` resolves the conflict.
  *
  * ```ts
  * const address = new MultiValueRegister<string>('phone')
@@ -12,7 +12,7 @@ import type { MergeableState } from './state.ts'
  * ```
  */
 export class MultiValueRegister<Value = unknown> extends Mergeable {
-  /** `actor` names this replica, and no other one has the name. */
+  /** `actor` is the unique name of this replica. */
   constructor(actor: string, state?: MergeableState)
   /** @internal */
   constructor(view: View)
@@ -20,12 +20,14 @@ export class MultiValueRegister<Value = unknown> extends Mergeable {
     super('multi-value-register', actor, state)
   }
 
-  /** None before anything was written; more than one is a conflict. They stand in the order of their writers' names. */
+  /** The current values, ordered by actor name. Empty before the first write; more than one means a conflict. */
   get values(): Value[] {
     return this.view.replica.latestAt(this.view.path).map(({ value }) => value as Value)
   }
 
-  /** Writes a value that JSON has a form for, in place of all that are known here. Returns the change for the others. */
+  /**
+   * Writes a JSON-serializable value that replaces all values seen here. Returns a delta for other replicas to merge.
+   */
   set(value: Value): MergeableState {
     const { replica, path } = this.view
     return replica.put(path, JSON.parse(toJson(value)), replica.at(path)?.changes ?? [])

@@ -9,7 +9,7 @@ import {
   type MergeableType,
 } from './state.ts'
 
-/** A change that is in force: no other one that knew of it has replaced or deleted it. */
+/** A live change: no causally later change has replaced or deleted it. */
 export interface Change {
   readonly actor: string
   readonly count: number
@@ -17,17 +17,17 @@ export interface Change {
   readonly value: unknown
 }
 
-/** A place in a value: the changes that apply to it, and the places below it. */
+/** A node in the path tree: its live changes and its children. */
 export interface PathNode {
   readonly changes: Set<Change>
   readonly below: Map<Element, PathNode>
 }
 
 /**
- * One copy of a value that several actors change at once. All types that merge are views of it.
+ * One replica of a value that several actors change concurrently. Every `Mergeable` is a view of it.
  *
- * A merge keeps a change that both sides have, and one that the other side has never seen. What the other side has seen and has no
- * longer was replaced or deleted there.
+ * A merge keeps a change if both sides have it, or if the other side has never seen it. A change that the other side
+ * has seen but no longer holds was replaced or deleted there.
  */
 export class Replica {
   readonly #type: MergeableType
@@ -38,10 +38,7 @@ export class Replica {
 
   constructor(type: MergeableType, actor: string, state: MergeableState | undefined) {
     if (typeof actor !== 'string' || actor === '') {
-      throw new DureError(
-        'invalid',
-        `found ${described(actor)} in place of the name of who makes changes: give a text`,
-      )
+      throw new DureError('invalid', `the actor name must be a non-empty string; got ${described(actor)}`)
     }
     this.#type = type
     this.#actor = actor
@@ -57,7 +54,7 @@ export class Replica {
     return node
   }
 
-  /** The last change of each actor at a place, by their names. An earlier one is there only while a message is missing. */
+  /** Each actor's latest change at a path, sorted by actor. Earlier changes remain only while a delta is missing. */
   latestAt(path: readonly Element[]): Change[] {
     const latest = new Map<string, Change>()
     for (const change of this.at(path)?.changes ?? []) {
@@ -66,12 +63,12 @@ export class Replica {
     return [...latest.values()].sort((left, right) => (left.actor < right.actor ? -1 : 1))
   }
 
-  /** The last change of this replica's own actor at a place. */
+  /** The latest change of this replica's actor at a path. */
   ownAt(path: readonly Element[]): Change | undefined {
     return this.latestAt(path).find(({ actor }) => actor === this.#actor)
   }
 
-  /** Puts a value at a place, instead of what these changes put there. Returns what others have to merge. */
+  /** Puts a value at a path, replacing the given changes. Returns a delta for other replicas to merge. */
   put(path: readonly Element[], value: unknown, replaced: Iterable<Change>): MergeableState {
     const gone = [...replaced]
     for (const change of gone) this.#remove(change)
@@ -81,7 +78,7 @@ export class Replica {
     return this.#delta([...gone, change], [change])
   }
 
-  /** Takes these changes back. Returns what others have to merge. */
+  /** Removes these changes. Returns a delta for other replicas to merge. */
   delete(changes: Iterable<Change>): MergeableState {
     const gone = [...changes]
     for (const change of gone) this.#remove(change)
@@ -110,7 +107,7 @@ export class Replica {
     for (const [actor, [upTo = 0, ...beyond]] of Object.entries(state.seen)) {
       const ours = this.#byActor.get(actor)
       if (ours === undefined) continue
-      // A single change names few numbers, a whole state nearly all.
+      // A delta covers few sequence numbers and a full state nearly all, so iterate over the shorter list.
       const counts = upTo === 0 ? beyond : [...ours.keys()].filter((count) => count <= upTo).concat(beyond)
       for (const count of counts) {
         const change = ours.get(count)
@@ -148,14 +145,14 @@ export class Replica {
   }
 }
 
-/** All changes at a place and below it. */
+/** All changes in a node and its descendants. */
 export function* changesBelow(node: PathNode | undefined): Generator<Change> {
   if (node === undefined) return
   yield* node.changes
   for (const next of node.below.values()) yield* changesBelow(next)
 }
 
-/** Places that nothing applies to are removed, too. */
+/** Also prunes nodes that become empty. */
 function removeBelow(node: PathNode, change: Change, depth: number): void {
   const step = change.path[depth]
   if (step === undefined) {

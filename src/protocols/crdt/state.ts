@@ -2,7 +2,7 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { SeenState } from './causal-context.ts'
 
-/** The kinds of values that merge; a state says which it is. */
+/** The CRDT types. Each state records its type. */
 export type MergeableType =
   | 'counter'
   | 'add-wins-set'
@@ -10,36 +10,38 @@ export type MergeableType =
   | 'multi-value-register'
   | 'add-wins-map'
 
-/** What a set can hold, and what a step of a path can be. */
+/** A set element, or one step of a path. */
 export type Element = string | number | boolean
 
-/** Who made a change, the how manyth of theirs it is, where in the value it applies, and what it puts there. */
+/** A serialized change: its actor, the actor's sequence number, its path, and the value it puts there. */
 export type ChangeState = readonly [actor: string, count: number, path: readonly Element[], value: unknown]
 
 /**
- * All that a replica knows, or what one change adds to that: plain JSON to send or to store. Both are merged in the same way.
+ * A replica's full state or the delta of one change, as plain JSON to send or store. Both are merged in the same way.
  */
 export interface MergeableState {
   readonly type: MergeableType
   readonly seen: SeenState
-  /** The changes that are in force, in the order of actors and counts. */
+  /** The live changes, sorted by actor and sequence number. */
   readonly changes: readonly ChangeState[]
 }
 
-/** Checks what came from another process before any of it is merged. */
+/** Validates a state from another process before any of it is merged. */
 export function checkState(type: MergeableType, state: MergeableState): void {
   if (typeof state !== 'object' || state === null) {
-    throw invalid(`found ${described(state)} in place of a state: give what toJSON() or a change returned`)
+    throw invalid(`a state must be a value returned by toJSON() or by a change; got ${described(state)}`)
   }
   if (state.type !== type) {
-    throw invalid(`asked to merge a state of type ${described(state.type)} into one of type "${type}"`)
+    throw invalid(`cannot merge a state of type ${described(state.type)} into one of type "${type}"`)
   }
   if (
     !isSeen(state.seen) ||
     !Array.isArray(state.changes) ||
     !state.changes.every((change) => isChange(type, change))
   ) {
-    throw invalid(`a state of type "${type}" is damaged: give what toJSON() or a change returned, as it was`)
+    throw invalid(
+      `a state of type "${type}" is damaged: pass the unmodified value returned by toJSON() or by a change`,
+    )
   }
 }
 
@@ -63,7 +65,7 @@ const isChange = (type: MergeableType, change: unknown): boolean =>
   change[2].every(isElement) &&
   isValueOf(type, change[2], change[3])
 
-/** What a change of this type puts at a place. */
+/** Whether the path and value are valid for a change of this type. */
 function isValueOf(type: unknown, path: readonly Element[], value: unknown): boolean {
   switch (type) {
     case 'counter':

@@ -6,7 +6,7 @@ import { GrowOnlySet } from './grow-only-set.ts'
 import { LastWriterRegister } from './last-writer-register.ts'
 import { MultiValueRegister } from './multi-value-register.ts'
 
-/** As it arrives from another process. */
+/** A JSON round trip, as if the state came from another process. */
 const sent = <State>(state: State): State => JSON.parse(JSON.stringify(state))
 
 test('a counter loses no change, and counts a later one right while an earlier one is missing', () => {
@@ -104,14 +104,14 @@ test('a replica that lost its last changes is told to take a new name', () => {
 })
 
 test.for([
-  [() => new Counter(''), 'found "" in place of the name'],
-  [() => new Counter('a').add(0.5), 'asked to add 0.5 to a counter'],
-  [() => new AddWinsSet('a').add({} as never), 'asked to add an object to a set'],
-  [() => new GrowOnlySet('ab' as never), 'found "ab" in place of elements'],
-  [() => new LastWriterRegister('a').set('x', undefined as never), 'found undefined in place of a time'],
+  [() => new Counter(''), 'the actor name must be a non-empty string; got ""'],
+  [() => new Counter('a').add(0.5), 'cannot add 0.5 to a counter'],
+  [() => new AddWinsSet('a').add({} as never), 'cannot add an object to a set'],
+  [() => new GrowOnlySet('ab' as never), 'must be an array; got "ab"'],
+  [() => new LastWriterRegister('a').set('x', undefined as never), 'tick() of a HybridClock; got undefined'],
   [() => new MultiValueRegister('a').set(new Map()), 'a value that JSON would change'],
-  [() => new AddWinsMap('a').counter(7 as never), 'found 7 in place of a key'],
-  [() => new Counter('a').merge('{}' as never), 'found "{}" in place of a state'],
+  [() => new AddWinsMap('a').counter(7 as never), 'a key must be a string; got 7'],
+  [() => new Counter('a').merge('{}' as never), 'toJSON() or by a change; got "{}"'],
   [
     () => new Counter('a').merge(new AddWinsSet('b').toJSON()),
     'of type "add-wins-set" into one of type "counter"',

@@ -7,10 +7,10 @@ export interface GossipUpdate {
   readonly isSuspect: boolean
 }
 
-/** In one message. */
+/** Maximum number of updates per message. */
 const UPDATES_MAX = 64
 
-/** The news that a node still has to spread: the latest update about each member. */
+/** The updates that a node still has to disseminate: the latest one about each member. */
 export class GossipUpdates {
   readonly #pending = new Map<NodeId, { readonly update: GossipUpdate; sendsLeft: number }>()
 
@@ -22,7 +22,7 @@ export class GossipUpdates {
     this.#pending.set(update.node, { update, sendsLeft: sends })
   }
 
-  /** Updates for one message. Those that were sent least come first. */
+  /** Takes the updates for one message, preferring those sent least often. */
   take(): GossipUpdate[] {
     const news = [...this.#pending.values()]
     if (news.length > UPDATES_MAX) news.sort((left, right) => right.sendsLeft - left.sendsLeft)

@@ -4,21 +4,21 @@ import { type GossipUpdate, GossipUpdates } from './gossip-updates.ts'
 
 export type Liveness = 'alive' | 'suspect' | 'dead'
 
-/** A ping and its answer name both ends, so a third node can relay them and remember nothing. */
+/** A ping and its ack name both ends, so a third node can relay them without keeping state. */
 interface Probe {
   readonly origin: NodeId
   readonly target: NodeId
   readonly sequence: number
 }
 
-/** `sync` carries all that the sender knows, and asks for the same in return. */
+/** `sync` carries the sender's full view and requests the receiver's in return. */
 type Body = { readonly kind: 'ping' | 'ack'; readonly probe: Probe } | { readonly kind: 'news' | 'sync' }
 
 /** Sent between nodes as JSON, so the field names are part of the wire protocol. `rumours` are the gossip updates. */
 export type SwimMessage = Body & { readonly from: NodeId; readonly rumours: readonly GossipUpdate[] }
 
 export type SwimEvent =
-  /** Every `TICK_MS`. The core counts ticks, so a process that was paused does not find its timeouts expired. */
+  /** Sent every `TICK_MS`. The core counts ticks instead of time, so a process pause does not expire its timeouts. */
   | { readonly type: 'tick' }
   /** The members of the cluster. Gossip never adds or removes one. */
   | { readonly type: 'members'; readonly members: readonly NodeId[] }
@@ -30,12 +30,12 @@ export type SwimEffect =
 
 export const TICK_MS = 200
 const PROBE_TICKS = 5
-/** After these ticks without an answer, other nodes are asked to ping. */
+/** Ticks without an ack before other nodes are asked to ping indirectly. */
 const DIRECT_TICKS = 2
 const RELAYS = 3
 const FANOUT = 3
 const SYNC_TICKS = 150
-/** Both are multiplied by log10 of the number of members, from 10 members on. */
+/** With more than 10 members, both constants are multiplied by log10 of the member count. */
 const SUSPICION_TICKS = 20
 const RETRANSMIT_FACTOR = 6
 const LOCAL_HEALTH_MAX = 3
@@ -46,7 +46,7 @@ interface Member {
   readonly sinceTick: number
 }
 
-/** One node of SWIM: finds out which members are alive. See DESIGN.md. */
+/** One node of the SWIM failure detector. See DESIGN.md. */
 export class Swim {
   readonly #self: NodeId
   readonly #random: () => number
@@ -61,7 +61,7 @@ export class Swim {
   #relayTick = 0
   #probeTick = 0
   #syncTick: number
-  /** Signs that this node is the slow one. Each makes its probes wait longer. */
+  /** Rises with signs that this node itself is slow, and lengthens its probe timeouts. */
   #localHealth = 0
 
   /** `random` is uniform in [0, 1). */
@@ -117,7 +117,7 @@ export class Swim {
       for (const node of this.#randomLiveMembers(FANOUT)) this.#send(node, { kind: 'news' })
   }
 
-  /** Dead members are probed too: that is how the sides of a cut find each other again. */
+  /** Dead members are probed too, so that the sides of a network partition find each other again. */
   #probeNext(): void {
     const silent = this.#pendingProbe?.target
     if (silent !== undefined && this.#others.get(silent)?.liveness === 'alive') {
@@ -168,7 +168,7 @@ export class Swim {
     if (incarnation === known.incarnation && (!isSuspect || known.liveness !== 'alive')) return
     this.#set(node, isSuspect ? 'suspect' : 'alive', incarnation)
     this.#updates.add(update, this.#scaled(RETRANSMIT_FACTOR))
-    // The probe under way was sent before the node came back.
+    // The pending probe was sent before the node recovered, so its timeout must not count.
     if (!isSuspect && this.#pendingProbe?.target === node) this.#pendingProbe = undefined
   }
 
@@ -186,7 +186,7 @@ export class Swim {
     this.#others.set(node, { liveness, incarnation, sinceTick: this.#tick })
   }
 
-  /** Each message tells the receiver what the sender thinks of it, so a suspect can refute at once. */
+  /** Each message includes the sender's view of the receiver, so that a suspect can refute at once. */
   #send(to: NodeId, body: Body, news?: readonly GossipUpdate[]): void {
     if (!this.#others.has(to)) return
     const updates = [this.#updateFor(this.#self), this.#updateFor(to), ...(news ?? this.#updates.take())]

@@ -2,19 +2,22 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type { GroupId, NodeId } from '../../foundation/ids.ts'
 import type { Partition, PartitionMap } from './partition-map.ts'
 
-/** One step towards an even cluster. */
+/** One step of a rebalance. */
 export interface Move {
   readonly keyspace: string
   readonly partition: GroupId
   readonly what: 'copy' | 'lead'
   readonly from: NodeId
   readonly to: NodeId
-  /** The nodes of the partition afterwards, its leader first. */
+  /** The partition's members after the move, leader first. */
   readonly members: readonly NodeId[]
   readonly reason: string
 }
 
-/** While this row exists, the nodes make the moves by themselves. It lies among the maps, under a name that no keyspace can have. */
+/**
+ * While this row exists, the nodes rebalance automatically. It is stored among the partition maps, under a name that no
+ * keyspace can have.
+ */
 export const balancingKey: Uint8Array = utf8('+partitions\0+balancing')
 
 export const withMove = (map: PartitionMap, { partition, members, reason }: Move): PartitionMap => ({
@@ -25,8 +28,8 @@ export const withMove = (map: PartitionMap, { partition, members, reason }: Move
 type Placed = Partition & { readonly keyspace: string }
 
 /**
- * The moves that even out first the copies and then the leaders among `nodes`. Each goes to a node that has at least two less, so the sum of
- * the squares of the counts falls with every move, and the plan ends. Partitions that were placed by hand stay.
+ * Plans the moves that balance first the replicas and then the leaders across `nodes`. Each move goes to a node with at
+ * least two fewer, so the sum of squared counts decreases and the plan terminates. Pinned partitions do not move.
  */
 export function* planMoves(
   maps: ReadonlyMap<string, PartitionMap>,
@@ -52,7 +55,7 @@ function nextMove(what: Move['what'], all: readonly Placed[], nodes: readonly No
   for (const { node: from, own } of loads.toReversed()) {
     for (const { node: to, own: fewer } of loads) {
       if (own.length - fewer.length < 2) break
-      // A copy goes to a node that has none, and the lead to one that has a copy.
+      // A replica moves to a node that has none; leadership moves to a node that has one.
       const found = own.find(
         ({ isPinned, members }) => !isPinned && members.includes(to) === (what === 'lead'),
       )

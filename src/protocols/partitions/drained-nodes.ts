@@ -1,7 +1,10 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { NodeId } from '../../foundation/ids.ts'
 
-/** The row that lists the nodes which should keep no partitions, the latest first. It lies among the maps, under a name that no keyspace can have. */
+/**
+ * The row that lists the drained nodes, most recent first. It is stored among the partition maps, under a name that no
+ * keyspace can have.
+ */
 export const drainedKey: Uint8Array = utf8('+partitions\0+drained')
 
 export const encodeDrained = (nodes: readonly NodeId[]): Uint8Array => utf8(JSON.stringify(nodes))

@@ -30,7 +30,7 @@ describe('a key lies in one partition', () => {
     }
     expect([...counts.keys()].sort()).toEqual([1, 2, 3, 4])
     for (const count of counts.values()) expect(Math.abs(count - 1_000)).toBeLessThan(150)
-    // Where data lies depends on it.
+    // These values must not change: they determine where data is stored.
     expect(
       ['alice', 'bob', 'carol', '서울'].map((key) => partitionOf(ring, utf8(key)).id),
     ).toMatchInlineSnapshot(`
@@ -115,7 +115,8 @@ test('a partition gets another node for one that left, and nothing else moves', 
     expect(members).toEqual(expect.arrayContaining(earlier.filter((node) => node !== 1)))
   }
   expect(replaceNodes(after, left, [after])).toBeUndefined()
-  // With fewer nodes than copies each has all of them, and gets one more when one comes.
+  // With fewer nodes than the replication factor, every partition is on all nodes, and gains a replica when a node
+  // joins.
   const few = replaceNodes(after, nodes.slice(3), [after])!
   expect(few.partitions.every(({ members }) => members.length === 2)).toBe(true)
   expect(

@@ -3,48 +3,54 @@ import type { GroupId, NodeId } from '../../foundation/ids.ts'
 import { characters, isOneLocality, routingKey, type SplitRule } from './split-rule.ts'
 
 /**
- * A part of a keyspace that has a Raft group of its own. Neither its id nor where it begins and ends ever changes, and no id is
- * used twice: so whoever knows a partition knows it for good, whatever became of the map.
+ * A part of a keyspace with its own Raft group. Its ID and key range never change, and IDs are never reused, so a
+ * cached partition stays valid however the map changes.
  */
 export interface Partition {
   readonly id: GroupId
-  /** The first place in the order of the keys (`routingKey`) that is its own; it ends where the next one begins. */
+  /** The first routing key (`routingKey`) that it owns. It ends where the next partition begins. */
   readonly from: string
-  /** The voters that it began with, by which all of them begin alike. */
+  /** Its initial voters, which every replica uses as the group's first membership. */
   readonly founders: readonly NodeId[]
-  /** The nodes that should keep it now. The first one should lead. */
+  /** The nodes that should hold it now. The first is the preferred leader. */
   readonly members: readonly NodeId[]
-  /** It was placed by hand, so a rebalance leaves it where it is. */
+  /** It was placed manually, so a rebalance does not move it. */
   readonly isPinned?: boolean
-  /** Why Dure chose these members. Left out when it has never moved, or was moved by hand. */
+  /** Why Dure chose these members. Absent if it has never moved, or was moved manually. */
   readonly reason?: string
-  /** The partitions that it came from by being split, the last one first. It begins where that one was sealed. */
+  /** The partitions that it was split from, most recent first. Its state starts where that one was sealed. */
   readonly parents?: readonly Ancestor[]
 }
 
 /** A partition that was split. */
 export interface Ancestor extends Pick<Partition, 'id' | 'founders'> {
-  /** Its successors have begun everywhere, and nobody has it any more. */
+  /** Its successors have started on all nodes, and no node holds it any more. */
   readonly isGone?: boolean
 }
 
-/** Where the keys of one keyspace lie. */
+/** Maps the keys of one keyspace to partitions. */
 export interface PartitionMap {
   readonly rule: SplitRule
-  /** An entry of the first group's log shortly before the first map. A watch from before it has seen nothing of the partitions. */
+  /**
+   * An index in the first group's log shortly before the first map was stored. A watch positioned before it has seen no
+   * events of the partitions.
+   */
   readonly wholeUntil?: number
-  /** In order. The first one begins at '', so every key lies in exactly one. */
+  /** Sorted by `from`. The first starts at '', so every key is in exactly one. */
   readonly partitions: readonly Partition[]
-  /** Successors whose rows are being copied while their parents still serve (`planned-splits.ts`). Left out when there are none. */
+  /**
+   * Successors whose rows are being copied while their parents still serve (`planned-splits.ts`). Absent if there are
+   * none.
+   */
   readonly planned?: readonly Partition[]
 }
 
-/** The partition that a key lies in. The key follows the name of its keyspace, and begins at `start` of `bytes`. */
+/** The partition that owns a key. The key excludes the keyspace name, and starts at offset `start` of `bytes`. */
 export function partitionOf({ rule, partitions }: PartitionMap, bytes: Uint8Array, start = 0): Partition {
   return partitions[partitionIndexAt(partitions, routingKey(rule, bytes, start))]!
 }
 
-/** The partitions that a range of keys may have a part in, in the order of the map. `to` undefined means to the end. */
+/** The partitions that may hold keys of a range, in map order. An undefined `to` means no upper bound. */
 export function partitionsIn(
   map: PartitionMap,
   from: Uint8Array,
@@ -53,18 +59,18 @@ export function partitionsIn(
   const { rule, partitions } = map
   if (to !== undefined && compareBytes(from, to) >= 0) return []
   if (isOneLocality(rule, from, to)) return [partitionOf(map, from)]
-  // Only by range do neighbours lie side by side.
+  // Only range partitioning keeps adjacent keys together.
   if (rule.split !== 'range') return partitions
   const first = partitionIndexAt(partitions, routingKey(rule, from))
   const end = to && characters(to)
   return partitions.slice(first).filter((partition, i) => i === 0 || !end || partition.from < end)
 }
 
-/** Whether these are the very nodes that should keep a partition. */
+/** Whether `nodes` are exactly the members of the partition. */
 export const hasMembers = ({ members }: Partition, nodes: readonly number[]): boolean =>
   new Set(nodes).size === members.length && members.every((node) => nodes.includes(node))
 
-/** A map in which a partition that was split is whole, as when it began. */
+/** The map with a split partition restored to its initial, unsplit state. */
 export function mapBeforeSplit(map: PartitionMap, parent: GroupId): PartitionMap {
   const partitions = map.partitions.flatMap((partition, i): Partition[] => {
     if (!descendsFrom(partition, parent)) return [partition]
@@ -82,11 +88,13 @@ export function mapBeforeSplit(map: PartitionMap, parent: GroupId): PartitionMap
 const descendsFrom = ({ parents }: Partition, parent: GroupId): boolean =>
   parents?.some(({ id }) => id === parent) === true
 
-/** The first partition of those that came from one which was split: it has what belongs to no key, such as the ends of transactions. */
+/**
+ * The first successor of a split partition. It inherits the rows that belong to no key, such as transaction records.
+ */
 export const firstSuccessorIn = (map: PartitionMap, parent: GroupId): Partition | undefined =>
   map.partitions.find((partition) => descendsFrom(partition, parent))
 
-/** The place of the last partition that begins at or before it. */
+/** The index of the last partition that starts at or before the routing key. */
 function partitionIndexAt(partitions: readonly Partition[], routing: string): number {
   let low = 0
   let high = partitions.length - 1
@@ -100,7 +108,7 @@ function partitionIndexAt(partitions: readonly Partition[], routing: string): nu
 
 export const encodeMap = (map: PartitionMap): Uint8Array => utf8(JSON.stringify(map))
 
-/** Undefined for bytes that are no map. */
+/** Returns undefined if the bytes are not a partition map. */
 export function decodeMap(bytes: Uint8Array): PartitionMap | undefined {
   try {
     const found = JSON.parse(text(bytes)) as PartitionMap

@@ -6,20 +6,21 @@ import { hasMembers, type Partition, type PartitionMap } from './partition-map.t
 import { applyPlannedSplits } from './planned-splits.ts'
 import { characters, listRoutingKey, type SplitRule, slotRoutingKey } from './split-rule.ts'
 
-/** Nodes that keep each partition, where there are as many: one may be lost at any time, and one more later. */
+/** Replicas per partition, if the cluster has that many nodes. Three tolerate the loss of one node at a time. */
 export const REPLICATION_FACTOR = 3
 
-/** What a new keyspace is to be like. */
+/** How to partition a new keyspace. */
 export interface PartitioningOptions extends SplitRule {
-  /** For `ring`. */
+  /** For `ring`: the number of partitions. */
   readonly partitions?: number
-  /** For `range`: where a new partition begins, as the keys order. */
+  /** For `range`: the keys at which new partitions start. */
   readonly at?: readonly string[]
 }
 
 /**
- * The map of a new keyspace. Of the nodes that are there, those with the fewest partitions take the next one, and of these the one
- * that leads the fewest should lead it. `maps` are all that there are. Only one node ever computes this, and stores the result.
+ * Creates the map of a new keyspace. Each partition goes to the nodes with the fewest partitions, and the one among
+ * them that leads the fewest is its preferred leader. `maps` are all existing maps. One node computes this and stores
+ * the result.
  */
 export function placePartitions(
   wish: PartitioningOptions,
@@ -41,8 +42,9 @@ export function placePartitions(
 }
 
 /**
- * The map of a keyspace after some nodes came or went: partitions leave those that are not among `voters`, and get others while they have
- * fewer than they should. They leave `drained` ones as far as others are left. Undefined when all is as it should be. Nothing moves without need.
+ * Updates a keyspace's map after a membership change. Partitions leave nodes that are not in `voters`, and gain
+ * replicas while they have too few. They leave `drained` nodes if enough others remain. Nothing else moves. Returns
+ * undefined if no change is needed.
  */
 export function replaceNodes(
   map: PartitionMap,
@@ -71,7 +73,7 @@ export function replaceNodes(
   }
   const partitions = map.partitions.map(replaced)
   const planned = map.planned?.map((successor) => {
-    // It follows its parent where both had the same nodes, so that no rows are copied twice.
+    // A planned successor follows its parent if both had the same nodes, so that no rows are copied twice.
     const at = map.partitions.findIndex(({ id }) => id === successor.parents![0]!.id)
     const isFollowing =
       partitions[at] !== map.partitions[at] && hasMembers(successor, map.partitions[at]!.members)
@@ -91,14 +93,17 @@ function replacementReason(
   return `node ${node} was ${voters.includes(node) ? 'drained' : 'removed'}`
 }
 
-/** Drained nodes count only where the others are too few for all copies; then the latest, which still have theirs. */
+/**
+ * Drained nodes are eligible only if the others are too few for all replicas. The most recently drained come first,
+ * because they still hold theirs.
+ */
 function eligibleNodes(nodes: readonly NodeId[], drained: readonly NodeId[]): readonly NodeId[] {
   const others = nodes.filter((node) => !drained.includes(node))
   const spare = drained.filter((node) => nodes.includes(node))
   return [...others, ...spare].slice(0, Math.max(REPLICATION_FACTOR, others.length))
 }
 
-/** The nodes of a partition in a cluster that is made from a backup: partitions follow each other around. */
+/** The members of a partition in a cluster restored from a backup, assigned round-robin. */
 export function nodesAfterRestore(id: GroupId, nodes: readonly NodeId[]): readonly NodeId[] {
   return Array.from(
     { length: Math.min(REPLICATION_FACTOR, nodes.length) },
@@ -106,7 +111,7 @@ export function nodesAfterRestore(id: GroupId, nodes: readonly NodeId[]): readon
   )
 }
 
-/** A map on the nodes of such a cluster. Splits that were only planned are given up. */
+/** The map for a restored cluster. Planned splits are dropped. */
 export const mapAfterRestore = (
   { planned: _, ...map }: PartitionMap,
   nodes: readonly NodeId[],
@@ -118,7 +123,7 @@ export const mapAfterRestore = (
   }),
 })
 
-/** How many partitions each node has, and should lead. */
+/** How many partitions each node holds, and how many it should lead. */
 class Load {
   readonly #kept: Map<NodeId, number>
   readonly #led: Map<NodeId, number>
@@ -129,7 +134,7 @@ class Load {
     for (const { members } of partitions) this.add(members)
   }
 
-  /** Nodes of a partition, the one that should lead it first. */
+  /** Counts the members of a partition. The first is its preferred leader. */
   add(members: readonly NodeId[], by = 1): void {
     for (const node of members) increase(this.#kept, node, by)
     if (members[0] !== undefined) increase(this.#led, members[0], by)
@@ -154,7 +159,7 @@ function increase(counts: Map<NodeId, number>, node: NodeId, by: number): void {
   if (count !== undefined) counts.set(node, count + by)
 }
 
-/** Where the partitions begin. */
+/** The first routing key of each partition. */
 function startKeysOf({ split, lists = {}, partitions = 1, at = [] }: PartitioningOptions): readonly string[] {
   switch (split) {
     case 'ring':

@@ -1,16 +1,19 @@
-/** A split is first a plan, during which the nodes copy rows and the old partition serves. These functions turn one form into the other. */
+/**
+ * A split starts as a plan, during which the nodes copy rows while the old partition serves. These functions convert
+ * between planned and applied splits.
+ */
 import type { GroupId } from '../../foundation/ids.ts'
 import type { Partition, PartitionMap } from './partition-map.ts'
 
 const parentOf = ({ parents }: Partition): GroupId | undefined => parents?.[0]?.id
 
-/** The map once its plans are carried out: all of them, or the one for a partition. */
+/** The map after applying its planned splits: all of them, or only that of partition `only`. */
 export function applyPlannedSplits({ planned = [], ...map }: PartitionMap, only?: GroupId): PartitionMap {
   const due = planned.filter((found) => only === undefined || parentOf(found) === only)
   const left = planned.filter((found) => !due.includes(found))
   const partitions = map.partitions.flatMap((partition) => {
     const successors = due.filter((found) => parentOf(found) === partition.id)
-    // The successors take over what was noted about earlier ancestors meanwhile.
+    // The successors inherit whatever has been recorded about earlier ancestors since the plan was made.
     const withAncestors = (found: Partition) => ({
       ...found,
       parents: [found.parents![0]!, ...(partition.parents ?? [])],

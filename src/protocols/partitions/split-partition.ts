@@ -5,16 +5,22 @@ import { SLOTS } from '../placement/place-slots.ts'
 import { type Partition, type PartitionMap, partitionOf } from './partition-map.ts'
 import { routingKey, slotRoutingKey } from './split-rule.ts'
 
-/** Where to split: at a key of a range, or a partition of a ring in its middle. */
+/** Where to split: at a key for range partitioning, or in the middle of a partition for a ring. */
 export type KeyspaceCut = { readonly at: string } | { readonly partition: number }
 
-/** The map with two partitions in place of one. `lastId` is the largest that was ever given. Throws `invalid` for a cut that is none. */
+/**
+ * Returns the map with one partition replaced by two. `lastId` is the largest ID ever assigned. Throws `invalid` for an
+ * impossible cut.
+ */
 export function splitPartition(map: PartitionMap, cut: KeyspaceCut, lastId: GroupId): PartitionMap {
   const { partition, from } = 'at' in cut ? splitPointAt(map, cut.at) : middleSplitPoint(map, cut.partition)
   return withSuccessors(map, partition, [from], lastId)
 }
 
-/** The map of a directory in which the keys with a beginning have a partition of their own, and that partition. Throws `invalid`. */
+/**
+ * For directory partitioning: gives the keys with a prefix their own partition, and returns it with the new map. Throws
+ * `invalid`.
+ */
 export function isolatePrefix(
   before: PartitionMap,
   beginning: string,
@@ -23,23 +29,23 @@ export function isolatePrefix(
   const { split, until = '/' } = before.rule
   if (split !== 'directory')
     refuse(
-      `the keyspace is split by ${split}, and only a directory has places`,
+      `the keyspace is split by ${split}, and only a directory can place a prefix`,
       'move a whole partition (dure keyspace move)',
     )
   const key = utf8(beginning)
   const from = routingKey(before.rule, key)
   if (from === '' || from.length > PREFIX_BYTES_MAX || beginning.slice(0, -1).includes(until))
     refuse(
-      `the beginning is ${JSON.stringify(beginning)}`,
-      `give what stands before the first ${until}, 1 to ${PREFIX_BYTES_MAX} bytes`,
+      `the prefix is ${JSON.stringify(beginning)}`,
+      `pass the part of the key before the first ${until}, 1 to ${PREFIX_BYTES_MAX} bytes`,
     )
-  // No text lies between these two.
+  // No string sorts between these two.
   const cuts = [from, `${from}\0`].filter((cut) => before.partitions.every((found) => found.from !== cut))
   const map = cuts.length === 0 ? before : withSuccessors(before, partitionOf(before, key), cuts, lastId)
   return { map, partition: partitionOf(map, key) }
 }
 
-/** Throws `invalid` when the map has none with this id. */
+/** Throws `invalid` if the map has no partition with this ID. */
 export const partitionById = ({ partitions }: PartitionMap, id: number): Partition =>
   partitions.find((found) => found.id === id) ??
   refuse(`there is no partition ${id}`, `it has ${partitions.map((found) => found.id).join(', ')}`)
@@ -52,7 +58,7 @@ function withSuccessors(
 ): PartitionMap {
   const parents = [{ id: parent.id, founders: parent.founders }, ...(parent.parents ?? [])]
   const successors = [parent.from, ...cuts].map((from, i): Partition => {
-    // Another node should lead each: the work of one leader was too much.
+    // Give each successor a different leader, because the load was too much for one.
     const members = [...parent.members.slice(i), ...parent.members.slice(0, i)]
     return { id: groupId(lastId + 1 + i), from, founders: members, members, parents }
   })
@@ -63,28 +69,28 @@ const PREFIX_BYTES_MAX = 256
 
 const advice = {
   ring: 'name a partition',
-  range: 'say at which key',
+  range: 'name the key to split at',
   list: 'each list is one partition',
-  directory: 'give a beginning its own place (dure keyspace place)',
+  directory: 'give a prefix its own partition (dure keyspace place)',
 } as const
 
 interface SplitPoint {
   readonly partition: Partition
-  /** The place where the second one begins. */
+  /** The routing key at which the second partition starts. */
   readonly from: string
 }
 
 function splitPointAt(map: PartitionMap, at: string): SplitPoint {
   if (map.rule.split !== 'range') {
     refuse(
-      `the keyspace is split by ${map.rule.split}, and was asked to be split at a key`,
+      `the keyspace is split by ${map.rule.split}, so it cannot be split at a key`,
       advice[map.rule.split],
     )
   }
   const partition = partitionOf(map, utf8(at))
   const from = routingKey(map.rule, utf8(at))
   if (at === '' || from === partition.from) {
-    refuse(`partition ${partition.id} begins at ${JSON.stringify(at)} already`, 'give another key')
+    refuse(`partition ${partition.id} begins at ${JSON.stringify(at)} already`, 'choose another key')
   }
   return { partition, from }
 }

@@ -3,24 +3,26 @@ import { hashAscii } from '../placement/hash.ts'
 import { SLOTS } from '../placement/place-slots.ts'
 import { slotOf } from '../placement/placement.ts'
 
-/** By what the keys of a keyspace are told apart. It never changes, so that a key's place in the order never does. */
+/** How the keys of a keyspace are partitioned. It never changes, so neither does a key's routing key. */
 export interface SplitRule {
   /**
-   * - `ring`: by a hash of the key, so that all partitions get equally much.
-   * - `range`: by the key itself, so that neighbours stay together.
-   * - `list`: by what a key begins with, as lists say; what is on no list lies apart.
-   * - `directory`: by what a key begins with; people set single beginnings apart.
+   * - `ring`: by a hash of the key, so that partitions are evenly loaded.
+   * - `range`: by the key itself, so that adjacent keys stay together.
+   * - `list`: by key prefix, according to `lists`; unlisted prefixes share a separate partition.
+   * - `directory`: by key prefix; operators give individual prefixes their own partitions.
    */
   readonly split: 'ring' | 'range' | 'list' | 'directory'
-  /** Keys that are equal up to here, this character included, are never parted; the whole key counts where it is missing. */
+  /**
+   * A delimiter. Keys that are equal up to and including it always share a partition. A key without it is used whole.
+   */
   readonly until?: string
-  /** For `list`: beginnings that lie together, under a name. */
+  /** For `list`: named lists of prefixes that share a partition. */
   readonly lists?: Readonly<Record<string, readonly string[]>>
 }
 
 /**
- * Where a key stands in the order that partitions divide: a text whose characters are bytes, so that texts order as their
- * bytes do. The key follows the name of its keyspace, and begins at `start` of `bytes`.
+ * A key's position in the order that partitions divide, as a Latin-1 string, so that it sorts like its bytes. The key
+ * excludes the keyspace name, and starts at offset `start` of `bytes`.
  */
 export function routingKey(rule: SplitRule, bytes: Uint8Array, start = 0): string {
   if (rule.split === 'ring') return slotRoutingKey(slotOfKey(rule, bytes, start))
@@ -35,7 +37,7 @@ export function routingKey(rule: SplitRule, bytes: Uint8Array, start = 0): strin
   }
 }
 
-/** The client and every copy ask this for each write, so an ASCII key is hashed where it lies. */
+/** The client and every replica call this for each write, so an ASCII key is hashed in place. */
 function slotOfKey(rule: SplitRule, bytes: Uint8Array, start: number): number {
   const last = rule.until === undefined ? -1 : bytes.indexOf(rule.until.charCodeAt(0), start)
   const end = last === -1 ? bytes.length : last + 1
@@ -43,13 +45,13 @@ function slotOfKey(rule: SplitRule, bytes: Uint8Array, start: number): number {
   return hash === undefined ? slotOf(text(bytes.subarray(start, end))) : hash & (SLOTS - 1)
 }
 
-/** The place of a slot of the ring in the order. */
+/** The routing key of a ring slot. */
 export const slotRoutingKey = (slot: number): string =>
   String.fromCharCode(digit(slot >> 12), digit(slot >> 8), digit(slot >> 4), digit(slot))
 
 const digit = (number: number): number => '0123456789abcdef'.charCodeAt(number & 15)
 
-/** The place of a list in the order. */
+/** The routing key of a list. */
 export const listRoutingKey = (list: number): string => slotRoutingKey(list)
 
 const listOf = ({ lists = {} }: SplitRule, beginning: string): number => {
@@ -58,14 +60,14 @@ const listOf = ({ lists = {} }: SplitRule, beginning: string): number => {
   return found === -1 ? all.length : found
 }
 
-/** The part of a key that decides. What an application changes together has it in common. */
+/** The prefix of a key that determines its partition. Keys that an application changes together should share it. */
 function localityOf({ until }: SplitRule, key: Uint8Array): Uint8Array {
   if (until === undefined) return key
   const end = key.indexOf(until.charCodeAt(0))
   return end === -1 ? key : key.subarray(0, end + 1)
 }
 
-/** Whether all keys of a range have the same part that decides. */
+/** Whether all keys of a range have the same `localityOf` prefix. */
 export function isOneLocality(rule: SplitRule, from: Uint8Array, to: Uint8Array | undefined): boolean {
   const { until } = rule
   const locality = localityOf(rule, from)

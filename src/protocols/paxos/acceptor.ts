@@ -1,6 +1,6 @@
 import { type Accepted, type Ballot, noBallot, type PaxosSaved } from './message.ts'
 
-/** The memory of Paxos: what a node has promised, and what it has accepted. A majority of them is what decides. */
+/** A Paxos acceptor: what a node has promised and accepted. A value is decided once a majority has accepted it. */
 export class Acceptor {
   #promised: Ballot
   readonly #accepted: Map<number, Accepted>
@@ -14,7 +14,7 @@ export class Acceptor {
     return this.#promised
   }
 
-  /** Whether it may; from then on it refuses everything of lower ballots. */
+  /** Returns whether the promise was made. From then on, lower ballots are rejected. */
   promise(ballot: Ballot): boolean {
     if (ballot < this.#promised) return false
     this.#promised = ballot

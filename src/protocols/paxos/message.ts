@@ -1,12 +1,12 @@
 import { assert } from '../../foundation/assert.ts'
 import { type Branded, NODE_ID_MAX, type NodeId } from '../../foundation/ids.ts'
 
-/** An attempt to lead. Higher ones win, and no two nodes have the same. 0 is below all of them. */
+/** A ballot number. Higher ballots win, and no two nodes use the same one. 0 is below all of them. */
 export type Ballot = Branded<number, 'Ballot'>
 
 export const noBallot = 0 as Ballot
 
-/** The lowest ballot of this node that is above another one. */
+/** A ballot of this node in the round after that of `other`. */
 export function ballotAbove(other: Ballot, self: NodeId): Ballot {
   const round = Math.floor(other / (NODE_ID_MAX + 1)) + 1
   const ballot = round * (NODE_ID_MAX + 1) + self
@@ -14,7 +14,7 @@ export function ballotAbove(other: Ballot, self: NodeId): Ballot {
   return ballot as Ballot
 }
 
-/** What an acceptor has accepted at a place, last. */
+/** The latest value that an acceptor has accepted at a log position. */
 export interface Accepted {
   readonly place: number
   readonly ballot: Ballot
@@ -22,24 +22,24 @@ export interface Accepted {
 }
 
 export type PaxosMessage =
-  /** Phase 1: may I lead, for all places from here on? */
+  /** Phase 1, for all positions starting at `from`. */
   | { readonly type: 'prepare'; readonly ballot: Ballot; readonly from: number }
   | { readonly type: 'promise'; readonly ballot: Ballot; readonly accepted: readonly Accepted[] }
-  /** Phase 2, for one place. */
+  /** Phase 2, for one position. */
   | { readonly type: 'accept'; readonly ballot: Ballot; readonly place: number; readonly value: string }
   | { readonly type: 'accepted'; readonly ballot: Ballot; readonly place: number }
-  /** Somebody was promised a higher ballot. */
+  /** The acceptor has promised a higher ballot. */
   | { readonly type: 'refused'; readonly promised: Ballot }
   | { readonly type: 'decided'; readonly place: number; readonly value: string }
   | { readonly type: 'heartbeat'; readonly ballot: Ballot; readonly next: number }
-  /** Decisions from this place on were missed. */
+  /** The sender has missed the decisions from this position on. */
   | { readonly type: 'behind'; readonly next: number }
 
-/** What an acceptor must never forget. */
+/** An acceptor's durable state. */
 export interface PaxosSaved {
   readonly promised: Ballot
   readonly accepted: readonly Accepted[]
 }
 
-/** Stands where a leader found nothing and had to fill a place. */
+/** The no-op with which a new leader fills a gap in the log. */
 export const emptyValue = ''

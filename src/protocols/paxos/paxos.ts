@@ -17,31 +17,31 @@ export interface PaxosOptions {
   readonly self: NodeId
   readonly nodes: readonly NodeId[]
   readonly heartbeatMs: number
-  /** How long to wait for a leader, drawn anew each time so that two nodes seldom stand at once. */
+  /** The election timeout. It is randomized on each call, so that two nodes rarely campaign at once. */
   readonly electionMs: () => number
 }
 
 type Effect = CoreEffect<PaxosMessage, PaxosSaved>
 
-/** What a node does with a ballot of its own. */
+/** The proposer's state for one of its own ballots. */
 interface Attempt {
   readonly ballot: Ballot
   readonly from: number
   readonly promises: Map<NodeId, readonly Accepted[]>
   isLeading: boolean
-  /** The next place that is free. */
+  /** The next free log position. */
   next: number
-  /** Places that are being decided. */
+  /** Positions that are proposed and not yet decided. */
   readonly open: Map<number, { readonly value: string; readonly voters: Set<NodeId> }>
 }
 
-/** Multi-Paxos: one phase 1 for all places to come, then one phase 2 for each value. */
+/** Multi-Paxos: one phase 1 for all future positions, then one phase 2 for each value. */
 export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
   readonly #options: PaxosOptions
   readonly #others: readonly NodeId[]
   readonly #acceptor: Acceptor
   readonly #log = new DecidedLog<{ readonly value: string }>()
-  /** Values that are decided or on their way, so that a client may ask again. */
+  /** Values that are decided or in flight, to deduplicate client retries. */
   readonly #known = new Set<string>()
   #attempt: Attempt | undefined
   #highest: Ballot = noBallot
@@ -143,7 +143,10 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     return this.#isMajority(1) ? [...prepared, ...this.#lead(attempt)] : prepared
   }
 
-  /** A majority has promised: what may have been decided before is proposed again, and only then anything new. */
+  /**
+   * Takes over after a majority has promised: first re-proposes every value that may have been decided, then accepts
+   * new ones.
+   */
   #lead(attempt: Attempt): Effect[] {
     attempt.isLeading = true
     const newest = new Map<number, Accepted>()
@@ -187,7 +190,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     return this.#log.learn(place, { value })
   }
 
-  /** Says that it leads, and asks again for what was not answered. */
+  /** Sends heartbeats, and retransmits unacknowledged accepts. */
   #heartbeat(): Effect[] {
     const attempt = this.#attempt
     if (!attempt?.isLeading) return []
@@ -202,10 +205,10 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     ]
   }
 
-  /** Somebody else leads, or tries to. */
+  /** Yields to another node that leads or is campaigning. */
   #follow(ballot: Ballot): Effect[] {
     if (this.#attempt !== undefined && this.#attempt.ballot < ballot) {
-      // What it had proposed may be lost, so a client may propose it to it again.
+      // The open proposals may be lost, so a client must be able to propose them again.
       for (const { value } of this.#attempt.open.values()) this.#known.delete(value)
       this.#attempt = undefined
     }
@@ -233,5 +236,5 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
   }
 }
 
-/** So many decisions are sent to a node that is behind, at once. */
+/** Maximum number of decisions sent to a lagging node at once. */
 const CATCH_UP_ENTRIES_MAX = 100

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
-/** Only its owner can make it, and everybody can check it. */
+/** Only the signer can create it, and any node can verify it. */
 export type Signature = string
 
 export interface Signatures {
@@ -8,7 +8,7 @@ export interface Signatures {
   isValid(signer: NodeId, statement: string, signature: Signature): boolean
 }
 
-/** What nodes vote for: a value at a place of the log, in a view. */
+/** What nodes vote for: a value at a log position, in a view. */
 export interface Proposal {
   readonly view: number
   readonly place: number
@@ -17,12 +17,12 @@ export interface Proposal {
 
 export type Phase = 'prepare' | 'commit'
 
-/** A quorum signed the same: nobody can deny it, and no liar can make it up. */
+/** A quorum's signatures on one proposal. It can be neither denied nor forged by Byzantine nodes. */
 export interface Certificate extends Proposal {
   readonly signatures: readonly (readonly [signer: NodeId, signature: Signature])[]
 }
 
-/** A node gives a view up, and says what it had prepared: that may have been decided. */
+/** A node abandons a view, and lists what it has prepared, because that may have been decided. */
 export interface ViewChange {
   readonly node: NodeId
   readonly view: number
@@ -31,17 +31,17 @@ export interface ViewChange {
 }
 
 export type PbftMessage =
-  /** From the primary of the view. Its signature counts as its vote to prepare. */
+  /** The pre-prepare message from the view's primary. Its signature counts as its prepare vote. */
   | ({ readonly type: 'propose'; readonly signature: Signature } & Proposal)
   | ({ readonly type: Phase; readonly signature: Signature } & Proposal)
   | { readonly type: 'view-change'; readonly change: ViewChange }
-  /** From the primary of the new view: a quorum wants it, and what they say decides what is proposed again. */
+  /** From the primary of the new view. The quorum of view changes determines what is proposed again. */
   | { readonly type: 'new-view'; readonly view: number; readonly changes: readonly ViewChange[] }
-  /** What is decided from this place on, and has a view after this one begun? */
+  /** Requests the decisions from position `next` on, and any view later than `view`. */
   | { readonly type: 'ask'; readonly next: number; readonly view: number }
   | { readonly type: 'decided'; readonly certificate: Certificate }
 
-/** What a node must never forget, so that it does not vote twice. */
+/** A node's durable state, which keeps it from voting twice. */
 export interface PbftSaved {
   readonly view: number
   readonly isChanging: boolean
@@ -50,7 +50,7 @@ export interface PbftSaved {
   readonly prepared: readonly Certificate[]
 }
 
-/** Stands where a new primary found nothing and had to fill a place. */
+/** The no-op with which a new primary fills a gap in the log. */
 export const emptyValue = ''
 
 export const statementOf = (phase: Phase, { view, place, value }: Proposal): string =>

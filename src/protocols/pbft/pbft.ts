@@ -22,36 +22,36 @@ export interface PbftOptions {
   readonly self: NodeId
   readonly nodes: readonly NodeId[]
   readonly signatures: Signatures
-  /** How long a request may take before a new primary is wanted; doubled each time that this did not help. */
+  /** How long a request may take before a view change starts. Doubles after each view change that makes no progress. */
   readonly viewChangeTimeoutMs: number
-  /** How often it says again what was not answered. */
+  /** The interval for retransmitting unanswered messages. */
   readonly retransmitMs: number
 }
 
 type Effect = CoreEffect<PbftMessage, PbftSaved>
 
-/** Practical Byzantine fault tolerance: agrees on a log while fewer than a third of the nodes lie. */
+/** Practical Byzantine fault tolerance: agrees on a log while fewer than a third of the nodes are Byzantine. */
 export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   readonly #options: PbftOptions
   readonly #quorum: Quorum
   readonly #others: readonly NodeId[]
   readonly #log = new DecidedLog<Certificate>()
   readonly #decided = new Set<string>()
-  /** What clients wait for. */
+  /** Client values that are not decided yet. */
   readonly #pending = new Set<string>()
   readonly #votes = new Votes()
-  /** The newest that each node has asked for. */
+  /** The latest view change that each node has requested. */
   readonly #changes = new Map<NodeId, ViewChange>()
   readonly #prepared: Map<number, Certificate>
-  /** What it has voted for in this view. */
+  /** The values that this node has voted for in this view. */
   #accepted: Map<number, string>
-  /** What the primary of this view must propose at the first places. */
+  /** The values that this view's primary must propose at the first positions. */
   #required: Map<number, string>
   #view: number
-  /** It has left the view before, and this one has not begun. */
+  /** The node has left the previous view, and this one has not started. */
   #isChanging: boolean
   #newView: Extract<PbftMessage, { type: 'new-view' }> | undefined
-  /** The place after the last one that is decided. */
+  /** The position after the last decided one. */
   #end = 0
   #timeoutFactor = 1
   #isWaiting = false
@@ -119,7 +119,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     }
   }
 
-  // One view.
+  // Normal operation within one view.
 
   #proposePending(): Effect[] {
     const { self } = this.#options
@@ -150,9 +150,10 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     if (view !== this.#view || this.#isChanging || from !== this.#quorum.primaryOf(view)) return []
     const proposal = { view, place, value }
     if (!this.#isSigned('prepare', proposal, from, signature)) return []
-    // A liar could leave a gap that nobody has the memory to fill.
+    // A Byzantine primary could otherwise leave a gap too large to fill.
     if (place >= this.#log.next + POSITIONS_AHEAD_MAX) return []
-    // A liar may propose two values for a place, or another one than it must. Only the first right one gets a vote.
+    // A Byzantine primary may propose two values for one position, or not the required value. Only the first valid
+    // proposal gets a vote.
     if ((this.#required.get(place) ?? value) !== value || this.#accepted.has(place)) return []
     this.#accepted.set(place, value)
     const own = this.#sign('prepare', proposal)
@@ -193,7 +194,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     return [...this.#log.learn(place, certificate), ...this.#wait()]
   }
 
-  // From one view to the next.
+  // View changes.
 
   #startViewChange(view: number): Effect[] {
     this.#view = view
@@ -215,7 +216,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     if ((known !== undefined && known.view > change.view) || !this.#quorum.isValidChange(change)) return []
     this.#changes.set(change.node, change)
     const later = [...this.#changes.values()].filter(({ view }) => view > this.#view)
-    // One of them is honest, so there is a reason to go along.
+    // At least one of these nodes is honest, so join their view change.
     if (later.length >= this.#quorum.weakQuorumSize)
       return this.#startViewChange(Math.min(...later.map(({ view }) => view)))
     const changes = [...this.#changes.values()].filter(({ view }) => view === this.#view)
@@ -243,9 +244,9 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     ]
   }
 
-  // What was lost.
+  // Recovery of lost messages.
 
-  /** Says again what others may have missed, and asks for what it missed itself. */
+  /** Retransmits what others may have missed, and requests what this node has missed. */
   #retransmit(): Effect[] {
     const { self, retransmitMs } = this.#options
     const begun = this.#isChanging ? this.#view - 1 : this.#view
@@ -270,11 +271,12 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     ]
   }
 
-  /** Something is to be decided in time. */
+  /** Starts the view change timer if progress is expected. */
   #wait(): Effect[] {
     const hasGap = this.#log.next < this.#end
     if (this.#isWaiting || !(this.#pending.size > 0 || hasGap || this.#isChanging)) return []
-    // Section 4.5.2: a node that left a view alone waits for a quorum. Otherwise it would stay views ahead of the others, who need its vote.
+    // Section 4.5.2: a node that has left a view on its own waits for a quorum. Otherwise it would stay several views
+    // ahead of the others, which need its vote.
     const along = [...this.#changes.values()].filter(({ view }) => view >= this.#view)
     if (this.#isChanging && along.length < this.#quorum.size) return []
     this.#isWaiting = true
@@ -309,8 +311,8 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   }
 }
 
-/** So many decisions are sent to a node that is behind, at once. */
+/** Maximum number of decisions sent to a lagging node at once. */
 const CATCH_UP_ENTRIES_MAX = 100
 const TIMEOUT_FACTOR_MAX = 16
-/** So far ahead of what is decided a value may stand: the high water mark of section 4.2. */
+/** How far past the decided prefix a proposal may be: the high water mark of section 4.2. */
 const POSITIONS_AHEAD_MAX = 1_000

@@ -8,10 +8,10 @@ import {
   type ViewChange,
 } from './message.ts'
 
-/** So many liars are harmless. */
+/** The number of Byzantine nodes that can be tolerated (f). */
 export const byzantineNodesMax = (nodes: number): number => Math.floor((nodes - 1) / 3)
 
-/** Who must sign what, so that any two quorums share an honest node. */
+/** Quorum sizes and certificate checks. Any two quorums share an honest node. */
 export class Quorum {
   readonly #nodes: readonly NodeId[]
   readonly #signatures: Signatures
@@ -25,7 +25,7 @@ export class Quorum {
     return Math.ceil((this.#nodes.length + byzantineNodesMax(this.#nodes.length) + 1) / 2)
   }
 
-  /** With so many, one of them is honest. */
+  /** f + 1: any set of this size contains an honest node. */
   get weakQuorumSize(): number {
     return byzantineNodesMax(this.#nodes.length) + 1
   }
@@ -58,7 +58,7 @@ export class Quorum {
   }
 }
 
-/** What the primary of a new view has to propose again: at each place what was prepared last. */
+/** What the primary of a new view must propose again: at each position, the value prepared in the latest view. */
 export function requiredBy(changes: readonly ViewChange[], emptyValue: string): Map<number, string> {
   const newest = new Map<number, Certificate>()
   for (const certificate of changes.flatMap(({ prepared }) => prepared)) {

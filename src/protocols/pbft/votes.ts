@@ -1,11 +1,11 @@
 import type { NodeId } from '../../foundation/ids.ts'
 import type { Certificate, Phase, Proposal, Signature } from './message.ts'
 
-/** The votes of one view, by place, phase and value. */
+/** The votes of one view, by position, phase and value. */
 export class Votes {
   readonly #signatures = new Map<string, Map<NodeId, Signature>>()
 
-  /** How many nodes have voted for this, now. */
+  /** Records a vote, and returns the number of votes for this proposal. */
   add(phase: Phase, proposal: Proposal, voter: NodeId, signature: Signature): number {
     const key = keyOf(phase, proposal)
     const voters = this.#signatures.get(key) ?? new Map<NodeId, Signature>()

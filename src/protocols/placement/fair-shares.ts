@@ -1,4 +1,4 @@
-/** Who takes part in a division: its weight, and the least and the most that it can take. */
+/** A participant in a division: its weight, and its minimum and maximum share. */
 export interface Claimant {
   readonly weight: number
   readonly least: number
@@ -8,13 +8,13 @@ export interface Claimant {
 const HALVINGS = 60
 
 /**
- * Divides `total` in proportion to the weights, as far as everybody's least and most allow.
+ * Divides `total` in proportion to the weights, within each claimant's minimum and maximum.
  *
  * ```ts
  * fairShares(2, [4, 1, 1].map((weight) => ({ weight, least: 0, most: 1 }))) // [1, 0.5, 0.5]
  * ```
  *
- * It uses the four basic operations alone, so that every machine gets the same shares.
+ * It uses only basic arithmetic, so that every machine computes the same shares.
  */
 export function fairShares(total: number, claimants: readonly Claimant[]): number[] {
   const sharesAt = (level: number): number[] =>

@@ -1,7 +1,8 @@
 /**
- * Hashes of 32 bits that are the same on every machine and in every version: where data lies depends on them.
+ * A 32-bit hash that is the same on every machine and in every version, because data placement depends on it.
  *
- * FNV-1a over the UTF-16 units, then the last step of MurmurHash3, so that ids which differ in one letter lie far apart.
+ * FNV-1a over the UTF-16 code units, followed by the MurmurHash3 finalizer, so that similar IDs get very different
+ * hashes.
  */
 export function hashText(text: string): number {
   let hash = 0x811c9dc5
@@ -9,7 +10,7 @@ export function hashText(text: string): number {
   return mix(hash)
 }
 
-/** `hashText` of the bytes in [from, to), without making the text. Undefined unless they are ASCII. */
+/** `hashText` of the bytes in [from, to), without creating a string. Undefined unless they are ASCII. */
 export function hashAscii(bytes: Uint8Array, from: number, to: number): number | undefined {
   let hash = 0x811c9dc5
   for (let i = from; i < to; i++) {
@@ -19,7 +20,7 @@ export function hashAscii(bytes: Uint8Array, from: number, to: number): number |
   return mix(hash)
 }
 
-/** Spreads each bit over all others; no two numbers give the same. */
+/** The MurmurHash3 finalizer: a bijection in which each input bit affects all output bits. */
 export function mix(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b)
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
@@ -27,9 +28,9 @@ export function mix(hash: number): number {
 }
 
 /**
- * A hash as the time that a node takes to claim a slot: divided by its weight, the shortest wins in proportion to the
- * weights. It is the negative logarithm of the hash as a fraction of 2^32, computed here because the last digit of
- * `Math.log` may differ between engines.
+ * Converts a hash to an exponentially distributed time, for weighted rendezvous hashing: after division by the node's
+ * weight, the shortest time wins in proportion to the weights. It is the negative logarithm of hash / 2^32, computed
+ * here because the last digit of `Math.log` may differ between JavaScript engines.
  */
 export function claimTime(hash: number): number {
   // The fraction is mantissa / 2^halvings, with a mantissa from 1 to 2.

@@ -2,36 +2,36 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** A node of a ring: its name alone, or with more. */
+/** A ring node with an optional weight and zone. */
 export interface RingNode {
   readonly name: string
-  /** How much it takes beside the others; 1 unless given. */
+  /** Its share relative to the other nodes (default 1). */
   readonly weight?: number
-  /** What fails together with it: a rack, a data centre. Copies lie in different zones while there are enough. */
+  /** Its failure domain, such as a rack or data centre. Replicas are placed in different zones if there are enough. */
   readonly zone?: string
 }
 
-/** As a ring keeps it. */
+/** A validated node, with defaults applied. */
 export interface PlacedNode {
   readonly name: string
   readonly weight: number
   readonly zone: string | undefined
 }
 
-/** With more nodes than these, a node has too few slots for even loads. */
+/** With more nodes, each has too few slots for an even load. */
 const NODES_MAX = 1_000
-/** Beyond it the lightest nodes would get nothing. */
+/** With a larger ratio, the lightest nodes would get no slots. */
 const WEIGHT_RATIO_MAX = 1_000
 
 const names: Names<RingNode> = { name: 'give the name of the node', weight: true, zone: true }
 
-/** Checks nodes that come from outside, and puts them in the order of their names. */
+/** Validates the caller's nodes, and sorts them by name. */
 export function readNodes(given: readonly (string | RingNode)[]): PlacedNode[] {
   if (!Array.isArray(given)) {
-    throw invalid(`found ${described(given)} in place of the nodes: give a list, as ['db-1', 'db-2']`)
+    throw invalid(`the nodes must be an array such as ['db-1', 'db-2']; got ${described(given)}`)
   }
   const nodes = given.map(readNode).sort((left, right) => (left.name < right.name ? -1 : 1))
-  if (nodes.length === 0) throw invalid('a ring without nodes has no place for anything: give at least one')
+  if (nodes.length === 0) throw invalid('a ring needs at least one node')
   if (nodes.length > NODES_MAX) {
     throw invalid(
       `a ring has at most ${NODES_MAX} nodes, and ${nodes.length} were given: let one name stand for several machines`,
@@ -50,13 +50,13 @@ function readNode(given: string | RingNode): PlacedNode {
   checkNames('a node', given, names)
   const { name, weight = 1, zone } = given
   if (typeof name !== 'string' || name === '') {
-    throw invalid(`found ${described(name)} in place of a node's name: give a text`)
+    throw invalid(`a node's name must be a non-empty string; got ${described(name)}`)
   }
   if (typeof weight !== 'number' || !(weight > 0 && weight < Number.POSITIVE_INFINITY)) {
-    throw invalid(`the weight of ${described(name)} is ${described(weight)}: give a number above 0`)
+    throw invalid(`the weight of ${described(name)} is ${described(weight)}: pass a number above 0`)
   }
   if (zone !== undefined && (typeof zone !== 'string' || zone === '')) {
-    throw invalid(`the zone of ${described(name)} is ${described(zone)}: give a text, or leave it out`)
+    throw invalid(`the zone of ${described(name)} is ${described(zone)}: pass a non-empty string, or omit it`)
   }
   return { name, weight, zone }
 }

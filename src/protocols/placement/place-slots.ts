@@ -2,27 +2,29 @@ import { type Claimant, fairShares } from './fair-shares.ts'
 import { claimTime, hashText, mix } from './hash.ts'
 import type { PlacedNode } from './nodes.ts'
 
-/** Part of what rings promise: with another number every id would lie elsewhere. */
+/** Must never change: with another number of slots, every ID would move. */
 export const SLOTS = 65_536
 
-/** How far a node may exceed its share: less makes loads more even, and moves more when nodes join or leave. */
+/**
+ * How far a node may exceed its share. A smaller value evens the load, but moves more slots when nodes join or leave.
+ */
 const EXCESS_MAX = 0.01
 
 const SLOTS_PER_STEP = 4_096
-/** Calls of `next` that finish `placeNextReplica`. */
+/** The number of `next` calls that `placeNextReplica` needs to finish. */
 export const STEPS_PER_REPLICA = SLOTS / SLOTS_PER_STEP + 1
 
-/** For each slot, the place of a node in the list of nodes. */
+/** For each slot, an index into the list of nodes. */
 export type SlotTable = Uint16Array
 
 /**
- * Chooses who has the next copy of each slot, `tables` being who has those before it. It depends on the nodes alone, not
- * on their order or on earlier choices.
+ * Chooses the node for the next replica of each slot; `tables` holds the earlier replicas. The result depends only on
+ * the set of nodes, not on their order or history.
  *
- * In each slot the nodes race, and the weighted hash of slot and name is their time. The first wins that has no copy of
- * this slot yet, is in a zone with the fewest copies of it, and is not full.
+ * This is weighted rendezvous hashing with bounded loads. Each slot goes to the node with the shortest `claimTime`
+ * among those that have no replica of it yet, are in a zone with the fewest replicas of it, and are not full.
  *
- * It yields now and then, so that a server can do other work in between.
+ * It yields periodically, so that a server can do other work in between.
  */
 export function* placeNextReplica(
   nodes: readonly PlacedNode[],
@@ -45,7 +47,8 @@ function choose(race: Race, chosen: SlotTable, first: number): void {
 }
 
 function evenOut(race: Race, chosen: SlotTable): SlotTable {
-  // Where all that a slot allows were full, one of them took too much. It gives away slots that allow others.
+  // If all eligible nodes of a slot were full, one of them exceeded its bound. It now hands over slots for which other
+  // nodes are eligible.
   for (let slot = 0; slot < SLOTS && race.room.some((left) => left < 0); slot++) {
     const holder = chosen[slot]!
     if (race.room[holder]! >= 0) continue
@@ -58,9 +61,9 @@ function evenOut(race: Race, chosen: SlotTable): SlotTable {
   return chosen
 }
 
-/** Who may have the next copy of a slot, and who of them is the fastest. */
+/** Determines which nodes are eligible for the next replica of a slot, and which of them wins it. */
 class Race {
-  /** How many more slots each node takes before it is full. */
+  /** How many more slots each node can take before it is full. */
   readonly room: Int32Array
   readonly #slotsMax: Int32Array
   readonly #tables: readonly SlotTable[]
@@ -81,7 +84,7 @@ class Race {
     for (const table of tables) for (const node of table) this.room[node]!--
   }
 
-  /** Undefined when all that are allowed are full. */
+  /** Returns undefined if all eligible nodes are full. */
   winner(slot: number): number | undefined {
     const { room } = this
     const seeds = this.#seeds
@@ -94,7 +97,7 @@ class Race {
     let winnerTime = Number.POSITIVE_INFINITY
     for (let node = 0; node < seeds.length; node++) {
       const hash = mix(slotHash ^ seeds[node]!)
-      // A smaller hash is a longer time: most nodes have lost here.
+      // A smaller hash means a longer time, which rules out most nodes without computing it.
       if (hash <= winnerHash && weights[node]! <= winnerWeight) continue
       if (room[node]! <= 0 || !isAllowed(node)) continue
       const time = claimTime(hash) / weights[node]!
@@ -107,7 +110,7 @@ class Race {
     return winner
   }
 
-  /** Zones come before even loads: somebody has to take the slot. */
+  /** The eligible node with the most room. Zones take priority over load bounds, and some node must take the slot. */
   roomiest(slot: number): number {
     const roomOf = (node: number): number => this.room[node]! / this.#slotsMax[node]!
     const allowed = [...this.#seeds.keys()].filter(this.#allowed(slot))
@@ -126,13 +129,13 @@ class Race {
 }
 
 interface Zones {
-  /** For each node, the place of its zone. */
+  /** For each node, the index of its zone. */
   readonly ofNode: Uint16Array
-  /** How many nodes each has. */
+  /** The number of nodes in each zone. */
   readonly sizes: readonly number[]
 }
 
-/** Where zones are not given, each node is one. */
+/** Without zones, each node is its own zone. */
 function zonesOf(nodes: readonly PlacedNode[]): Zones {
   const names = [...new Set(nodes.map(({ name, zone }) => zone ?? name))]
   const places = new Map(names.map((name, position) => [name, position]))
@@ -142,7 +145,7 @@ function zonesOf(nodes: readonly PlacedNode[]): Zones {
   return { ofNode, sizes }
 }
 
-/** Among the zones that have a node without a copy. */
+/** The lowest replica count among the zones that still have a node without a replica. */
 function fewestReplicas(replicasInZone: Uint16Array, sizes: readonly number[]): number {
   let fewest = Number.POSITIVE_INFINITY
   for (let zone = 0; zone < sizes.length; zone++) {
@@ -152,9 +155,9 @@ function fewestReplicas(replicasInZone: Uint16Array, sizes: readonly number[]): 
   return fewest
 }
 
-/** How many of the first `copies` copies of a slot each node should have on average, from 0 to 1. */
+/** Each node's fair share, from 0 to 1, of the first `copies` replicas of a slot. */
 function sharesOf(nodes: readonly PlacedNode[], { ofNode, sizes }: Zones, copies: number): number[] {
-  // Every zone gets `rounds - 1` copies of a slot before one gets `rounds`.
+  // Every zone gets `rounds - 1` replicas of a slot before any zone gets `rounds`.
   let rounds = 1
   while (sizes.reduce((sum, size) => sum + Math.min(size, rounds), 0) < copies) rounds++
   const members = sizes.map((_, zone) => nodes.flatMap((_, node) => (ofNode[node] === zone ? [node] : [])))

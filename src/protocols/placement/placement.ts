@@ -4,14 +4,14 @@ import { hashText } from './hash.ts'
 import type { PlacedNode } from './nodes.ts'
 import { placeNextReplica, SLOTS, type SlotTable } from './place-slots.ts'
 
-/** What is placed: a key of the user's own. A number stands for its text, so that `7` and `'7'` lie together. */
+/** The ID to place. A number is converted to a string, so `7` and `'7'` map to the same node. */
 export type PlacedId = string | number | bigint
 
-/** Where everything lies with one set of nodes. It never changes. */
+/** The immutable placement for one set of nodes. */
 export class Placement {
   readonly nodes: readonly PlacedNode[]
   readonly #names: readonly string[]
-  /** One for each copy that was asked for so far. */
+  /** One table for each replica requested so far. */
   readonly #tables: SlotTable[] = []
   #unfinished: Generator<undefined, SlotTable> | undefined
 
@@ -30,7 +30,7 @@ export class Placement {
     return this.tables(copies).map((table) => this.#names[table[slot]!]!)
   }
 
-  /** Those of the first copies, made when they are needed. */
+  /** The tables of the first `copies` replicas, computed on demand. */
   tables(copies: number): readonly SlotTable[] {
     if (copies > 0 && copies === this.#tables.length) return this.#tables
     this.#checkReplicaCount(copies)
@@ -38,7 +38,7 @@ export class Placement {
     return this.#tables.slice(0, copies)
   }
 
-  /** Does one of the `STEPS_PER_REPLICA` steps of the next table, unless the tables for so many copies are there. */
+  /** Performs one of the `STEPS_PER_REPLICA` steps of the next table, unless there are `copies` tables already. */
   advance(copies: number): void {
     if (this.#tables.length >= copies) return
     this.#unfinished ??= placeNextReplica(this.nodes, this.#tables)
@@ -50,7 +50,7 @@ export class Placement {
 
   #checkReplicaCount(copies: number): void {
     if (!Number.isInteger(copies) || copies < 1) {
-      throw new DureError('invalid', `${described(copies)} copies were asked for: give a whole number from 1`)
+      throw new DureError('invalid', `copies must be a whole number, 1 or more; got ${described(copies)}`)
     }
     if (copies > this.nodes.length) {
       const there = this.nodes.length === 1 ? 'is 1 node' : `are ${this.nodes.length} nodes`
@@ -68,5 +68,5 @@ export function slotOf(id: PlacedId): number {
 
 function idToString(id: unknown): string {
   if (typeof id === 'bigint' || Number.isFinite(id)) return String(id)
-  throw new DureError('invalid', `found ${described(id)} in place of an id: give a text or a number`)
+  throw new DureError('invalid', `an id must be a string or a number; got ${described(id)}`)
 }

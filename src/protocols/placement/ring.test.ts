@@ -6,10 +6,10 @@ const named = (count: number): string[] => Array.from({ length: count }, (_, i) 
 const zoned = (count: number, zones: number) =>
   named(count).map((name, i) => ({ name, zone: `zone-${i % zones}` }))
 
-/** For tests that change nothing: a ring takes longer to make than to ask. */
+/** Shared by read-only tests, because building a ring is slow. */
 const ten = ring(named(10))
 
-/** The load of each node over its fair share. */
+/** The load of each node divided by its fair share. */
 function loads(shards: Ring, copies = 1): number[] {
   const weights = shards.nodes.map(({ weight }) => weight ?? 1)
   const sum = weights.reduce((total, weight) => total + weight)
@@ -93,7 +93,7 @@ describe('copies', () => {
 })
 
 describe('a change of the nodes', () => {
-  /** Moves over the least that are needed. */
+  /** The number of moves divided by the minimum needed. */
   const overLeast = (moves: readonly Move[], share: number) => moves.length / (ids.length * share)
 
   test('that adds one moves its share, and hardly anything between others', () => {
@@ -148,18 +148,18 @@ test('a ring is stored as JSON', () => {
 })
 
 test.for([
-  [() => ring([]), 'give at least one'],
-  [() => ring('db-1' as never), 'found "db-1" in place of the nodes'],
-  [() => ring(['']), 'found "" in place of a node\'s name'],
+  [() => ring([]), 'needs at least one node'],
+  [() => ring('db-1' as never), 'the nodes must be an array'],
+  [() => ring(['']), 'name must be a non-empty string; got ""'],
   [() => ring([{ name: 'db-1', wieght: 2 } as never]), 'did you mean "weight"?'],
-  [() => ring([{ name: 'db-1', weight: 0 }]), 'the weight of "db-1" is 0: give a number above 0'],
+  [() => ring([{ name: 'db-1', weight: 0 }]), 'the weight of "db-1" is 0: pass a number above 0'],
   [() => ring([{ name: 'a', weight: 1e6 }, 'b']), '"a" weighs 1000000 and "b" 1'],
   [() => ring([{ name: 'a', zone: 'x' }, 'b']), '"b" has no zone, and "a" has one'],
   [() => ring(['db-1']).remove('db-2'), '"db-2" is not in the ring, which has db-1'],
-  [() => ring(['db-1']).nodeFor(undefined as never), 'found undefined in place of an id'],
-  [() => ring(['db-1']).nodeFor(Number.NaN), 'found NaN in place of an id'],
+  [() => ring(['db-1']).nodeFor(undefined as never), 'a string or a number; got undefined'],
+  [() => ring(['db-1']).nodeFor(Number.NaN), 'a string or a number; got NaN'],
   [() => ring(['db-1']).nodesFor('a', 3), '3 copies were asked for, and there is 1 node'],
-  [() => ring(['db-1']).nodesFor('a', 0), '0 copies were asked for: give a whole number from 1'],
+  [() => ring(['db-1']).nodesFor('a', 0), 'copies must be a whole number, 1 or more; got 0'],
 ] as const)('%s is refused: %s', ([call, message]) => {
   expect(call).toThrow(message)
 })

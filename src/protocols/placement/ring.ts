@@ -3,39 +3,39 @@ import { DureError } from '../../foundation/errors.ts'
 import { type RingNode, readNodes } from './nodes.ts'
 import { type PlacedId, Placement } from './placement.ts'
 
-/** A copy that a change of the nodes moved. */
+/** A replica that was moved by a change of the nodes. */
 export interface Move<Id extends PlacedId = PlacedId> {
   readonly id: Id
-  /** Where it lay before. */
+  /** The node that held it before. */
   readonly from: string
   readonly to: string
 }
 
 /**
- * Says on which node each id lies: for databases, caches or workers that know nothing of each other.
+ * Consistent hashing: maps each ID to a node, for databases, caches or workers that do not coordinate with each other.
  *
  * ```ts
  * const shards = ring(['db-1', 'db-2', 'db-3'])
  * const database = databases[shards.nodeFor(user.id)]
  * ```
  *
- * The answer follows from the names, weights and zones of the nodes alone. Every process that has the same nodes gives the
- * same one, in whatever order they are named, and so does every version of Dure.
+ * The result depends only on the names, weights and zones of the nodes. It is the same in every process and every
+ * version of Dure, in whatever order the nodes are listed.
  *
- * @throws {DureError} `invalid` when a node is named twice, or a weight or zone makes no sense.
+ * @throws {DureError} `invalid` when a node is named twice, or a weight or zone is invalid.
  */
 export function ring(nodes: readonly (string | RingNode)[]): Ring {
   return new Ring(placed(nodes))
 }
 
-/** Computes the first table now, so that no look-up has to. */
+/** Computes the first table eagerly, so that no lookup has to. */
 function placed(nodes: readonly (string | RingNode)[]): Placement {
   const placement = new Placement(readNodes(nodes))
   placement.tables(1)
   return placement
 }
 
-/** Made by `ring`. */
+/** A consistent hash ring. Create one with `ring`. */
 export class Ring {
   #now: Placement
   #before: Placement
@@ -46,7 +46,7 @@ export class Ring {
     this.#before = placement
   }
 
-  /** The nodes by their names, in the form that `ring` takes. */
+  /** The nodes sorted by name, in the form that `ring` accepts. */
   get nodes(): readonly RingNode[] {
     return this.#now.nodes.map(({ name, weight, zone }) => ({
       name,
@@ -55,22 +55,22 @@ export class Ring {
     }))
   }
 
-  /** The one node that has this id; the first of `nodesFor`. */
+  /** The node that owns this ID; the first of `nodesFor`. */
   nodeFor(id: PlacedId): string {
     return this.#now.nodeFor(id)
   }
 
-  /** As many different nodes as there are copies, in different zones while there are enough. */
+  /** The preference list of an ID: `copies` distinct nodes, in different zones if there are enough. */
   nodesFor(id: PlacedId, copies: number): string[] {
     return this.#now.nodesFor(id, copies)
   }
 
-  /** Adds nodes. They take their share from all others, and nothing moves between those. */
+  /** Adds nodes. They take their share from all existing nodes, and nothing moves between those. */
   add(...nodes: readonly (string | RingNode)[]): void {
     this.update([...this.#now.nodes, ...nodes])
   }
 
-  /** Takes nodes out. What they had goes to all others. */
+  /** Removes nodes. Their IDs are distributed over all others. */
   remove(...names: readonly string[]): void {
     const known = this.#now.nodes.map(({ name }) => name)
     const unknown = names.find((name) => !known.includes(name))
@@ -83,14 +83,14 @@ export class Ring {
     this.update(this.#now.nodes.filter(({ name }) => !names.includes(name)))
   }
 
-  /** Makes these the nodes: for weights that change, and for several changes as one. */
+  /** Replaces the set of nodes. Use it to change weights, or to make several changes at once. */
   update(nodes: readonly (string | RingNode)[]): void {
     const next = placed(nodes)
     this.#before = this.#now
     this.#now = next
   }
 
-  /** What the last `add`, `remove` or `update` moved, of these ids and their first copies. */
+  /** The moves that the last `add`, `remove` or `update` caused for the first `copies` replicas of these IDs. */
   moves<Id extends PlacedId>(ids: Iterable<Id>, copies = 1): Move<Id>[] {
     const moves: Move<Id>[] = []
     for (const id of ids) {
@@ -103,7 +103,7 @@ export class Ring {
     return moves
   }
 
-  /** How many of these ids each node has, counting their first copies. */
+  /** How many of these IDs each node holds, counting the first `copies` replicas. */
   distribution(ids: Iterable<PlacedId>, copies = 1): Map<string, number> {
     const counts = new Map(this.#now.nodes.map(({ name }) => [name, 0]))
     for (const id of ids) {
@@ -112,7 +112,7 @@ export class Ring {
     return counts
   }
 
-  /** What `ring` makes the same ring of: `ring(JSON.parse(JSON.stringify(shards)))`. */
+  /** A form from which `ring` rebuilds the same ring: `ring(JSON.parse(JSON.stringify(shards)))`. */
   toJSON(): (string | RingNode)[] {
     return this.nodes.map((node) => (Object.keys(node).length === 1 ? node.name : node))
   }

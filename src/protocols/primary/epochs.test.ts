@@ -2,9 +2,9 @@ import { expect, test } from 'vitest'
 import { agreedIndex, type EpochStart } from './epochs.ts'
 
 const first: EpochStart = { epoch: 1, index: 0, after: 0 }
-/** The copy that became the primary had only 42 of the entries that the first one took. */
+/** The replica that became the primary had only 42 of the first primary's entries. */
 const second: EpochStart = { epoch: 2, index: 42, after: 1 }
-/** Nobody had what the second one took: the third went on from 41 entries of the first. */
+/** No replica had the second primary's entries, so the third continued from entry 41 of the first. */
 const third: EpochStart = { epoch: 3, index: 41, after: 1 }
 
 test('a log that is only behind agrees as far as it goes', () => {

@@ -1,4 +1,4 @@
-/** Where an epoch began: right after the entry `index`, which is of epoch `after`. 0 and 0 for the first one. */
+/** The start of an epoch: right after entry `index`, which belongs to epoch `after`. Both are 0 for the first epoch. */
 export interface EpochStart {
   readonly epoch: number
   readonly index: number
@@ -6,10 +6,11 @@ export interface EpochStart {
 }
 
 /**
- * Up to which entry a log agrees with that of the newest epoch. `last` is an entry of it, and `beginnings` are those of all epochs whose
- * primaries took writes. 0 when they do not reach far enough back to tell.
+ * The last index at which a log agrees with the log of the newest epoch. `last` is an entry of the log, and
+ * `beginnings` lists the starts of all epochs whose primaries accepted writes. Returns 0 if they do not reach back far
+ * enough.
  *
- * An epoch has one primary, so two logs agree as far as both have entries of the same epoch, and before that.
+ * An epoch has one primary, so two logs agree up to the last entry of an epoch that both contain.
  */
 export function agreedIndex(
   beginnings: readonly EpochStart[],
@@ -24,7 +25,7 @@ export function agreedIndex(
   return 0
 }
 
-/** The epochs of a log that ends with this entry, the newest first, and the last entry of each. */
+/** The epochs of a log that ends with this entry, newest first, each with its last index. */
 function epochHistoryOf(
   beginnings: readonly EpochStart[],
   last: { readonly index: number; readonly epoch: number },

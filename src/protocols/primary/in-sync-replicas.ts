@@ -1,29 +1,29 @@
 import type { NodeId } from '../../foundation/ids.ts'
 import type { QuorumSizes } from '../raft/config.ts'
 
-/** What a primary knows of the copies. */
+/** A primary's view of the replicas. */
 export interface ReplicaSetView {
   readonly self: NodeId
-  /** All that should keep the keyspace. */
+  /** All nodes that should hold the keyspace. */
   readonly copies: readonly NodeId[]
-  /** Those that count now, the primary among them. */
+  /** The current in-sync replicas, including the primary. */
   readonly inStep: readonly NodeId[]
   readonly sizes: QuorumSizes
-  /** It does not belong to the cluster any more, or holds up the others by its silence. */
+  /** Whether the replica has left the cluster, or is unresponsive and blocking writes. */
   readonly mustLeave: (copy: NodeId) => boolean
-  /** It has all that is acknowledged, on its disk. */
+  /** Whether the replica durably holds every acknowledged write. */
   readonly isCaughtUp: (copy: NodeId) => boolean
 }
 
-/** A write that only one node has is lost with it. */
+/** A write that only one node holds would be lost with that node. */
 const IN_SYNC_MIN = 2
 
 /**
- * The copies that should count from now on; undefined while it stays as it is. One leaves or comes at a time, or takes the place of
- * another one.
+ * The next set of in-sync replicas, or undefined if it should not change. One replica at a time leaves, joins or
+ * replaces another.
  *
- * What is acknowledged must be on as many of the new set as that asks for. The primary sees to it that later writes are on enough of both
- * sets until the store has said which one holds.
+ * Every acknowledged write must already be on a commit quorum of the new set. Until the store confirms which set
+ * applies, the primary requires a quorum of both sets for later writes.
  */
 export function nextInSyncReplicas(view: ReplicaSetView): readonly NodeId[] | undefined {
   const { self, copies, inStep, sizes, mustLeave, isCaughtUp } = view
@@ -37,7 +37,9 @@ export function nextInSyncReplicas(view: ReplicaSetView): readonly NodeId[] | un
   return next.sort((left, right) => left - right)
 }
 
-/** The nodes that should keep a keyspace: those that do and still belong to the cluster, and others in place of the rest. */
+/**
+ * The nodes that should hold a keyspace: the current replicas that are still members, plus replacements for the rest.
+ */
 export function nextReplicas(
   copies: readonly NodeId[],
   { members, count }: { readonly members: readonly NodeId[]; readonly count: number },

@@ -2,11 +2,12 @@ import type { QuorumSizes } from '../raft/config.ts'
 import { majoritySize } from '../raft/quorum/majority.ts'
 
 /**
- * How many copies decide in a keyspace with a primary. `acknowledge` of them have a write, the primary included; `all` means those that
- * are in step, and the set of these changes.
+ * The quorum sizes of a primary keyspace. A write is acknowledged once `acknowledge` replicas hold it, including the
+ * primary. `all` means all in-sync replicas, a set that can change.
  *
- * So many take part in a choice of the primary that one of them has each acknowledged write. With 1 that would be all of them, and the
- * loss of one would be the end: there a majority chooses, and writes that only the lost primary had are gone with it.
+ * The election quorum intersects every write quorum, so one voter holds each acknowledged write. With `acknowledge: 1`
+ * that would require all replicas, and losing one would block elections. So a majority elects instead, and writes that
+ * only the failed primary held are lost.
  */
 export function quorumSizes(acknowledge: number | 'all'): QuorumSizes {
   const toCommit = (copies: number): number =>

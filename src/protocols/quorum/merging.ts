@@ -6,19 +6,19 @@ import { Counter } from '../crdt/counter.ts'
 import type { Element, MergeableState } from '../crdt/state.ts'
 import { contextIn, Siblings } from './siblings.ts'
 
-/** Values of a keyspace that merge. `siblings`: all that were written without knowing of each other. */
+/** The CRDT types of a keyspace. `siblings` keeps all concurrently written values. */
 export type MergingType = 'counter' | 'set' | 'siblings'
 
-/** One change of a value: what to do, and with what. A sibling is written as base64, and deleted as null. */
+/** One change of a value: an operation and its argument. A sibling's value is base64, or null for a deletion. */
 export type ValueChange = readonly [
   method: 'add' | 'delete' | 'set' | 'supersede' | 'beside',
   argument: Element | null,
 ]
 
-/** The state of a value as a copy holds it: the JSON form of `dure/crdt`. */
+/** A value's state as a replica stores it: the JSON form of `dure/crdt`. */
 type StateBytes = Uint8Array
 
-/** Merging needs no name, because it changes nothing. */
+/** A placeholder actor name. Merging makes no changes of its own, so it needs no unique name. */
 const MERGING = 'merging'
 
 const parse = (state: StateBytes | undefined): MergeableState | undefined =>
@@ -38,7 +38,7 @@ export function mergeStates(type: MergingType, left: StateBytes, right: StateByt
   return encode(merged)
 }
 
-/** What `actor` makes of a state. No two changes that do not know of each other may have one actor. */
+/** Applies changes to a state as `actor`. Concurrent changes must never share an actor. */
 export function changeState(
   type: MergingType,
   actor: string,
@@ -85,16 +85,16 @@ export function valuesOf(type: MergingType, state: StateBytes): readonly Uint8Ar
 export const dotsOf = (state: StateBytes | undefined): Uint8Array =>
   utf8(state === undefined ? '' : contextIn(parse(state)!))
 
-/** What a client sent. Errors: `invalid`. */
+/** Parses the changes that a client sent. Errors: `invalid`. */
 export function parseChanges(json: string): readonly ValueChange[] {
   try {
     const found = JSON.parse(json) as readonly ValueChange[]
     if (Array.isArray(found) && found.every((change) => Array.isArray(change) && change.length === 2))
       return found
   } catch {
-    // Told below.
+    // Reported by the error below.
   }
-  throw new DureError('invalid', `found ${described(json)} in place of changes: give a list of them`)
+  throw new DureError('invalid', `changes must be a JSON array of changes; got ${described(json)}`)
 }
 
 const unknownChange = (type: MergingType, method: unknown): DureError =>

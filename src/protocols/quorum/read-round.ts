@@ -3,28 +3,28 @@ import { isSameWrite, mergeReplicaValues, type ReplicaValue } from './replica-va
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 
 export interface ReadPlan extends RoundPlan {
-  /** All that answered have the newest copy before the reader gets it, so that no later read gives an older one. */
+  /** Completes read repair on all responding nodes before returning, so that no later read returns an older value. */
   readonly repairsFirst: boolean
-  /** Where too few nodes answer, what those have is better than nothing. */
+  /** If too few nodes respond, returns their newest value instead of failing. */
   readonly allowsPartialQuorum: boolean
 }
 
 /**
- * One read: as many homes are asked as must answer, and others in place of those that are silent or slow. Nodes whose copy is older
- * than the newest are sent that.
+ * One quorum read. It queries as many home nodes as must respond, and others in place of those that fail or are slow.
+ * Nodes with a stale value are sent the newest one (read repair).
  *
- * A substitute counts only if it has the key: it keeps what homes missed, and knows nothing of the rest.
+ * A substitute counts only if it has the key, because it holds only the writes that home nodes missed.
  */
 export class ReadRound {
   readonly #plan: ReadPlan
   #needed: number
-  /** Not asked yet. */
+  /** The nodes that have not been queried yet. */
   readonly #homes: NodeId[]
   readonly #substitutes: NodeId[]
   readonly #waiting = new Set<NodeId>()
   readonly #found = new Map<NodeId, ReplicaValue | undefined>()
   readonly #unresponsive = new Set<NodeId>()
-  /** The newest copy so far, and who was sent it. */
+  /** The newest value so far, and the nodes that it was sent to. */
   #repairedWith: ReplicaValue | undefined
   readonly #repairing = new Set<NodeId>()
   #isOver = false
@@ -79,7 +79,7 @@ export class ReadRound {
     return [...repairs, { type: 'done', copy: newest }]
   }
 
-  /** Those that were sent it already are left out. */
+  /** Sends the value to the stale nodes that have not received it yet. */
   #repair(stale: readonly NodeId[], copy: ReplicaValue): RoundEffect[] {
     return stale
       .filter((to) => !this.#repairing.has(to))

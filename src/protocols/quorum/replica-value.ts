@@ -2,25 +2,25 @@ import { checksum } from '../../foundation/checksum.ts'
 import type { NodeId } from '../../foundation/ids.ts'
 import { type MergingType, mergeStates } from './merging.ts'
 
-/** What a node has of a key: the newest write that it heard of, or all changes of a value that merges. */
+/** A node's state for a key: the newest write that it has seen, or the full state of a CRDT. */
 export interface ReplicaValue extends ReplicaValueHeader {
   /** Undefined once the key is deleted. */
   readonly value: Uint8Array | undefined
-  /** Of a value that merges; `value` is its state. */
+  /** Set for a CRDT; `value` is then its state. */
   readonly type?: MergingType | undefined
 }
 
-/** Tells one copy of a key from another one. */
+/** Identifies one version of a key. */
 export interface ReplicaValueHeader {
-  /** When it was written, by a hybrid clock. */
+  /** The hybrid clock timestamp of the write. */
   readonly stamp: number
-  /** The node that gave the stamp. Two nodes can give the same one. */
+  /** The node that issued the timestamp. It breaks ties, because two nodes can issue the same one. */
   readonly writer: NodeId
-  /** Of a state that merges: after a merge two different ones may have one stamp. */
+  /** The checksum of a CRDT state. After a merge, two different states may have the same timestamp. */
   readonly sum?: number | undefined
 }
 
-/** The order of writes. Whether one deletes has no part in it. Of states that merge none is newer than another. */
+/** The last-writer-wins order. Deletions are ordered like other writes. No CRDT state is newer than another. */
 export function isNewerValue(copy: ReplicaValueHeader, than: ReplicaValueHeader | undefined): boolean {
   if (than === undefined) return true
   if (copy.sum !== undefined && than.sum !== undefined) return false
@@ -42,7 +42,7 @@ export const mergeableValue = (
   value: state,
 })
 
-/** What both together know. */
+/** Returns the later write, or the merge of two CRDT states. */
 export function mergeReplicaValues(
   left: ReplicaValue | undefined,
   right: ReplicaValue | undefined,
@@ -51,11 +51,11 @@ export function mergeReplicaValues(
   const later = isLater(right, left) ? right : left
   if (left.type === undefined || left.type !== right.type) return later
   const merged = mergeableValue(left.type, later, mergeStates(left.type, left.value!, right.value!))
-  // Often one of them knew all that the other one did.
+  // Often one state already contains the other.
   return isSameWrite(merged, left) ? left : merged
 }
 
-/** Whether both are of the same write. */
+/** Whether both headers identify the same write. */
 export const isSameWrite = (
   left: ReplicaValueHeader | undefined,
   right: ReplicaValueHeader | undefined,

@@ -1,35 +1,35 @@
 import type { NodeId } from '../../foundation/ids.ts'
 import type { ReplicaValue } from './replica-value.ts'
 
-/** Who takes part in a read or a write of one key. */
+/** The nodes that take part in a read or write of one key. */
 export interface RoundPlan {
-  /** The nodes that keep the key, in the order in which they should be asked. */
+  /** The key's preference list, in the order in which to query it. */
   readonly homes: readonly NodeId[]
-  /** Who stands in for homes that do not answer; none where only homes may count. */
+  /** Fallback nodes for unresponsive home nodes (sloppy quorum). Empty for a strict quorum. */
   readonly substitutes: readonly NodeId[]
-  /** So many nodes must answer. */
+  /** The number of nodes that must respond. */
   readonly needed: number
 }
 
 export type RoundEvent =
-  /** An answer to a read. */
+  /** The response to a read. */
   | { readonly type: 'found'; readonly from: NodeId; readonly copy: ReplicaValue | undefined }
-  /** An answer to a write, with what the node holds now. */
+  /** The response to a write, with the value that the node holds now. */
   | {
       readonly type: 'written'
       readonly from: NodeId
       readonly written: ReplicaValue
       readonly held: ReplicaValue
     }
-  /** No answer will come. `isSent`: the node may have got the request. */
+  /** The node will not respond. `isSent`: it may have received the request. */
   | { readonly type: 'silent'; readonly from: NodeId; readonly isSent: boolean }
-  /** Answers take longer than usual: others are asked as well. */
+  /** Responses are slower than usual, so the request is hedged to other nodes. */
   | { readonly type: 'slow' }
 
 export type RoundEffect =
   | { readonly type: 'read'; readonly to: NodeId }
   | { readonly type: 'write'; readonly to: NodeId; readonly copy: ReplicaValue }
-  /** The end, once: `copy` is what was read or written. */
+  /** Success, emitted once. `copy` is the value read or written. */
   | { readonly type: 'done'; readonly copy: ReplicaValue | undefined }
-  /** The end, once: too few nodes answer. */
+  /** Failure, emitted once: too few nodes responded. */
   | { readonly type: 'failed'; readonly silent: readonly NodeId[]; readonly isUnknown: boolean }

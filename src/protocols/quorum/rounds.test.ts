@@ -9,7 +9,7 @@ const [a, b, c, d, e] = [1, 2, 3, 4, 5].map(nodeId) as [NodeId, NodeId, NodeId, 
 const copy = (stamp: number, writer = a): ReplicaValue => ({ stamp, writer, value: new Uint8Array(0) })
 const silent = (from: NodeId, isSent = true): RoundEvent => ({ type: 'silent', from, isSent })
 
-/** One word for each effect, as `read 2`. */
+/** A short description of each effect, such as `read 2`. */
 const told = (effects: readonly RoundEffect[]): string =>
   effects
     .map((effect) => {

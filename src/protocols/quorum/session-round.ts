@@ -3,21 +3,25 @@ import { mergeReplicaValues, type ReplicaValue } from './replica-value.ts'
 import type { RoundEffect, RoundEvent } from './round.ts'
 
 export interface SessionPlan {
-  /** The nodes that keep the key. */
+  /** The key's preference list. */
   readonly homes: readonly NodeId[]
-  /** All other nodes that may hold a copy. */
+  /** All other nodes that may hold the key. */
   readonly substitutes: readonly NodeId[]
-  /** A copy with this stamp or a newer one ends the read. Infinity for values that merge: their stamps do not tell what they contain. */
+  /**
+   * A value with this timestamp or a newer one ends the read. Infinity for CRDTs, whose timestamps do not show which
+   * changes they contain.
+   */
   readonly after: number
-  /** Fewer nodes than have each acknowledged write. */
+  /** How many nodes may fail to respond. Smaller than the number that hold each acknowledged write. */
   readonly silentMax: number
 }
 
 /**
- * A read that must show a write of its session, where reads and writes need not overlap.
+ * A read-your-writes read, for keyspaces whose read and write quorums need not overlap.
  *
- * It asks all nodes, then the homes again: a substitute may have handed its copy over in between. If no
- * copy is new enough although enough nodes answered, the session asked for more than was written, or its delete is forgotten by now.
+ * It queries all nodes, then the home nodes again, because a substitute may have completed a hinted handoff in between.
+ * If enough nodes responded and no value is new enough, the session's timestamp is ahead of any write, or its tombstone
+ * has been removed.
  */
 export class SessionRound {
   readonly #plan: SessionPlan

@@ -3,36 +3,38 @@ import type { SeenState } from '../crdt/causal-context.ts'
 import { type Change, Replica } from '../crdt/replica.ts'
 import type { Element, MergeableState } from '../crdt/state.ts'
 
-/** One node accepts no more than these for a key. The sides of a cut can each reach it. */
+/**
+ * Maximum number of siblings that one node accepts for a key. Each side of a network partition can reach it separately.
+ */
 export const SIBLINGS_MAX = 32
-/** A key remembers the dots of a context for good. This is enough for a cut with 32 sides. */
+/** A key stores the dots of a context permanently. This limit suffices for a network partition with 32 sides. */
 const DOTS_MAX = 32 * SIBLINGS_MAX
 
-/** Room for thousands of dots. A key remembers the dots of a context, so a client must not send any number of them. */
+/** Enough for thousands of dots. A key stores the dots of a context, so their number must be bounded. */
 const CONTEXT_LENGTH_MAX = 65_536
 
 const TYPE = 'multi-value-register'
 
 /**
- * The values of a key that were written without knowing of each other, as dotted versions: each value has a dot, which is the node that
- * wrote it and a count. A context lists the dots that a reader saw.
+ * The concurrently written values of a key, as dotted version vectors. Each value has a dot: the node that wrote it and
+ * a counter. A context lists the dots that a reader has seen.
  */
 export class Siblings extends Replica {
   constructor(actor: string, state: MergeableState | undefined) {
     super(TYPE, actor, state)
   }
 
-  /** Replaces all values that are known here. */
+  /** Replaces all values that this replica has seen. */
   set(value: Element | null): void {
     this.put([], value, this.#values)
   }
 
-  /** Removes the values of a context, also if they arrive here only later. Errors: `invalid`. */
+  /** Removes the values listed in a context, even if they arrive only later. Errors: `invalid`. */
   supersede(context: string): void {
     this.merge({ type: TYPE, seen: seenIn(context), changes: [] })
   }
 
-  /** Puts a value beside the others. Errors: `invalid`. */
+  /** Adds a value as another sibling. Errors: `invalid`. */
   add(value: Element | null): void {
     if (this.#values.length >= SIBLINGS_MAX) {
       throw new DureError(
@@ -54,20 +56,20 @@ export const contextIn = ({ changes }: MergeableState): string =>
 function seenIn(context: string): SeenState {
   if (context.length > CONTEXT_LENGTH_MAX) {
     const found = `has ${context.length} characters, and ${CONTEXT_LENGTH_MAX} are the limit`
-    throw new DureError('invalid', `the context in \`replaces\` ${found}: give the entry that get returned`)
+    throw new DureError('invalid', `the context in \`replaces\` ${found}: pass the entry that get returned`)
   }
   const seen = new Map<string, number[]>()
   const dots = context === '' ? [] : context.split(',')
   if (dots.length > DOTS_MAX) {
     throw new DureError(
       'invalid',
-      `\`replaces\` names ${dots.length} siblings, and ${DOTS_MAX} are the limit: give the entry that get returned, or put without it`,
+      `\`replaces\` names ${dots.length} siblings, and ${DOTS_MAX} are the limit: pass the entry that get returned, or put without it`,
     )
   }
   for (const dot of dots) {
     const [, actor, count] = /^(\d{1,16}\.\w{1,16}):(\d{1,15})$/.exec(dot) ?? []
     if (actor === undefined) {
-      throw new DureError('invalid', 'the context in `replaces` is damaged: give the entry that get returned')
+      throw new DureError('invalid', 'the context in `replaces` is damaged: pass the entry that get returned')
     }
     if (!seen.has(actor)) seen.set(actor, [0])
     seen.get(actor)!.push(Number(count))

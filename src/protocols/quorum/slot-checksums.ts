@@ -3,10 +3,13 @@ import { mix } from '../placement/hash.ts'
 import { SLOTS } from '../placement/place-slots.ts'
 import type { ReplicaValue } from './replica-value.ts'
 
-/** Slots that are compared by one sum before each is looked at. */
+/** Slots per group. A group is compared by one checksum before its slots are compared individually. */
 export const SLOTS_PER_GROUP = 256
 
-/** A number for what a read would see. Deleted keys have none: a node that never had the key agrees with one that has deleted it. */
+/**
+ * The checksum of what a read would return. It is 0 for a deleted key, so a node that never had the key agrees with one
+ * that has deleted it.
+ */
 export function checksumOf(key: Uint8Array, copy: ReplicaValue | undefined): number {
   if (copy?.value === undefined) return 0
   const { stamp, writer, sum = 0 } = copy
@@ -20,20 +23,20 @@ function total(numbers: Int32Array): number {
 }
 
 /**
- * What a node has of a keyspace, in one number for each slot of the ring: two nodes with the same keys and versions have the same sums.
- * It is a hash tree of three levels: groups of slots, slots, and keys.
+ * A node's data in one keyspace, summarized as one checksum per ring slot. Nodes with the same keys and versions have
+ * the same checksums. It is a three-level hash tree for anti-entropy: groups of slots, slots, and keys.
  */
 export class SlotChecksums {
   readonly #sums: Int32Array
-  /** Keys of each slot, deleted ones included. */
+  /** The number of keys in each slot, including tombstones. */
   readonly #counts: Int32Array
-  /** Of the keys and values in each slot. */
+  /** The size of the keys and values in each slot. */
   readonly #bytes: Int32Array
   /** For each group, 0 only if the sums of all its slots are 0. */
   readonly #isUsed = new Uint8Array(SLOTS / SLOTS_PER_GROUP)
   #size: { readonly keys: number; readonly bytes: number }
 
-  /** Goes on from `encoded`. */
+  /** Restores the state from the output of `encode`. */
   constructor(encoded?: Uint8Array) {
     const all = new Int32Array(3 * SLOTS)
     if (encoded !== undefined) new Uint8Array(all.buffer).set(encoded)
@@ -45,25 +48,25 @@ export class SlotChecksums {
     this.#size = { keys: total(this.#counts), bytes: total(this.#bytes) }
   }
 
-  /** To be stored on this machine. */
+  /** Encodes the state for local storage, in this machine's byte order. */
   encode(): Uint8Array {
     return new Uint8Array(this.#sums.buffer)
   }
 
-  /** A key of the slot had one sum and has another one now. */
+  /** Records that the checksum of one key in the slot has changed. */
   changed(slot: number, before: number, after: number): void {
     this.#sums[slot]! ^= before ^ after
     this.#isUsed[(slot / SLOTS_PER_GROUP) | 0] = 1
   }
 
-  /** Keys came to the slot, or went, or have other values. */
+  /** Adds to the key count and byte size of a slot. Both differences may be negative. */
   counted(slot: number, keys: number, bytes: number): void {
     this.#counts[slot]! += keys
     this.#bytes[slot]! += bytes
     this.#size = { keys: this.#size.keys + keys, bytes: this.#size.bytes + bytes }
   }
 
-  /** Of all slots. */
+  /** The totals over all slots. */
   get size(): { readonly keys: number; readonly bytes: number } {
     return this.#size
   }
@@ -72,7 +75,7 @@ export class SlotChecksums {
     return this.#counts[slot]!
   }
 
-  /** One sum for each group, of those slots that both sides keep. */
+  /** One checksum per group, over the slots that both nodes replicate. */
   groups(isShared: (slot: number) => boolean): Int32Array {
     const groups = new Int32Array(SLOTS / SLOTS_PER_GROUP)
     const sums = this.#sums
@@ -86,7 +89,7 @@ export class SlotChecksums {
     return groups
   }
 
-  /** The sums of the slots of one group. */
+  /** The checksums of the slots in one group. */
   ofGroup(group: number): Int32Array {
     return this.#sums.subarray(group * SLOTS_PER_GROUP, (group + 1) * SLOTS_PER_GROUP)
   }

@@ -2,14 +2,15 @@ import type { NodeId } from '../../foundation/ids.ts'
 import { isNewerValue, isSameWrite, type ReplicaValue } from './replica-value.ts'
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 
-/** Makes a stamp that is newer than this one. */
+/** Returns `copy` with a timestamp newer than that of `than`. */
 export type Restamp = (copy: ReplicaValue, than: ReplicaValue) => ReplicaValue
 
 /**
- * One write: every home is sent it, and it is done when enough nodes have it on their disks.
+ * One quorum write. It is sent to every home node, and succeeds once enough nodes hold it durably.
  *
- * A node whose clock was behind may give a write an older stamp than one that was acknowledged before it. The answers show that, and then
- * the write gets a newer stamp and is sent once more. With read + write > copies at least one answer shows it.
+ * A node with a slow clock may give a write an older timestamp than an earlier, acknowledged write. If the responses
+ * show that, the write gets a newer timestamp and is sent once more. With read + write > copies, at least one response
+ * shows it.
  */
 export class WriteRound {
   readonly #plan: RoundPlan
@@ -40,7 +41,7 @@ export class WriteRound {
     if (this.#isOver) return []
     switch (event.type) {
       case 'written': {
-        // Of the stamp before.
+        // Ignore responses to the write with its previous timestamp.
         if (!isSameWrite(event.written, this.#value)) return []
         this.#waiting.delete(event.from)
         this.#written.add(event.from)
@@ -76,7 +77,7 @@ export class WriteRound {
     return again.map((node) => this.#send(node))
   }
 
-  /** Asks substitutes until enough nodes have the write, or may still say so. */
+  /** Sends to substitutes until enough nodes have acknowledged the write or still may. */
   #sendToSubstitutes(expected: number): RoundEffect[] {
     const effects: RoundEffect[] = []
     let missing = this.#plan.needed - this.#written.size - expected

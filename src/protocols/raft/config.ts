@@ -2,37 +2,39 @@ import type { NodeId } from '../../foundation/ids.ts'
 
 export interface RaftConfig {
   readonly id: NodeId
-  /** A follower that hears nothing for a time drawn from [this, twice this) stands for election. */
+  /** A follower campaigns after hearing no leader for a random time between this and twice this. */
   readonly electionTimeoutMs: number
   readonly heartbeatIntervalMs: number
-  /** Heartbeats leave at multiples of their interval: those of many groups on a node travel in one message. */
+  /** Sends heartbeats at multiples of their interval, so that those of many groups on a node share one message. */
   readonly alignsHeartbeats?: boolean
-  /** Entries in one append message, in bytes of data; at least one entry always goes. */
+  /** Maximum data size of the entries in one append message. At least one entry is always sent. */
   readonly appendBytesMax: number
-  /** Append messages to one follower that are not yet acknowledged. */
+  /** Maximum number of unacknowledged append messages per follower. */
   readonly inflightMessagesMax: number
   readonly inflightBytesMax: number
-  /** Uncommitted data that a leader takes before it answers `overloaded`. */
+  /** Maximum uncommitted data before a leader rejects proposals as `overloaded`. */
   readonly uncommittedBytesMax: number
-  /** A leader whose own disk has not finished a write for this long gives leadership up (a hung disk). */
+  /** A leader steps down if its disk has not finished a write for this long (a hung disk). */
   readonly durableProgressTimeoutMs: number
   /** Uniform in [0, 1): seeded in simulation. */
   readonly random: () => number
   /**
-   * Terms and members are given from outside, and other numbers of nodes decide than a majority: see `protocols/primary`. Majorities
-   * and the log itself decide unless said.
+   * If set, terms and membership are assigned externally, and these quorum sizes replace majorities; see
+   * `protocols/primary`.
    */
   readonly appointed?: QuorumSizes
 }
 
-/** How many of some voters decide. Any two sets of these sizes have a voter in common, or what is committed can be lost. */
+/**
+ * Quorum sizes for a number of voters. Commit and election quorums must intersect, or committed entries can be lost.
+ */
 export interface QuorumSizes {
   /** To commit an entry, and to confirm a read. */
   readonly toCommit: (voters: number) => number
   readonly toElect: (voters: number) => number
 }
 
-/** Suits a local network; what `dure up` uses. */
+/** Defaults for a local network, as used by `dure up`. */
 export const raftDefaults = {
   electionTimeoutMs: 400,
   heartbeatIntervalMs: 50,

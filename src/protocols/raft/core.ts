@@ -10,20 +10,20 @@ import { Persistence } from './persistence.ts'
 import { isVoter } from './quorum/joint.ts'
 import type { RaftLog } from './raft-log.ts'
 
-/** What recovery brings back: the log's part and the table's. */
+/** The state that recovery reads from the log and the table. */
 export interface RestoredState {
   readonly hardState: HardState
   readonly log: {
     readonly base: { readonly index: LogIndex; readonly term: Term }
     readonly entries: readonly Entry[]
   }
-  /** Where the state machine stands durably, and the membership in force there: `Table.position` after opening. */
+  /** The state machine's durable position, and the membership at that position: `Table.position` after opening. */
   readonly applied: { readonly index: LogIndex; readonly term: Term; readonly membership: Membership }
 }
 
 /**
- * The state that the concerns of one node share, with the effects of the step under way. Each field is written by one
- * concern only, but for term, vote, role and leader, which change together in `Raft`.
+ * The state shared by the components of one Raft node, and the effects of the current step. Each field has one writer,
+ * except term, vote, role and leader, which `Raft` changes together.
  */
 export class Core {
   readonly config: RaftConfig
@@ -36,10 +36,10 @@ export class Core {
   role: Role = 'follower'
   leader: NodeId | undefined
   commitIndex: number
-  /** Handed out for apply up to here. */
+  /** The last index handed to the host for applying. */
   appliedIndex: number
   membership: Membership
-  /** The host is making a snapshot its table: nothing is handed out and nobody campaigns meanwhile. */
+  /** The host is installing a snapshot. Meanwhile, no entries are handed out and this node does not campaign. */
   installing = false
   #effects: Effect[] = []
 
@@ -65,7 +65,7 @@ export class Core {
     return effects
   }
 
-  /** May leave at once: it promises nothing that the disk must remember. */
+  /** Sends at once. Only for messages that promise nothing that must be durable. */
   send(message: Message): void {
     this.#effects.push({ type: 'send', message })
   }
@@ -86,8 +86,8 @@ export class Core {
   }
 
   /**
-   * A removed node that has given up its rows and its membership. It keeps term, vote and the end of its log, so it breaks no promise. It
-   * neither votes nor takes entries until it has a newer snapshot.
+   * Whether this is a removed node that has discarded its rows and membership. It keeps its term, vote and last log
+   * position, so it breaks no promise. It neither votes nor accepts entries until it receives a newer snapshot.
    */
   get isEmptied(): boolean {
     return this.membership.voters.length === 0 && this.appliedIndex > 0

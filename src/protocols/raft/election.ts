@@ -4,27 +4,28 @@ import type { Core } from './core.ts'
 import type { VoteRequest, VoteResponse } from './message.ts'
 import { jointVoteResult } from './quorum/joint.ts'
 
-/** What an election asks of the node as a whole. */
+/** The role changes that an election triggers in the node. */
 export interface ElectionOutcome {
   becomeFollower(term: Term, leader: NodeId | undefined): void
   becomeLeader(): void
 }
 
 /**
- * Who leads: election timeout, pre-vote, vote (paper, 5.2 and 5.4.1; dissertation, 4.2.3 and 9.6).
+ * Leader election: timeout, pre-vote and vote (paper, 5.2 and 5.4.1; dissertation, 4.2.3 and 9.6).
  *
- * A node first asks whether it could win, in a term that it does not take yet. So a node that was cut off does not come
- * back with a high term and unseat a working leader. Whoever heard from a leader within an election timeout says no.
+ * In the pre-vote, a node asks whether it could win the next term without entering that term. So a partitioned node
+ * cannot return with a high term and depose a working leader. A node that has heard from a leader within an election
+ * timeout rejects the pre-vote.
  */
 export class Election {
   readonly #core: Core
   readonly #outcome: ElectionOutcome
-  /** Of this campaign only: cleared when one begins. The first answer of a voter counts. */
+  /** The votes of the current campaign. Only a voter's first response counts. */
   readonly #votes = new Map<NodeId, boolean>()
   #deadlineMs = 0
-  /** Could win, where terms are given. */
+  /** With appointed terms: the node has won the pre-vote and is waiting for a term. */
   #wantsTerm = false
-  /** When a leader of our term was last heard. */
+  /** When the leader of the current term was last heard from. */
   #leaderHeardMs = Number.NEGATIVE_INFINITY
 
   constructor(core: Core, outcome: ElectionOutcome) {
@@ -40,14 +41,14 @@ export class Election {
     return this.#wantsTerm
   }
 
-  /** Waits a fresh time from [timeout, twice the timeout), so that two seldom stand at once (paper, 5.2). */
+  /** Picks a new timeout in [timeout, 2 × timeout), so that two nodes rarely campaign at once (paper, 5.2). */
   restartTimeout(): void {
     const { electionTimeoutMs, random } = this.#core.config
     this.#wantsTerm = false
     this.#deadlineMs = this.#core.nowMs + electionTimeoutMs * (1 + random())
   }
 
-  /** Does not stand before, and spreads those who wait for the same moment. */
+  /** Postpones campaigning until `timeMs`, with jitter for nodes that wait for the same moment. */
   waitUntil(timeMs: number): void {
     const { heartbeatIntervalMs, random } = this.#core.config
     if (this.#deadlineMs < timeMs) this.#deadlineMs = timeMs + heartbeatIntervalMs * random()
@@ -72,7 +73,10 @@ export class Election {
     else if (this.#core.role !== 'follower') this.#outcome.becomeFollower(this.#core.term, undefined)
   }
 
-  /** Nobody is known to lead: asks at once whether it could win. `again`: also those who were asked and have not answered. */
+  /**
+   * Starts a pre-vote at once, because no leader is known. With `again`, repeats the request to voters that have not
+   * responded.
+   */
   onCampaign(again: boolean): void {
     if (again && this.#core.role === 'pre-candidate') return this.#requestVotes(true, false)
     if (this.#core.role !== 'follower' || this.#hasRecentLeader() || !this.#mayCampaign()) return
@@ -80,7 +84,10 @@ export class Election {
     this.#campaignBefore()
   }
 
-  /** The leader handed over to us: stand at once, and say so, so that voters answer although they hear a leader. */
+  /**
+   * Leadership transfer: campaigns at once, and marks the requests so that voters respond even though they hear a
+   * leader.
+   */
   onTimeoutNow(): void {
     if (this.#core.role === 'leader' || !this.#mayCampaign()) return
     this.#campaign(true)
@@ -94,13 +101,14 @@ export class Election {
         (request.transfer || !this.#hasRecentLeader()) &&
         this.#knowsMembers &&
         core.log.isUpToDate(request.lastLogIndex, request.lastLogTerm)
-      // A yes promises nothing, so it does not wait for the disk. A no carries our own term: when that is the higher
-      // one, the asker takes it and can stand again above it. Without that a former leader could wait forever.
+      // Granting a pre-vote promises nothing, so it does not wait for the disk. A rejection carries our term: if that
+      // is higher, the requester adopts it and can campaign above it. Otherwise a former leader could wait forever.
       core.send(this.#respond(request.from, granted ? request.term : core.term, { preVote: true, granted }))
       return
     }
     if (request.term > core.term) {
-      // Whoever hears a leader does not even take the higher term: a removed node cannot disrupt (dissertation, 4.2.3).
+      // A node that hears a leader does not even adopt the higher term, so a removed node cannot disrupt the group
+      // (dissertation, 4.2.3).
       if (!request.transfer && this.#hasRecentLeader()) return
       this.#outcome.becomeFollower(request.term, undefined)
     }
@@ -120,7 +128,7 @@ export class Election {
     core.persistence.hold(response)
   }
 
-  /** Whatever term it is from: what is committed stays committed. */
+  /** Adopts the commit index of a vote response from any term, because committed entries stay committed. */
   learnCommit({ commitIndex, commitTerm }: VoteResponse): void {
     if (this.#core.role === 'leader') return
     if (this.#core.log.termAt(commitIndex) === commitTerm) this.#core.commitTo(commitIndex)
@@ -130,7 +138,7 @@ export class Election {
     const core = this.#core
     if (response.preVote) {
       if (core.role !== 'pre-candidate') return
-      // A yes names the term it was asked for; an answer to an earlier campaign names another one.
+      // A granted pre-vote carries the requested term, so any other term belongs to an earlier campaign.
       if (response.granted && response.term !== core.term + 1) return
     } else if (core.role !== 'candidate' || response.term !== core.term) return
     this.#countVotes(response.from, response.granted)
@@ -156,8 +164,9 @@ export class Election {
   }
 
   /**
-   * Whoever joins with an empty directory knows none until it has a leader's snapshot. Asked for a vote before that, it is a
-   * voter that has lost its directory, and with it what it acknowledged: to its empty log every candidate is complete.
+   * A node that joins with an empty directory knows no members until it receives a snapshot. If it is asked to vote
+   * before that, it is a voter that has lost its directory, and with it the entries it acknowledged. It must not vote,
+   * because every candidate looks up to date to an empty log.
    */
   get #knowsMembers(): boolean {
     return this.#core.membership.voters.length > 0
@@ -165,14 +174,15 @@ export class Election {
 
   #hasRecentLeader(): boolean {
     const core = this.#core
-    // A leader that lost touch with the majority steps down within an election timeout, so as long as it leads it counts.
+    // A leader that loses contact with the majority steps down within an election timeout, so it counts as recent while
+    // it leads.
     if (core.role === 'leader') return true
     return core.leader !== undefined && core.nowMs - this.#leaderHeardMs < core.config.electionTimeoutMs
   }
 
   /**
-   * Removed nodes and learners do not stand. Nor does a node that would count votes by a membership which it knows to
-   * be outdated, nor one whose disk hangs: it could not even record its own vote.
+   * Removed nodes and learners do not campaign. Nor does a node that knows its membership is outdated, or one whose
+   * disk hangs, because it could not persist its own vote.
    */
   #mayCampaign(): boolean {
     const core = this.#core
@@ -198,12 +208,15 @@ export class Election {
 
   #campaign(transfer: boolean): void {
     const { term, config } = this.#core
-    // Fewer than a majority may elect: two could win the same term.
+    // With appointed terms, fewer than a majority may elect, so two nodes could win a term that they chose themselves.
     if (config.appointed === undefined) this.#becomeCandidate(asTerm(term + 1), transfer)
     else this.#wantsTerm = true
   }
 
-  /** A term was given to us alone. Whoever gave it decides who leads, so voters answer although they hear a leader. */
+  /**
+   * A term was assigned to this node alone. The assigner decides who leads, so voters respond even though they hear a
+   * leader.
+   */
   onAppointed(term: Term): void {
     const core = this.#core
     if (core.role !== 'leader' && term > core.term && this.#mayCampaign()) this.#becomeCandidate(term, true)
@@ -218,8 +231,8 @@ export class Election {
     core.leader = undefined
     this.#votes.clear()
     this.restartTimeout()
-    // Our own vote, too, counts once it is on the disk. The requests wait with it: they speak of a log whose end may
-    // not be synced yet, and a vote given for that end must not be counted by an incarnation of us that lost it.
+    // Our own vote also counts only once it is durable. The requests wait with it: they describe a log whose tail may
+    // not be synced yet, and a vote for that tail must not be counted after a restart that has lost it.
     core.persistence.hold(this.#respond(core.id, core.term, { preVote: false, granted: true }))
     this.#requestVotes(false, transfer)
   }

@@ -4,22 +4,25 @@ import { mark } from '../../foundation/marks.ts'
 import type { Core } from './core.ts'
 import type { AppendRequest } from './message.ts'
 
-/** A follower's half of replication (paper, 5.3): takes entries where the logs meet, and says where they might when not. */
+/**
+ * The follower's side of log replication (paper, 5.3). Appends the entries if the logs match, and otherwise rejects
+ * them with a hint.
+ */
 export function acceptAppend(core: Core, request: AppendRequest): void {
   if (core.isEmptied) return rejectAppend(core, request)
   const { log } = core
   const { entries } = request
   const previous = request.previousLogIndex
   const last = previous + entries.length
-  // What is before our base is committed, so it matches: only what comes after needs a look.
+  // Entries before our base are committed and therefore match, so only later ones need checking.
   if (previous >= log.baseIndex && log.termAt(previous) !== request.previousLogTerm) {
     rejectAppend(core, request)
     return
   }
 
   let from = Math.max(previous, log.baseIndex) + 1
-  // Everything that is here with the same term is here for good. Only the first difference cuts the log, so a request
-  // that was overtaken by a later one takes nothing away.
+  // Entries that are present with the same term are kept. Only the first conflict truncates the log, so a delayed
+  // request cannot remove newer entries.
   while (from <= last && log.termAt(from) === entries[from - previous - 1]!.term) from++
   if (from <= last) {
     assert(from > core.commitIndex, 'a committed entry is never replaced')
@@ -37,7 +40,7 @@ export function acceptAppend(core: Core, request: AppendRequest): void {
     to: request.from,
     term: core.term,
     accepted: true,
-    // What is committed here is in the log of every later leader: a leader that asks below it may skip ahead.
+    // Entries committed here are in every later leader's log, so a leader that probes below them may skip ahead.
     matchIndex: logIndex(previous < core.commitIndex ? Math.max(last, core.commitIndex) : last),
     hintIndex: logIndex(0),
     hintTerm: core.term,
@@ -46,7 +49,7 @@ export function acceptAppend(core: Core, request: AppendRequest): void {
 
 function rejectAppend(core: Core, request: AppendRequest): void {
   const { log } = core
-  // Skip everything that certainly differs: the logs cannot agree where our term is higher than the leader's was.
+  // Skip entries that certainly conflict: the logs cannot match where our term is higher than the leader's.
   const hintIndex = log.lastIndexWithTermAtMost(
     Math.min(request.previousLogIndex, log.lastIndex),
     request.previousLogTerm,
@@ -58,7 +61,7 @@ function rejectAppend(core: Core, request: AppendRequest): void {
     term: core.term,
     accepted: false,
     matchIndex: request.previousLogIndex,
-    // A leader sends a snapshot to a learner that has nothing.
+    // A hint of 0 makes the leader send a snapshot to an emptied learner.
     hintIndex: logIndex(core.isEmptied ? 0 : hintIndex),
     hintTerm: log.termAt(hintIndex) ?? log.baseTerm,
   })

@@ -2,7 +2,9 @@ import { logIndex } from '../../foundation/ids.ts'
 import type { Core } from './core.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
-/** To everyone. Carries the commit index as far as each is known to match, and the newest read to confirm. */
+/**
+ * Sends a heartbeat to every peer, with the commit index capped at the peer's match index, and the newest read context.
+ */
 export function sendHeartbeats(core: Core, tracker: Tracker, readContext: number): void {
   for (const progress of tracker.peers) {
     core.send({
@@ -16,7 +18,7 @@ export function sendHeartbeats(core: Core, tracker: Tracker, readContext: number
   }
 }
 
-/** When the next ones are due. */
+/** When the next heartbeats are due. */
 export function nextHeartbeatMs({ nowMs, config }: Pick<Core, 'nowMs' | 'config'>): number {
   const { heartbeatIntervalMs: interval, alignsHeartbeats = false } = config
   return alignsHeartbeats ? (Math.floor(nowMs / interval) + 1) * interval : nowMs + interval

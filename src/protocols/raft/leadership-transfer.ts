@@ -6,8 +6,8 @@ import type { Replication } from './replication.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
 /**
- * Hands leadership over (dissertation, 3.10): take no more proposals, bring the successor up to date, tell it to stand
- * at once. When it has not won within an election timeout, go on as before.
+ * Leadership transfer (dissertation, 3.10): stop accepting proposals, bring the successor up to date, and make it
+ * campaign at once. If it has not won within an election timeout, the transfer is cancelled.
  */
 export class LeadershipTransfer {
   readonly #core: Core
@@ -36,7 +36,7 @@ export class LeadershipTransfer {
     this.onProgress(to)
   }
 
-  /** The successor may have caught up. */
+  /** Sends `timeout-now` if the successor has caught up. */
   onProgress(node: NodeId): void {
     const core = this.#core
     if (node !== this.#to || this.#tracker.get(node)?.match !== core.log.lastIndex) return

@@ -11,26 +11,26 @@ import type { MembershipChange } from './membership.ts'
 const LEAVE: MembershipChange = { transition: 'auto', steps: [] }
 
 /**
- * Changes of membership (dissertation, chapter 4). One takes effect on each node when its committed entry is handed out
- * for apply there. Three rules make that safe:
+ * Membership changes (dissertation, chapter 4). A change takes effect on each node when its committed entry is handed
+ * out for applying there. Three rules make that safe:
  *
- * - A leader takes a change only when everything up to its own first entry, and up to the last change, was handed out.
- *   So an entry of its own term is committed first, and changes never overlap.
- * - Whoever has the entry of a change in its log knows, by the commit index that came and is persisted with it, that
- *   the change before is committed.
- * - Nobody stands for election while a committed change was not handed out. So two majorities that could decide at the
+ * - A leader accepts a change only after its own first entry and the previous change have been handed out. So an entry
+ *   of its own term is committed first, and changes never overlap.
+ * - A node that has a change in its log knows that the previous change is committed, from the commit index that arrived
+ *   and was persisted with it.
+ * - No node campaigns while a committed change has not been handed out. So any two majorities that could decide at the
  *   same time are at most one change apart, and overlap.
  */
 export class MembershipChanges {
   readonly #core: Core
-  /** No further change before this index was handed out. */
+  /** No further change is accepted until this index has been handed out. */
   #pendingIndex = 0
 
   constructor(core: Core) {
     this.#core = core
   }
 
-  /** We lead from now; `index` is our first entry. */
+  /** Called on becoming leader. `index` is the first entry of the new term. */
   startLeading(index: number): void {
     this.#pendingIndex = index
     if (isJoint(this.#core.membership)) mark('raft/elected-in-joint-membership')
@@ -40,7 +40,7 @@ export class MembershipChanges {
     return this.#pendingIndex > this.#core.appliedIndex
   }
 
-  /** The entry to append for a change, or why there is none. */
+  /** The entry to append for a change, or why the change is rejected. */
   propose(change: MembershipChange): Entry | 'membership-busy' | 'membership-invalid' {
     if (this.isBusy) {
       mark('raft/membership-change-held-back')
@@ -51,7 +51,10 @@ export class MembershipChanges {
     return this.#entry(change)
   }
 
-  /** The entry that leaves a joint configuration by itself, when it is time: also for a leader that did not enter it. */
+  /**
+   * The entry that automatically leaves a joint configuration, if it is due. An earlier leader may have entered that
+   * configuration.
+   */
   autoLeave(): Entry | undefined {
     const { membership } = this.#core
     if (!membership.autoLeave || !isJoint(membership) || this.isBusy) return undefined

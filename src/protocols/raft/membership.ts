@@ -1,16 +1,15 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
 /**
- * Who belongs to a group. `votersOutgoing` is not empty while a joint configuration is in force: then both majorities
- * must agree (Raft dissertation, section 4.3). `learnersNext` are voters of the outgoing half that become learners
- * once it is left.
+ * The members of a group. `votersOutgoing` is non-empty during a joint configuration, in which both majorities must
+ * agree (Raft dissertation, section 4.3). `learnersNext` are outgoing voters that become learners when it ends.
  */
 export interface Membership {
   readonly voters: readonly NodeId[]
   readonly votersOutgoing: readonly NodeId[]
   readonly learners: readonly NodeId[]
   readonly learnersNext: readonly NodeId[]
-  /** Whether the leader proposes to leave the joint configuration by itself. */
+  /** Whether the leader leaves the joint configuration automatically. */
   readonly autoLeave: boolean
 }
 
@@ -20,8 +19,8 @@ export type MembershipStep =
   | { readonly kind: 'remove'; readonly node: NodeId }
 
 /**
- * - `auto`: one step goes directly, several go through a joint configuration that is left by itself.
- * - `joint`: a joint configuration that is left by itself, even for one step.
+ * - `auto`: one step is applied directly; several go through a joint configuration that is left automatically.
+ * - `joint`: a joint configuration that is left automatically, even for one step.
  * - `joint-explicit`: a joint configuration that stays until an empty change is proposed.
  *
  * An empty list of steps leaves a joint configuration.
@@ -29,7 +28,7 @@ export type MembershipStep =
 export interface MembershipChange {
   readonly transition: 'auto' | 'joint' | 'joint-explicit'
   readonly steps: readonly MembershipStep[]
-  /** The host's own words about it (where a member listens): kept with the entry, and never looked at here. */
+  /** Opaque host data, such as a member's address. It is stored with the entry and never read by the core. */
   readonly context?: Uint8Array
 }
 

@@ -14,7 +14,7 @@ export interface VoteRequest extends Envelope {
   readonly preVote: boolean
   readonly lastLogIndex: LogIndex
   readonly lastLogTerm: Term
-  /** Set by a leadership transfer: voters answer although they hear a leader. */
+  /** Set by a leadership transfer: voters respond even though they hear a leader. */
   readonly transfer: boolean
 }
 
@@ -23,8 +23,8 @@ export interface VoteResponse extends Envelope {
   readonly preVote: boolean
   readonly granted: boolean
   /**
-   * What the voter knows to be committed. A candidate that holds this entry learns that it is: it may be the last one
-   * who needs to know that the voter was removed (and so can neither lead nor, with its longer log, vote for it).
+   * The voter's commit index. A candidate that holds this entry learns that it is committed. That matters when the
+   * entry removes the voter, which can then neither lead nor, having the longer log, vote for the candidate.
    */
   readonly commitIndex: LogIndex
   readonly commitTerm: Term
@@ -38,13 +38,13 @@ export interface AppendRequest extends Envelope {
   readonly entries: readonly Entry[]
 }
 
-/** Sent after the entries were synced (when accepted). */
+/** An accepting response is sent only after the entries are synced. */
 export interface AppendResponse extends Envelope {
   readonly type: 'append-response'
   readonly accepted: boolean
   /** Accepted: the last index known to match. Rejected: the `previousLogIndex` that was refused. */
   readonly matchIndex: LogIndex
-  /** Rejected: where the leader may look next (index and the follower's term there). */
+  /** On rejection: the index at which the leader should probe next, and the follower's term there. */
   readonly hintIndex: LogIndex
   readonly hintTerm: Term
 }
@@ -52,9 +52,9 @@ export interface AppendResponse extends Envelope {
 /** Never waits for a disk: it proves that the leader is alive, and carries read confirmation. */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat'
-  /** At most what the follower is known to match. */
+  /** Capped at the follower's match index. */
   readonly commitIndex: LogIndex
-  /** The newest read that an answer to this confirms; 0 for none. Grows within a term and is never used again. */
+  /** The newest read round that a response confirms, or 0 for none. Increases within a term and is never reused. */
   readonly readContext: number
 }
 
@@ -63,7 +63,7 @@ export interface HeartbeatResponse extends Envelope {
   readonly readContext: number
 }
 
-/** What a snapshot holds everything up to, and who the members were there. */
+/** The last entry that a snapshot covers, and the membership at that entry. */
 export interface SnapshotMeta {
   readonly index: LogIndex
   readonly term: Term
@@ -83,7 +83,7 @@ export interface SnapshotChunk extends Envelope {
 export interface SnapshotResponse extends Envelope {
   readonly type: 'snapshot-response'
   readonly index: LogIndex
-  /** The chunk wanted next: a transfer resumes there. */
+  /** The next chunk that the follower needs. A transfer resumes there. */
   readonly nextChunk: number
   readonly installed: boolean
 }

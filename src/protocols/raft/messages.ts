@@ -25,7 +25,7 @@ interface MessageDependencies {
   readonly becomeFollower: (term: Term, leader: NodeId | undefined) => void
 }
 
-/** The one place where messages come in: looks at the term first (paper, 5.1), then hands each to its concern. */
+/** The single entry point for messages. Checks the term first (paper, 5.1), then dispatches by type. */
 export class Messages {
   readonly #dependencies: MessageDependencies
 
@@ -36,14 +36,14 @@ export class Messages {
   receive(message: Message): void {
     const core = this.#dependencies.core
     if (message.to !== core.id) return
-    // Requests for votes and their answers look at the term themselves: not every one makes us take it.
+    // Vote requests and responses check the term themselves, because not all of them make us adopt it.
     if (message.type === 'vote-request') {
       this.#dependencies.election.onVoteRequest(message)
       return
     }
     if (message.type === 'vote-response') this.#dependencies.election.learnCommit(message)
     if (message.type === 'vote-response' && message.preVote) {
-      // A no with a higher term is heeded: it lets us stand above it next time.
+      // Adopt the higher term of a rejection, so that the next campaign starts above it.
       if (!message.granted && message.term > core.term) {
         mark('raft/pre-vote-rejected-higher-term')
         this.#dependencies.becomeFollower(message.term, undefined)
@@ -119,16 +119,16 @@ export class Messages {
     }
   }
 
-  /** The follower lives. What is stuck with it may have been lost. */
+  /** The follower is alive, so messages that it has not acknowledged may have been lost. */
   #retry(progress: Progress): void {
-    // A little less than the interval, so that it is each heartbeat's answer and not every other one's.
+    // Less than the heartbeat interval, so that every heartbeat response triggers a retry, not every other one.
     progress.retryAtMs =
       this.#dependencies.core.nowMs + this.#dependencies.core.config.heartbeatIntervalMs / 2
     if (progress.state === 'snapshot') this.#dependencies.snapshotSending.retry(progress)
     else this.#dependencies.replication.retry(progress)
   }
 
-  /** Whoever sends as a leader of an old term learns of ours; anything else that is late is nothing. */
+  /** A leader of an old term is sent our term. All other stale messages are ignored. */
   #onOldTerm(message: Message): void {
     const core = this.#dependencies.core
     switch (message.type) {

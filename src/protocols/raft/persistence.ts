@@ -10,7 +10,7 @@ import type { RaftLog } from './raft-log.ts'
 interface PendingPersist {
   readonly sequence: number
   readonly sinceMs: number
-  /** The last entry (or the reset place) it holds; index -1 when it holds none. */
+  /** The last entry, or the reset position, that it writes. The index is -1 if there is neither. */
   readonly lastIndex: number
   readonly lastTerm: Term
   readonly held: Message[]
@@ -33,11 +33,11 @@ interface PersistenceHost {
 }
 
 /**
- * What goes to the disk, what came back, and the messages that wait for it.
+ * Tracks the writes to the disk, their completion, and the messages that wait for them.
  *
- * One `persist` at most leaves each step, at its end. A message that promises something is held with the newest
- * unanswered `persist`, and let go when that is answered, unless the term has changed since: then what it promised may
- * no longer hold, and nobody waits for it.
+ * Each step emits at most one `persist`, at its end. A message that promises durability is held with the newest pending
+ * `persist`, and released when that completes. If the term has changed by then, the message is dropped: its promise may
+ * no longer hold, and no node is waiting for it.
  */
 export class Persistence {
   readonly #core: PersistenceHost
@@ -66,17 +66,17 @@ export class Persistence {
     this.#unsentFrom = core.log.lastIndex + 1
   }
 
-  /** Every entry up to here is on our disk as it stands in our log. */
+  /** Every entry up to this index is durable, exactly as it is in our log. */
   get durableIndex(): number {
     return this.#durableIndex
   }
 
-  /** When the oldest unanswered `persist` left; undefined when none is. */
+  /** When the oldest pending `persist` was emitted, or undefined if none is pending. */
   get waitingSinceMs(): number | undefined {
     return this.#pending[0]?.sinceMs
   }
 
-  /** The disk has not finished a write for so long that it counts as hung. */
+  /** Whether a write has been pending for longer than `durableProgressTimeoutMs`. */
   get isHung(): boolean {
     const since = this.waitingSinceMs
     return since !== undefined && this.#core.nowMs - since >= this.#core.config.durableProgressTimeoutMs
@@ -88,24 +88,24 @@ export class Persistence {
     this.#durableIndex = Math.min(this.#durableIndex, index - 1)
   }
 
-  /** The log was replaced by its base. */
+  /** Records that the log was reset to its base. */
   wasReset(): void {
     this.#reset = true
     this.#durableIndex = 0
     this.#unsentFrom = this.#core.log.baseIndex + 1
   }
 
-  /** Leaves once everything that this step changed, and all before it, is on the disk. */
+  /** Holds a message until all changes of this step and earlier steps are durable. */
   hold(message: Message): void {
     this.#held.push(message)
   }
 
-  /** Leaves once the entries it acknowledges, and our term, are on the disk. */
+  /** Holds an acknowledgement until its entries and our term are durable. */
   holdAcknowledgement(acknowledgement: AppendResponse): void {
     this.#acknowledgement = acknowledgement
   }
 
-  /** The end of a step: emits what it changed. */
+  /** Called at the end of a step, to emit a `persist` for its changes. */
   flush(): void {
     const { log, term, vote, commitIndex } = this.#core
     const termOrVote = term !== this.#term || vote !== this.#vote
@@ -131,7 +131,10 @@ export class Persistence {
     assert(commitIndex <= log.lastIndex, 'what is committed is in the log')
   }
 
-  /** Every `persist` up to `sequence` is durable. Gives back what we had to tell ourselves (our own vote). */
+  /**
+   * Records that every `persist` up to `sequence` is durable. Returns the released messages addressed to this node (its
+   * own vote).
+   */
   answered(sequence: number): readonly Message[] {
     const { term, log } = this.#core
     let acknowledgement: AppendResponse | undefined
@@ -141,14 +144,15 @@ export class Persistence {
       if (pending.sequence > sequence) break
       count++
       this.#persistedSequence = pending.sequence
-      // An entry that was overwritten meanwhile has another term there now, or is gone: index and term together tell
-      // whether what was synced is what our log holds. Terms never fall along a log, so the same pair is the same entry.
+      // An entry that was overwritten meanwhile has a different term now, or is gone. So index and term together show
+      // whether the synced entry is still in our log: terms never decrease along a log, so the same pair is the same
+      // entry.
       if (pending.lastIndex > this.#durableIndex && log.termAt(pending.lastIndex) === pending.lastTerm) {
         this.#durableIndex = pending.lastIndex
       } else if (pending.lastIndex > this.#durableIndex) mark('raft/overwritten-persist-not-acknowledged')
       for (const message of pending.held) {
         if (message.term !== term) continue
-        // Somebody else has won meanwhile.
+        // Another node has won the election meanwhile.
         if (message.type === 'vote-request' && this.#core.role !== 'candidate') continue
         if (message.to === this.#core.id) toSelf.push(message)
         else this.#core.send(message)

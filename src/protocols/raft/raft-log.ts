@@ -3,29 +3,30 @@ import type { Term } from '../../foundation/ids.ts'
 import type { Entry } from './entry.ts'
 import { SettledEntries } from './settled-entries.ts'
 
-/** What data is counted as, in every limit: itself and a little for what surrounds it, so that empty entries count. */
+/** An entry's size for all limits: its data plus a fixed overhead, so that empty entries also count. */
 export const countedBytes = (data: Uint8Array): number => data.length + ENTRY_BYTES
 
 const ENTRY_BYTES = 16
 
-/** Slots of settled entries are given back once they are more than this and half of the array. */
+/** The array slots of settled entries are reclaimed once they exceed both this number and half of the array. */
 const SLACK_MAX = 256
 
 /**
- * The entries in memory after a base: the place up to which the log was compacted or replaced by a snapshot.
+ * The in-memory entries after the base, which is the position up to which the log was compacted or replaced by a
+ * snapshot.
  *
- * Those that were handed out are settled: the log keeps them in another form (see `SettledEntries`). They are committed, so
- * truncation never reaches them.
+ * Entries that were handed out for applying are "settled" and stored more compactly (see `SettledEntries`). They are
+ * committed, so truncation never reaches them.
  */
 export class RaftLog {
   #baseIndex: number
   #baseTerm: Term
   #settled: SettledEntries
-  /** After the settled ones, whose slots at the front are cleared. */
+  /** The entries after the settled ones. The slots before `#recentHead` are cleared. */
   #recent: (Entry | undefined)[] = []
   #recentHead = 0
   #bytes = 0
-  // The last range that was cut out. Followers in step with each other, and our own disk, get the same array.
+  // The cached result of the last `cut`. Followers at the same position, and our own disk, share the array.
   #cutFrom = 0
   #cut: readonly Entry[] = []
   #cutBytes = 0
@@ -53,7 +54,7 @@ export class RaftLog {
     return this.termAt(this.lastIndex)!
   }
 
-  /** All entries, as `countedBytes` counts. */
+  /** The size of all entries, by `countedBytes`. */
   get sizeBytes(): number {
     return this.#bytes
   }
@@ -70,7 +71,7 @@ export class RaftLog {
     return index < this.#settled.next ? this.#settled.termAt(index) : this.#recentAt(index).term
   }
 
-  /** Consecutive entries that follow the last one. */
+  /** Appends consecutive entries after the last one. */
   append(entries: readonly Entry[]): void {
     if (entries.length === 0) return
     assert(entries[0]!.index === this.lastIndex + 1, 'entries are appended without a gap')
@@ -83,7 +84,10 @@ export class RaftLog {
     this.#bytes += bytes
   }
 
-  /** Entries up to and including `index` were handed out: they will be asked for seldom. */
+  /**
+   * Moves the entries up to and including `index` to compact storage. They were handed out, and will rarely be read
+   * again.
+   */
   settle(index: number): void {
     const count = index - this.#settled.next + 1
     if (count <= 0) return
@@ -92,7 +96,7 @@ export class RaftLog {
       this.#settled.push(this.#recent[this.#recentHead]!)
       this.#recent[this.#recentHead++] = undefined
     }
-    // So each entry is moved at most once on average.
+    // This threshold makes the copying amortized constant time per entry.
     if (this.#recentHead > SLACK_MAX && this.#recentHead * 2 > this.#recent.length) {
       this.#recent = this.#recent.slice(this.#recentHead)
       this.#recentHead = 0
@@ -106,7 +110,7 @@ export class RaftLog {
     this.#forgetCut()
   }
 
-  /** Drops everything; the log begins after this place. */
+  /** Drops all entries, and restarts the log after this position. */
   reset(index: number, term: Term): void {
     this.#baseIndex = index
     this.#baseTerm = term
@@ -136,7 +140,7 @@ export class RaftLog {
     return true
   }
 
-  /** Entries `from` … `to`, both included. The array is shared: it is never changed. */
+  /** Entries `from` … `to`, inclusive. The array is shared and must not be modified. */
   slice(from: number, to: number): readonly Entry[] {
     if (this.#cutFrom === from && this.#cut.length === to - from + 1) return this.#cut
     assert(from > this.#baseIndex && to <= this.lastIndex, 'entries that are asked for are in the log')
@@ -149,7 +153,7 @@ export class RaftLog {
     return entries
   }
 
-  /** Entries from `from` on: all, or as many as fit, but at least one. Its size is `cutBytes`. */
+  /** The entries from `from` on that fit in `bytesMax`, but at least one. `cutBytes` then returns their size. */
   cut(from: number, bytesMax: number): readonly Entry[] {
     const last = this.lastIndex
     if (this.#cutFrom === from && from + this.#cut.length - 1 === last) return this.#cut
@@ -167,7 +171,7 @@ export class RaftLog {
     return this.#cut
   }
 
-  /** The size of what `cut` gave last. */
+  /** The size of the entries that `cut` last returned. */
   get cutBytes(): number {
     return this.#cutBytes
   }
@@ -180,9 +184,9 @@ export class RaftLog {
   }
 
   /**
-   * The largest index up to `index` whose term is at most `term`: where two logs can agree at the latest, when the
-   * other one has `term` at `index`. Terms never fall along a log, so it is found by halving. Below the base nothing is
-   * known, and the index itself is the answer.
+   * The largest index up to `index` whose term is at most `term`. It is the last position at which this log can match
+   * one that has `term` at `index`. Terms never decrease along a log, so this is a binary search. Below the base
+   * nothing is known, and `index` is returned.
    */
   lastIndexWithTermAtMost(index: number, term: Term): number {
     if (index < this.#baseIndex) return index
@@ -196,7 +200,7 @@ export class RaftLog {
     return low
   }
 
-  /** Whether a log that ends there holds at least what this one must (paper, 5.4.1). */
+  /** Whether a log that ends with this entry is at least as up to date as ours (paper, 5.4.1). */
   isUpToDate(lastIndex: number, lastTerm: Term): boolean {
     return lastTerm > this.lastTerm || (lastTerm === this.lastTerm && lastIndex >= this.lastIndex)
   }

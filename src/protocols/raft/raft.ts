@@ -39,7 +39,7 @@ export interface FollowerProgress {
  * for (const effect of raft.step({ type: 'tick', nowMs })) carryOut(effect)
  * ```
  *
- * Everything enters by `step`, and what has to be done comes back, in order. Begin with a `tick`.
+ * `step` takes every input, and returns the effects to perform in order. The first event must be a `tick`.
  */
 export class Raft {
   readonly #core: Core
@@ -53,10 +53,13 @@ export class Raft {
   readonly #changes: MembershipChanges
   readonly #messages: Messages
   #heartbeatDueMs = 0
-  /** Until then silence proves nothing: we were not running, and what arrived meanwhile is not handled yet. */
+  /**
+   * Until this time, silence does not count as failure: the process was paused, and has not yet handled the messages
+   * that arrived meanwhile.
+   */
   #catchingUpUntilMs = Number.NEGATIVE_INFINITY
   #started = false
-  /** As last told to the host. */
+  /** The values last reported to the host. */
   #reportedRole: Role = 'follower'
   #reportedTerm: Term
   #reportedLeader: NodeId | undefined
@@ -106,12 +109,12 @@ export class Raft {
     return this.#core.term
   }
 
-  /** Given in this term; undefined when none was. */
+  /** The vote cast in this term, if any. */
   get vote(): NodeId | undefined {
     return this.#core.vote
   }
 
-  /** Of the current term, as far as is known; ourselves when we lead. */
+  /** The leader of the current term, if known. May be this node. */
   get leader(): NodeId | undefined {
     return this.#core.leader
   }
@@ -120,7 +123,7 @@ export class Raft {
     return logIndex(this.#core.commitIndex)
   }
 
-  /** Handed out for apply up to here. */
+  /** The last index handed to the host for applying. */
   get appliedIndex(): LogIndex {
     return logIndex(this.#core.appliedIndex)
   }
@@ -129,54 +132,60 @@ export class Raft {
     return logIndex(this.#core.log.lastIndex)
   }
 
-  /** Could win an election, and needs a term that no other node stands in: see `RaftConfig.appointed`. Answered by `appointed`. */
+  /**
+   * Whether the node has won a pre-vote and needs an exclusive term; see `RaftConfig.appointed`. The host responds with
+   * `appointed`.
+   */
   get wantsTerm(): boolean {
     return this.#election.wantsTerm
   }
 
-  /** Our own disk holds the log up to here. */
+  /** The last index that is durable on this node. */
   get durableIndex(): LogIndex {
     return logIndex(this.#core.persistence.durableIndex)
   }
 
-  /** Entries in memory begin after this place. */
+  /** The position after which the in-memory entries start. */
   get base(): { readonly index: LogIndex; readonly term: Term } {
     return { index: logIndex(this.#core.log.baseIndex), term: this.#core.log.baseTerm }
   }
 
-  /** What it lacks comes as a snapshot, which may take long. */
+  /** Whether the node is catching up from a snapshot, which may take a long time. */
   get isReceivingSnapshot(): boolean {
     return this.#snapshotReceiving.isInProgress
   }
 
-  /** In force: handed out for apply. */
+  /** The membership in effect: that of the last entry handed out. */
   get membership(): Membership {
     return this.#core.membership
   }
 
-  /** Of a leader: another change would be refused, or would have to leave a joint configuration first. */
+  /** On a leader: whether another change would be rejected, or would have to leave a joint configuration first. */
   get isChangingMembership(): boolean {
     return this.#changes.isBusy || isJoint(this.#core.membership)
   }
 
-  /** Of a leader: proposed and not committed. Otherwise 0. */
+  /** On a leader, the size of the uncommitted entries; otherwise 0. */
   get uncommittedBytes(): number {
     return this.#replication.uncommittedBytes
   }
 
-  /** We lead, every member has the whole log, and nothing is under way: heartbeats would only say that we live. */
+  /**
+   * Whether this is an idle leader: every member has the whole log and nothing is in flight, so heartbeats would only
+   * prove liveness.
+   */
   get isSettled(): boolean {
     const { role, log, appliedIndex } = this.#core
     if (role !== 'leader' || appliedIndex < log.lastIndex || this.#transfer.isInProgress) return false
     return this.#reads.isIdle && this.#tracker.peers.every(({ match }) => match === log.lastIndex)
   }
 
-  /** Entries in memory. */
+  /** The size of the in-memory entries. */
   get logBytes(): number {
     return this.#core.log.sizeBytes
   }
 
-  /** What a leader knows of the others; empty when we do not lead. */
+  /** The replication progress of each peer. Empty unless this node leads. */
   get progress(): readonly FollowerProgress[] {
     if (this.#core.role !== 'leader') return []
     return this.#tracker.peers.map((progress) => ({
@@ -188,7 +197,7 @@ export class Raft {
     }))
   }
 
-  /** Of a leader: how far a member is known to hold our log durably; 0 when that is not known, or we do not lead. */
+  /** The last index that a member is known to hold durably. 0 if unknown, or if this node does not lead. */
   matchIndex(member: NodeId): LogIndex {
     return logIndex(this.#core.role === 'leader' ? (this.#tracker.get(member)?.match ?? 0) : 0)
   }
@@ -270,7 +279,7 @@ export class Raft {
     return core.takeEffects()
   }
 
-  /** Everything that follows from what a step changed. */
+  /** Ends a step by emitting the effects that follow from its changes. */
   #finish(ticked: boolean): void {
     const core = this.#core
     this.#handOut()
@@ -291,7 +300,8 @@ export class Raft {
       this.#reportedLeader = core.leader
       core.emit({ type: 'role', role: core.role, term: core.term, leader: core.leader })
     }
-    // Most messages move the deadline away. The host keeps the old one, ticks too early, and is told the new one then.
+    // Most messages postpone the deadline. To save timer updates, the host keeps the old one, ticks early, and gets the
+    // new one then.
     const deadlineMs = core.role === 'leader' ? this.#heartbeatDueMs : this.#election.deadlineMs
     if (ticked || deadlineMs < this.#reportedDeadlineMs) {
       this.#reportedDeadlineMs = deadlineMs
@@ -299,7 +309,10 @@ export class Raft {
     }
   }
 
-  /** What is committed and on our own disk goes to the state machine; memberships take effect on the way. */
+  /**
+   * Hands entries that are committed and locally durable to the state machine, and puts their membership changes into
+   * effect.
+   */
   #handOut(): void {
     const core = this.#core
     const { log } = core
@@ -313,8 +326,8 @@ export class Raft {
       let from = core.appliedIndex + 1
       for (let index = from; index <= to; index++) {
         if (log.at(index).kind !== 'membership') continue
-        // The membership is told right before the batch that begins with its entry, so whoever notes the newest one
-        // when it applies a batch notes the right one.
+        // The membership is emitted right before the batch that starts with its entry, so a host that stores the latest
+        // membership with each batch stores the right one.
         if (index > from) core.emit({ type: 'apply', entries: log.slice(from, index - 1) })
         core.appliedIndex = index - 1
         this.#changes.takeEffect(log.at(index))
@@ -330,17 +343,17 @@ export class Raft {
     if (core.role === 'leader') this.#reads.onCommit()
   }
 
-  /** We lead and the membership changed. True when more is committed by the new majority. */
+  /** Handles a membership change on the leader. Returns true if the new majority commits more entries. */
   #onMembershipInForce(): boolean {
     const core = this.#core
     const removed = this.#tracker.reconfigure(core.membership, core.log.lastIndex, core.nowMs)
     for (const progress of removed) {
       this.#snapshotSending.end(progress)
-      // So it learns, if it is there, that it does not belong any more.
+      // So that the removed node, if reachable, learns of its removal.
       if (progress.id !== core.id) this.#replication.lastWord(progress)
     }
     if (!core.isSelfVoter) {
-      // A leader that removes itself leads until that is committed, then others stand (dissertation, 4.2.2).
+      // A leader that removes itself leads until that is committed, and then steps down (dissertation, 4.2.2).
       for (const progress of this.#tracker.peers) this.#replication.lastWord(progress)
       this.#becomeFollower(core.term, undefined)
       return false
@@ -373,7 +386,7 @@ export class Raft {
       else this.#election.onTick()
       return
     }
-    // A leader that cannot write must not live on by its heartbeats alone.
+    // A leader that cannot write must not stay in office through heartbeats alone.
     if (!catchesUp && (core.persistence.isHung || !this.#isHeardByMajority())) {
       mark(core.persistence.isHung ? 'raft/hung-disk-step-down' : 'raft/check-quorum-step-down')
       this.#becomeFollower(core.term, undefined)
@@ -387,10 +400,10 @@ export class Raft {
   }
 
   /**
-   * A tick that comes much later than it was asked for tells that this whole process stood still. Then the answers of
-   * others may lie unread: they get two heartbeats' time before their silence counts, or a stall of the machine would
-   * cost an election among nodes that are all well. Safety rests on no clock, so this delays, and risks nothing. It is
-   * granted once in a while only: a process that is always late must not count as well for ever.
+   * A tick that arrives long after its deadline shows that the whole process was paused, so responses may still be
+   * unread. Peers get two heartbeat intervals before their silence counts; otherwise a machine stall would cause an
+   * election among healthy nodes. Safety does not depend on clocks, so this only delays detection. The grace period is
+   * rate-limited, so that a process that is always late cannot count as healthy forever.
    */
   #isCatchingUp(): boolean {
     const { nowMs, config } = this.#core
@@ -401,10 +414,10 @@ export class Raft {
     return nowMs < this.#catchingUpUntilMs
   }
 
-  /** Check-quorum: a leader on the wrong side of a cut stops being one (dissertation, 6.2). */
+  /** Check-quorum: a leader that is partitioned from the majority steps down (dissertation, 6.2). */
   #isHeardByMajority(): boolean {
     const { nowMs, config } = this.#core
-    // Where leaders are appointed, another one is when this one is not heard.
+    // With appointed terms, an unreachable leader is replaced by a new appointment instead.
     if (config.appointed !== undefined) return true
     return this.#tracker.hasQuorum((progress) => nowMs - progress.lastHeardMs < config.electionTimeoutMs)
   }

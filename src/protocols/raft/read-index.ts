@@ -15,18 +15,19 @@ interface ReadRound {
 /**
  * Linearizable reads without a log entry (dissertation, 6.4).
  *
- * A round takes all waiting reads, notes the commit index and a context that was never used before, and only then sends
- * heartbeats with it. Why this is linearizable: every read of the round was registered before its heartbeats left. When
- * a majority has answered with this context or a later one, each of them still followed our term *after* all of these
- * reads began, so no later leader could have committed anything before they began; and what was committed before is at
- * or below our commit index, since an entry of our own term is committed (until then reads wait). So a state that
- * includes the noted index is never older than what finished before any of these reads began.
+ * A round takes all waiting reads, records the commit index and a fresh context, and only then sends heartbeats with
+ * that context. So every read of the round started before the heartbeats were sent. Once a majority has responded with
+ * this context or a later one, each of those nodes still followed our term *after* the reads started, so no later
+ * leader can have committed anything before they started. Everything committed earlier is at or below our commit index,
+ * because an entry of our own term is committed (reads wait until it is). A state that includes the recorded index
+ * therefore contains every write that finished before these reads started.
  *
- * A context is one number that grows for as long as this object lives, and answers count only in their term, so an
- * answer to an old question never confirms a new read: a read that was registered later always has a higher context.
+ * A context is a counter that increases for the lifetime of this object, and responses count only in their own term. A
+ * later read always has a higher context, so a response to an old heartbeat never confirms it.
  *
- * The first read starts a round at once. Reads that come while it is under way wait for the next one, which starts when
- * it is confirmed, or at the next heartbeat when it seems lost: a thousand reads at once cost two rounds.
+ * The first read starts a round at once. Reads that arrive while a round is in flight wait for the next one, which
+ * starts when that round is confirmed, or with the next heartbeat if it seems lost. A thousand concurrent reads cost
+ * two rounds.
  */
 export class ReadIndex {
   readonly #core: Core
@@ -51,7 +52,7 @@ export class ReadIndex {
     if (this.#rounds.length === 0) this.#startRound()
   }
 
-  /** An entry of our own term may have been committed: what waited for it can begin. */
+  /** An entry of our own term may now be committed, so waiting reads can start. */
   onCommit(): void {
     if (this.#rounds.length === 0) this.#startRound()
   }
@@ -62,14 +63,14 @@ export class ReadIndex {
     this.#confirm()
   }
 
-  /** The membership changed: a smaller majority may be complete already. */
+  /** After a membership change, the existing responses may already form a majority. */
   onMembership(): void {
     this.#confirm()
   }
 
   /**
-   * The context of a regular heartbeat. Reads that wait join here, and so does whatever of an earlier round was lost:
-   * its reads are confirmed by answers to this later context too.
+   * The context for a regular heartbeat. Waiting reads join it as a new round. Responses to this later context also
+   * confirm earlier rounds whose messages were lost.
    */
   heartbeatContext(): number {
     if (this.#waiting.length > 0 && this.#isReady()) this.#rounds.push(this.#newRound())

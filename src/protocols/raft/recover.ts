@@ -2,8 +2,8 @@ import { assert } from '../../foundation/assert.ts'
 import type { Core, RestoredState } from './core.ts'
 
 /**
- * Puts the log in order with the table. A crash between "the table was replaced by a snapshot" and "the log was reset"
- * leaves a log that ends before the table, or that conflicts with it: then only the table holds.
+ * Reconciles the log with the table. A crash after a snapshot replaced the table but before the log was reset leaves a
+ * log that ends before the table or conflicts with it. The table then wins.
  */
 export function recover(core: Core, restored: RestoredState): void {
   const { log } = core

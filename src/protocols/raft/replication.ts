@@ -8,7 +8,9 @@ import type { SnapshotSender } from './snapshot-sender.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
-/** A leader's half of replication: what to send to whom, and what is committed (paper, 5.3 and 5.4.2). */
+/**
+ * The leader's side of log replication: what to send to each follower, and what is committed (paper, 5.3 and 5.4.2).
+ */
 export class Replication {
   readonly #core: Core
   readonly #tracker: Tracker
@@ -21,7 +23,7 @@ export class Replication {
     this.#snapshots = snapshots
   }
 
-  /** What was appended by this leader's log and is not committed; 0 when we do not lead. */
+  /** The size of the leader's uncommitted entries; 0 unless this node leads. */
   get uncommittedBytes(): number {
     return this.#uncommittedBytes
   }
@@ -38,7 +40,10 @@ export class Replication {
     this.#uncommittedBytes = 0
   }
 
-  /** Appends to our own log and sends, in parallel with our disk: we count ourselves once it is synced (10.2.1). */
+  /**
+   * Appends to our log, and replicates in parallel with the local write. The leader counts itself only once that is
+   * synced (10.2.1).
+   */
   append(entries: readonly Entry[]): void {
     const { log, persistence } = this.#core
     const before = log.sizeBytes
@@ -49,7 +54,10 @@ export class Replication {
     this.sendToAll()
   }
 
-  /** False when these would be too much. The first always go, or an entry over the bound would never. */
+  /**
+   * Whether the commands fit under the limit of uncommitted bytes. Always true if nothing is uncommitted, so that an
+   * oversized entry can still be proposed.
+   */
   hasRoomFor(commands: readonly Uint8Array[]): boolean {
     if (this.#uncommittedBytes === 0) return true
     let bytes = this.#uncommittedBytes
@@ -61,7 +69,10 @@ export class Replication {
     for (const progress of this.#tracker.peers) this.send(progress)
   }
 
-  /** All that the window allows; in `probe` one message. `evenEmpty` looks for the place where the logs meet. */
+  /**
+   * Sends as much as the window allows, or one message in `probe`. With `evenEmpty`, sends an empty append to find
+   * where the logs match.
+   */
   send(progress: Progress, evenEmpty = false): void {
     const { log } = this.#core
     while (!progress.isPaused) {
@@ -92,7 +103,7 @@ export class Replication {
     const moved = progress.acknowledge(response.matchIndex)
     if (progress.state === 'probe' && progress.match === response.matchIndex) progress.becomeReplicate()
     else if (progress.state === 'snapshot' && progress.match >= this.#core.log.baseIndex) {
-      // It caught up some other way: what it needs next is in our log.
+      // The follower has caught up without the snapshot, and the entries it needs next are in our log.
       this.#snapshots.end(progress)
       progress.becomeReplicate()
     }
@@ -100,13 +111,16 @@ export class Replication {
     this.send(progress)
   }
 
-  /** Tells the commit index at once, to who leaves or is left: normally it waits for the next message. */
+  /**
+   * Sends the commit index at once when the follower or the leader is removed. Normally it travels with the next
+   * message.
+   */
   lastWord(progress: Progress): void {
     if (progress.state !== 'snapshot' && progress.next > this.#core.log.baseIndex)
       this.#sendAppend(progress, [])
   }
 
-  /** Nothing moved for a heartbeat's time: a message may be lost. Asks once where the follower stands. */
+  /** Probes the follower once after a heartbeat interval without progress, because a message may have been lost. */
   retry(progress: Progress): void {
     const stuck = progress.match === progress.matchAtRetry && progress.match < progress.next - 1
     progress.matchAtRetry = progress.match
@@ -115,7 +129,8 @@ export class Replication {
       this.send(progress, true)
     } else if (progress.state === 'replicate' && stuck) {
       if (progress.next <= this.#core.log.baseIndex) {
-        // What it would have to reject by is compacted: look for the place from what it surely has.
+        // The entry before `next` is compacted, so an empty append cannot refer to it. Probe from the match index
+        // instead.
         progress.becomeProbe()
         this.send(progress)
         return
@@ -125,7 +140,7 @@ export class Replication {
     }
   }
 
-  /** Our own disk moved on. */
+  /** Called when our own disk has persisted more entries. */
   onPersisted(): void {
     const self = this.#tracker.get(this.#core.id)
     if (self === undefined) return
@@ -135,7 +150,10 @@ export class Replication {
     this.advanceCommit()
   }
 
-  /** Only an entry of our own term is counted; those before it are committed with it (paper, figure 8). */
+  /**
+   * Only entries of our own term are committed by counting replicas; earlier entries commit with them (paper, figure
+   * 8).
+   */
   advanceCommit(): boolean {
     const { log, term, commitIndex } = this.#core
     const index = this.#tracker.committedIndex()
@@ -161,8 +179,8 @@ export class Replication {
   }
 
   /**
-   * Who joins with an empty log knows no members to begin with, and the log tells their changes only: it starts from a
-   * snapshot, even when our log reaches back to its first entry.
+   * A node that joins with an empty log does not know the initial membership, and the log records only changes to it.
+   * So the node starts from a snapshot, even if our log reaches back to the first entry.
    */
   #needsFoundation(progress: Progress): boolean {
     return progress.isLearner && progress.next === 1 && this.#core.appliedIndex > 0

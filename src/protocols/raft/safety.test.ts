@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { runSchedule } from './testing/schedule.ts'
 
-/** More for a long run: `DURE_RAFT_SCHEDULES=100000`. */
+/** For a long run, set `DURE_RAFT_SCHEDULES=100000`. */
 const SCHEDULES = Number(process.env.DURE_RAFT_SCHEDULES ?? 1_500)
 
 test('the safety properties hold after every step of any schedule, and a healed cluster makes progress and agrees', () => {
@@ -14,7 +14,7 @@ test('the safety properties hold after every step of any schedule, and a healed 
     }),
     { numRuns: SCHEDULES },
   )
-  // A schedule that never does what it is for would prove nothing.
+  // Schedules that never elect or commit would prove nothing.
   expect(seen.elections).toBeGreaterThan(SCHEDULES)
   expect(seen.committed).toBeGreaterThan(SCHEDULES * 10)
   expect(seen.snapshots).toBeGreaterThan(SCHEDULES / 20)

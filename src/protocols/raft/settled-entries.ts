@@ -4,26 +4,28 @@ import type { Entry, EntryKind } from './entry.ts'
 const PAGE_ENTRIES = 1_024
 const COLUMNS = 3
 
-/** Columns in place of objects: `numbers` holds term, offset and length of each entry's data in its buffer. */
+/**
+ * Columnar storage instead of objects: `numbers` holds each entry's term, and the offset and length of its data in its
+ * buffer.
+ */
 interface Page {
   readonly buffers: (ArrayBufferLike | undefined)[]
   readonly numbers: Float64Array
-  /** By place, of entries that are no commands. */
+  /** The kinds of the entries that are not commands, by offset in the page. */
   kinds: Map<number, EntryKind> | undefined
 }
 
 /**
- * Consecutive entries that are kept for long and asked for seldom: after they were applied the log holds them for followers that
- * are behind. As objects, two for each entry, they would make most of what the garbage collector has to look at; so an entry is
- * made anew when it is asked for.
+ * Compact storage for applied entries, which the log keeps for lagging followers and rarely reads. As two objects per
+ * entry they would dominate garbage collection, so an entry object is created only on demand.
  */
 export class SettledEntries {
   readonly #pages: Page[] = []
-  /** Of the first page's first place. */
+  /** The log index of the first slot of the first page. */
   #start: number
   #next: number
 
-  /** Empty; the first entry will be the one at `next`. */
+  /** Creates an empty store whose first entry will have index `next`. */
   constructor(next: number) {
     this.#start = next
     this.#next = next

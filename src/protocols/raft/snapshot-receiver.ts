@@ -4,39 +4,42 @@ import type { Core } from './core.ts'
 import { noMembers } from './membership.ts'
 import type { SnapshotChunk, SnapshotMeta } from './message.ts'
 
-/** A snapshot that is coming in. Another leader's stream of the same state may be cut differently: it begins anew. */
+/**
+ * An incoming snapshot. Another leader's stream of the same state may have different chunk boundaries, so it starts
+ * over.
+ */
 interface Incoming {
   readonly meta: SnapshotMeta
   readonly from: NodeId
   readonly term: Term
-  /** Given to the host. */
+  /** The number of chunks passed to the host. */
   received: number
-  /** Written by the host: what is acknowledged. */
+  /** The number of chunks that the host has written. Only these are acknowledged. */
   written: number
   lastChunk: number
 }
 
 /**
- * A follower's half of a snapshot transfer. The order is: all chunks written, the table replaced by them in one durable
- * step, then the log. A crash between the last two leaves a table that is ahead of its log, which `Raft` puts right
- * when it starts.
+ * The follower's side of a snapshot transfer. First all chunks are written, then the table is replaced in one durable
+ * step, then the log is reset. A crash between the last two steps leaves a table ahead of its log, which `Raft` repairs
+ * at startup.
  */
 export class SnapshotReceiver {
   readonly #core: Core
   #incoming: Incoming | undefined
-  /** Chunks that the host has not answered, of this stream or of one that was given up. */
+  /** Chunk writes that the host has not confirmed, from this stream or an abandoned one. */
   #writing = 0
 
   constructor(core: Core) {
     this.#core = core
   }
 
-  /** What it lacks is no longer in the log of the leader. */
+  /** Whether a snapshot that is ahead of our commit index is being received. */
   get isInProgress(): boolean {
     return this.#incoming !== undefined && this.#incoming.meta.index > this.#core.commitIndex
   }
 
-  /** Replaces the table by an empty one at the same place. False when the node is busy with something else. */
+  /** Replaces the table with an empty one at the same position. Returns false if the node is busy. */
   empty(bytes: Uint8Array): boolean {
     const core = this.#core
     const { id, appliedIndex: index } = core
@@ -44,7 +47,7 @@ export class SnapshotReceiver {
     if (isBusy || index === 0 || index !== core.commitIndex) return false
     core.membership = noMembers
     const meta = { index: logIndex(index), term: core.log.termAt(index)!, membership: core.membership }
-    // Term 0 is over, so no answer is sent.
+    // Term 0 has ended, so no response is sent.
     this.#incoming = { meta, from: id, term: asTerm(0), received: 1, written: 0, lastChunk: 0 }
     this.#writing++
     core.emit({ type: 'write-snapshot', meta, chunk: 0, last: true, bytes })
@@ -56,13 +59,13 @@ export class SnapshotReceiver {
     const { meta } = chunk
     const incoming = this.#incoming
     if (core.installing) {
-      // One at a time. The answer to this one comes when it stands; any other one must wait.
+      // One installation at a time. This snapshot is acknowledged once it is installed; any other must wait.
       return
     }
     if (core.isEmptied) {
       if (meta.index <= core.commitIndex) return
     } else if (meta.index <= core.commitIndex || core.log.termAt(meta.index) === meta.term) {
-      // All it holds is here already. What a snapshot holds is committed.
+      // We already have everything in the snapshot, and it proves that those entries are committed.
       core.commitTo(meta.index)
       this.#incoming = undefined
       this.#respondInstalled(meta.index, chunk.from)
@@ -79,7 +82,8 @@ export class SnapshotReceiver {
         this.#respond(meta.index, chunk.from, 0)
         return
       }
-      // An answer names only index and chunk: those to the stream before must not be taken for answers to this one.
+      // The host's confirmations name only index and chunk, so those of the previous stream must drain before this one
+      // starts.
       if (this.#writing > 0) return
       this.#incoming = {
         meta,
@@ -93,7 +97,10 @@ export class SnapshotReceiver {
     this.#take(this.#incoming!, chunk)
   }
 
-  /** The leader asks whether it stands yet. False when no installation is under way: then it has to begin again. */
+  /**
+   * Answers the leader's inquiry about an installation. Returns false if none is in progress, so that the leader starts
+   * over.
+   */
   onInquiry(index: number): boolean {
     const incoming = this.#incoming
     if (!this.#core.installing || incoming?.meta.index !== index) return false
@@ -109,7 +116,7 @@ export class SnapshotReceiver {
     this.#respond(index, incoming.from, incoming.written, incoming.term)
     if (incoming.written <= incoming.lastChunk) return
     if (index <= this.#core.commitIndex && !this.#core.isEmptied) {
-      // Entries overtook it: installing it now would take the state back.
+      // Appended entries have overtaken the snapshot, so installing it would roll the state back.
       mark('raft/snapshot-overtaken')
       this.#incoming = undefined
       this.#respondInstalled(index, incoming.from, incoming.term)
@@ -126,7 +133,7 @@ export class SnapshotReceiver {
     const { meta } = incoming
     this.#incoming = undefined
     core.installing = false
-    // Entries that arrived meanwhile and agree with it stay; anything else conflicts with what is committed.
+    // Entries that arrived meanwhile are kept if they match the snapshot; otherwise they conflict with committed state.
     if (core.log.termAt(meta.index) !== meta.term) {
       core.log.reset(meta.index, meta.term)
       core.persistence.wasReset()
@@ -142,7 +149,7 @@ export class SnapshotReceiver {
 
   #take(incoming: Incoming, chunk: SnapshotChunk): void {
     if (chunk.chunk !== incoming.received || chunk.chunk > incoming.lastChunk) {
-      // A copy, or one that overtook another: say what is wanted, and the leader goes on from there.
+      // A duplicate or reordered chunk. Report the chunk that is needed, and the leader continues from there.
       this.#respond(incoming.meta.index, incoming.from, incoming.written)
       return
     }
@@ -172,7 +179,7 @@ export class SnapshotReceiver {
     this.#core.send({ ...response, installed: false })
   }
 
-  /** Promises that everything up to the index is durable: waits for the disk. */
+  /** This response promises that everything up to the index is durable, so it waits for the disk. */
   #respondInstalled(index: number, to: NodeId, inTerm: Term = this.#core.term): void {
     const { id, term } = this.#core
     if (inTerm !== term) return

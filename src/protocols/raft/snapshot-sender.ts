@@ -12,9 +12,9 @@ import type { Tracker } from './tracker/tracker.ts'
 const SILENT_TIMEOUTS_MAX = 10
 
 /**
- * A leader's half of a snapshot transfer (paper, section 7): for a follower that needs what was compacted. A few chunks
- * are read and sent ahead; the follower says which one it wants next. What was lost is sent again at the pace of
- * heartbeats.
+ * The leader's side of a snapshot transfer (paper, section 7), for a follower that needs compacted entries. A few
+ * chunks are sent ahead, and the follower reports which one it needs next. Lost chunks are retransmitted at the
+ * heartbeat interval.
  */
 export class SnapshotSender {
   readonly #core: Core
@@ -31,12 +31,12 @@ export class SnapshotSender {
     this.#readNextChunks(progress)
   }
 
-  /** The follower has it, needs it no more, or will not get it from us. */
+  /** Ends a transfer that has completed, is no longer needed, or was aborted. */
   end(progress: Progress): void {
     if (progress.state === 'snapshot') this.#core.emit({ type: 'snapshot-done', to: progress.id })
   }
 
-  /** Compaction keeps what follows the snapshots that are on their way, or their receivers would need another one. */
+  /** Compaction must keep the entries after any in-flight snapshot, or its receiver would need another one. */
   keepAfter(): number {
     let index = Number.POSITIVE_INFINITY
     for (const progress of this.#tracker.peers) {
@@ -49,10 +49,10 @@ export class SnapshotSender {
     const progress = this.#tracker.get(event.to)
     const transfer = progress?.transfer
     if (progress === undefined || transfer === undefined) return
-    // Anything else answers a question of a transfer that was given up.
+    // Any other chunk belongs to an abandoned transfer.
     if (event.chunk !== transfer.reading || (transfer.meta ?? event.meta).index !== event.meta.index) return
     if (transfer.meta === undefined && event.meta.index < Math.max(1, this.#core.log.baseIndex)) {
-      // Our log no longer has what follows it, or it holds nothing at all. The next one will be newer.
+      // The snapshot is empty, or our log no longer has the entries after it. The next snapshot will be newer.
       this.#abort(progress)
       return
     }
@@ -77,11 +77,11 @@ export class SnapshotSender {
     if (progress?.transfer !== undefined) this.#abort(progress)
   }
 
-  /** True when the follower now has all of it: it can be sent entries again. */
+  /** Returns true if the follower has installed the snapshot and can be sent entries again. */
   onResponse(progress: Progress, response: SnapshotResponse): boolean {
     const transfer = progress.transfer
     if (response.installed) {
-      // Also an answer to an earlier transfer tells what the follower holds.
+      // Even a response to an earlier transfer shows what the follower holds.
       progress.acknowledge(response.index)
       if (progress.state !== 'snapshot' || progress.match < this.#core.log.baseIndex) return false
       this.end(progress)
@@ -90,16 +90,16 @@ export class SnapshotSender {
     }
     if (transfer?.meta === undefined || transfer.meta.index !== response.index) return false
     if (response.nextChunk > transfer.acknowledged) transfer.moved = true
-    // Also backwards: a follower that restarted has lost what it had received.
+    // This can decrease, because a restarted follower loses the chunks it had received.
     transfer.acknowledged = response.nextChunk
-    // It may hold more than this transfer has read (from one that was given up): whether more follows, only the chunk
-    // before tells.
+    // The follower may hold more chunks than this transfer has read, from an abandoned one. Only the preceding chunk
+    // shows whether another follows.
     transfer.requested = Math.max(transfer.requested, response.nextChunk - 1)
     this.#readNextChunks(progress)
     return false
   }
 
-  /** At the pace of heartbeats, and only while the follower answers them. */
+  /** Retransmits at the heartbeat interval, and only while the follower responds to heartbeats. */
   retry(progress: Progress): void {
     const transfer = progress.transfer
     assert(transfer !== undefined, 'a follower in the snapshot state has a transfer')
@@ -115,7 +115,7 @@ export class SnapshotSender {
     this.#readNextChunks(progress)
   }
 
-  /** The answer to our inquiry was no, and it is not busy installing: it has lost what it had received. */
+  /** The follower rejected our inquiry and is not installing, so it has lost the chunks it had received. */
   onRejected(progress: Progress, index: number): void {
     const transfer = progress.transfer
     if (transfer?.meta?.index !== index || transfer.acknowledged <= transfer.lastChunk) return
@@ -135,7 +135,7 @@ export class SnapshotSender {
     for (const progress of this.#tracker.peers) this.end(progress)
   }
 
-  /** All chunks are there. An empty append tells, in a small message, whether the follower stands on them yet. */
+  /** After all chunks are acknowledged, an empty append cheaply checks whether the follower has installed them. */
   #inquire(progress: Progress, meta: SnapshotMeta): void {
     this.#core.send({
       type: 'append-request',
@@ -149,7 +149,7 @@ export class SnapshotSender {
     })
   }
 
-  /** Probes again, which starts anew where that is needed, when the follower next answers a heartbeat. */
+  /** Returns to probing, which restarts the transfer if necessary at the follower's next heartbeat response. */
   #abort(progress: Progress): void {
     this.end(progress)
     progress.becomeProbe()

@@ -8,7 +8,7 @@ import { Transcript } from './testing/transcript.ts'
 const folder = join(import.meta.dirname, 'testdata')
 const names = readdirSync(folder).filter((name) => name.endsWith('.txt'))
 
-/** `DURE_REWRITE=1` writes what the nodes say now; read the difference like code. */
+/** `DURE_REWRITE=1` rewrites the transcripts with the current output. Review the diff like code. */
 const rewrites = process.env.DURE_REWRITE !== undefined
 
 describe('golden transcripts', () => {

@@ -1,7 +1,10 @@
 import type { NodeId } from '../../foundation/ids.ts'
 import type { Vote } from './message.ts'
 
-/** Phase 0: nodes look for the one among them who knows most. Whom they find is a guess, and the phases after it make it safe. */
+/**
+ * Phase 0: the nodes elect the one with the most recent history. The result is only a guess; the later phases ensure
+ * safety.
+ */
 export class LeaderElection {
   readonly round: number
   readonly #majority: number
@@ -16,7 +19,7 @@ export class LeaderElection {
     this.#votes.set(own.candidate, own)
   }
 
-  /** Whether this changes for whom we are. */
+  /** Records a vote. Returns whether it changed our own. */
   onVote(from: NodeId, self: NodeId, vote: Vote): boolean {
     this.#votes.set(from, vote)
     if (!isBetter(vote, this.vote)) return false
@@ -25,11 +28,11 @@ export class LeaderElection {
     return true
   }
 
-  /** From one who has found somebody. Answers whom a majority follows. */
+  /** Records the leader that another node follows. Returns that leader if a majority follows it. */
   onLeaderReport(from: NodeId, leader: NodeId): NodeId | undefined {
     this.#settled.set(from, leader)
     const followers = [...this.#settled.values()].filter((other) => other === leader).length
-    // We would be one more.
+    // This node would be one more follower.
     return followers + 1 >= this.#majority && this.#settled.has(leader) ? leader : undefined
   }
 

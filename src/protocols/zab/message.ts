@@ -1,21 +1,21 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
-/** A value in the history, and the epoch in which a leader gave it its place. */
+/** A value in the history, with the epoch in which a leader assigned its position. */
 export interface Proposal {
   readonly epoch: number
   readonly value: string
 }
 
-/** What a node must never forget. */
+/** A node's durable state. */
 export interface ZabSaved {
-  /** The newest epoch that it has promised to a leader. */
+  /** The newest epoch that the node has promised to a leader. */
   readonly accepted: number
-  /** The epoch of the leader whose history it has taken. */
+  /** The epoch of the leader whose history the node has adopted. */
   readonly current: number
   readonly history: readonly Proposal[]
 }
 
-/** Somebody who might lead, and how much it knows. */
+/** A candidate, and how recent its history is. */
 export interface Vote {
   readonly candidate: NodeId
   readonly current: number
@@ -24,24 +24,24 @@ export interface Vote {
 }
 
 export type ZabMessage =
-  /** Phase 0. `isSettled`: the sender looks for nobody, and follows this one. */
+  /** Phase 0. `isSettled`: the sender has finished its election and follows this candidate. */
   | { readonly type: 'vote'; readonly round: number; readonly vote: Vote; readonly isSettled: boolean }
-  /** Phase 1: I would follow you. */
+  /** Phase 1: the sender offers to follow the receiver. */
   | { readonly type: 'follow'; readonly accepted: number }
   | { readonly type: 'new-epoch'; readonly epoch: number }
   | {
       readonly type: 'epoch-accepted'
       readonly epoch: number
-      /** False when it has promised this epoch before: then this is no promise. */
+      /** False if the sender had already promised this epoch, so that this message does not count as a promise. */
       readonly counts: boolean
       readonly current: number
       readonly history: readonly Proposal[]
     }
-  /** Phase 2, and whenever a follower lacks something: this is what all of us have. */
+  /** Phase 2, also sent to a lagging follower: the history that all nodes must adopt. */
   | { readonly type: 'new-leader'; readonly epoch: number; readonly history: readonly Proposal[] }
   /** Phase 3. */
   | { readonly type: 'propose'; readonly epoch: number; readonly place: number; readonly value: string }
-  /** Has the leader's history up to this length. */
+  /** The follower has the leader's history up to this length. */
   | { readonly type: 'has'; readonly epoch: number; readonly length: number }
-  /** So many values are decided. */
+  /** The first `count` values are decided. */
   | { readonly type: 'decided'; readonly epoch: number; readonly count: number }

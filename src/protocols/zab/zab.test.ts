@@ -3,7 +3,7 @@ import { nodeId } from '../../foundation/ids.ts'
 import type { ZabMessage } from './message.ts'
 import { Zab } from './zab.ts'
 
-/** Node 3 has the history of epoch 1, and learns that node 1 still leads it. Answers how to tell it more. */
+/** Node 3 has the history of epoch 1, and learns that node 1 still leads it. Returns a way to send it more messages. */
 function followerThatPromised(accepted: number) {
   const options = { self: nodeId(3), nodes: [1, 2, 3].map(nodeId), heartbeatMs: 100, searchMs: () => 200 }
   const zab = new Zab(options, { accepted, current: 1, history: [] })

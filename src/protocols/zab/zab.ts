@@ -8,26 +8,26 @@ export interface ZabOptions {
   readonly self: NodeId
   readonly nodes: readonly NodeId[]
   readonly heartbeatMs: number
-  /** How long to look before the search begins anew, drawn each time. */
+  /** The timeout after which an election restarts, randomized on each call. */
   readonly searchMs: () => number
 }
 
 type Effect = CoreEffect<ZabMessage, ZabSaved>
 
-/** What a node does when it leads, or tries to. */
+/** The state of a leader or prospective leader. */
 interface Leading {
   readonly type: 'leading'
   /** 0 until a majority wants to follow. */
   epoch: number
-  /** Whether a majority has taken its history: from then on it takes values. */
+  /** Whether a majority has promised its epoch and the initial history is chosen. Only then does it accept values. */
   isEstablished: boolean
   /** Followers, and the newest epoch that each had promised. */
   readonly willing: Map<NodeId, number>
-  /** What those have who promised this epoch. */
+  /** The histories of the nodes that have promised this epoch. */
   readonly promised: Map<NodeId, Pick<ZabSaved, 'current' | 'history'>>
   /** How much of the history each follower has. */
   readonly has: Map<NodeId, number>
-  /** Heard since the last heartbeats, and how many of them were without a majority. */
+  /** The nodes heard since the last heartbeat, and the number of heartbeat rounds without a majority. */
   heard: Set<NodeId>
   silent: number
 }
@@ -37,10 +37,13 @@ type Role =
   | { readonly type: 'following'; readonly leader: NodeId; silent: number }
   | Leading
 
-/** Heartbeats without a word before somebody is taken for gone. */
+/** Missed heartbeats before a node is considered failed. */
 const MISSED_HEARTBEATS_MAX = 4
 
-/** ZAB, the protocol of ZooKeeper: an epoch for each leader, whose history all others take over before it adds to it. */
+/**
+ * ZAB, ZooKeeper's protocol: each leader has its own epoch, and the followers adopt its history before it appends to
+ * it.
+ */
 export class Zab implements LogCore<ZabMessage, ZabSaved> {
   readonly #options: ZabOptions
   readonly #others: readonly NodeId[]
@@ -50,7 +53,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
   #round = 0
   #decided = 0
   #delivered = 0
-  /** To whom the accepted epoch was promised; not known after a crash. */
+  /** The leader to which the accepted epoch was promised. Unknown after a crash. */
   #promisedTo: NodeId | undefined
 
   constructor(options: ZabOptions, saved: ZabSaved | undefined) {
@@ -125,7 +128,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     return [...begun, ...told, ...this.#scheduleElectionEnd(search)]
   }
 
-  /** A better one may still be heard of. */
+  /** Waits briefly before ending the election, because a better candidate may still appear. */
   #scheduleElectionEnd({ isAgreed }: LeaderElection): Effect[] {
     return isAgreed ? [{ type: 'timer', timer: 'settle', delayMs: this.#options.heartbeatMs / 4 }] : []
   }
@@ -179,7 +182,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
         const { epoch } = message
         if (epoch !== accepted) return []
         role.silent = 0
-        // Of one leader the longer history is the newer one.
+        // From the same leader, the longer history is the newer one.
         const isOld = current === epoch && message.history.length <= history.length
         const saved = isOld ? [] : [this.#save({ current: epoch, history: message.history })]
         return [...saved, answer({ type: 'has', epoch, length: this.#saved.history.length })]
@@ -208,9 +211,9 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
         role.heard.add(from)
         willing.set(from, message.accepted)
         if (epoch === 0) return this.#beginEpoch(role)
-        // It has promised a later epoch, and can only follow a still later one.
+        // The follower has promised a later epoch, so a new election must produce an even later one.
         if (message.accepted > epoch) return this.#startElection()
-        // It has all that others have, or is told by a heartbeat.
+        // The follower is already up to date, or a heartbeat will update it.
         if (role.has.has(from)) return []
         return [{ type: 'send', to: from, message: { type: 'new-epoch', epoch } }]
       }
@@ -249,7 +252,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     ]
   }
 
-  /** Phase 2: the newest history of a majority is that of all from now on. */
+  /** Phase 2: the newest history within a majority becomes the history of all nodes. */
   #takeOver(role: Leading): Effect[] {
     const { epoch, promised } = role
     if (promised.size < this.#majority || role.isEstablished) return []
@@ -264,7 +267,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     return [{ type: 'send', to, message: { type: 'new-leader', epoch, history: this.#saved.history } }]
   }
 
-  /** What a majority has is decided. */
+  /** Decides the values that a majority holds. */
   #count(role: Leading): Effect[] {
     if (!role.isEstablished) return []
     const lengths = [this.#saved.history.length, ...role.has.values()].sort((left, right) => right - left)

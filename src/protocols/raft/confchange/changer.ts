@@ -2,7 +2,7 @@ import { assert, unreachable } from '../../../foundation/assert.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { Membership, MembershipChange, MembershipStep } from '../membership.ts'
 
-/** Why a change makes no sense; `message` says it to a person. */
+/** Why a membership change is invalid. `message` is the human-readable explanation. */
 export class MembershipProblem {
   readonly reason:
     | 'already-joint'
@@ -17,7 +17,10 @@ export class MembershipProblem {
   }
 }
 
-/** The membership that a change leads to, or why it cannot be made. Pure: every node computes the same. */
+/**
+ * The membership that results from a change, or why the change is invalid. Pure, so every node computes the same
+ * result.
+ */
 export function changeMembership(
   membership: Membership,
   change: MembershipChange,
@@ -54,7 +57,7 @@ export function simpleChange(
   return draft.finish(false)
 }
 
-/** Keeps the present voters as the outgoing half and makes any changes to the incoming one (4.3). */
+/** Keeps the current voters as the outgoing half, and applies any number of changes to the incoming half (4.3). */
 export function enterJoint(
   membership: Membership,
   options: { readonly autoLeave: boolean },
@@ -79,7 +82,7 @@ export function leaveJoint(membership: Membership): Membership | MembershipProbl
   return draft.finish(false)
 }
 
-/** Everyone that a leader sends to (and itself), in order. */
+/** All members, including learners and outgoing voters, sorted by ID. */
 export function membersOf(membership: Membership): readonly NodeId[] {
   const members = new Set([...membership.voters, ...membership.votersOutgoing, ...membership.learners])
   return sorted(members)
@@ -99,7 +102,7 @@ class Draft {
   }
 
   apply(step: MembershipStep): void {
-    // Ids begin at 1; 0 names nobody.
+    // IDs start at 1; 0 means no node.
     if (step.node === 0) return
     switch (step.kind) {
       case 'add-voter':

@@ -36,7 +36,7 @@ describe.skipIf(files === undefined)(
 
 class Conversation {
   #membership: Membership = membershipOf([])
-  /** Grows with every command: a member's `next` tells when its progress was made. */
+  /** Increases with every command, so a member's `next` shows when its progress was created. */
   #lastIndex = 0
   readonly #tracker = new Tracker(
     nodeId(0),
@@ -84,7 +84,7 @@ function step(word: string): readonly MembershipStep[] {
       return [{ kind: 'add-learner', node }]
     case 'r':
       return [{ kind: 'remove', node }]
-    case 'u': // tells etcd that something else about a member changed: not a change of membership
+    case 'u': // an update of a member's other attributes in etcd, not a membership change
       return []
     default:
       throw new Error(`unknown step ${word}`)

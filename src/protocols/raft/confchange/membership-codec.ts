@@ -10,8 +10,8 @@ const FORMAT_WITH_CONTEXT = 2
 const headerBytesOf = (format: number): number => (format === FORMAT_WITH_CONTEXT ? 4 : 2)
 
 /**
- * The data of an entry of kind `membership`: format, transition, then for each step its kind and node (big-endian). With
- * a context, which stands at the end, the number of steps comes before them.
+ * Encodes the data of a `membership` entry: format, transition, then each step's kind and node (big-endian). If there
+ * is a context, it comes last, and the number of steps precedes the steps.
  */
 export function encodeMembershipChange(change: MembershipChange): Uint8Array {
   const { steps, context } = change

@@ -27,7 +27,7 @@ test('figure 8 played out: an old entry on a majority may still be replaced, so 
   }
   const entries = (message: Message) => (message.type === 'append-request' ? message.entries : [])
   cluster.elect(1)
-  // (a) 1 leads in term 1 and brings an entry to 2 alone.
+  // (a) 1 leads in term 1 and replicates an entry only to 2.
   cluster.propose(1, utf8('old'))
   cluster.settle((message) => entries(message).length > 0 && message.to !== 2)
   cluster.crash(1)
@@ -37,7 +37,7 @@ test('figure 8 played out: an old entry on a majority may still be replaced, so 
   expect(five.termAt(logIndex(2))).toBe(five.term)
   cluster.crash(5)
   cluster.network.length = 0
-  // (c) 1 leads again. The old entry reaches a majority, its own no-op nobody.
+  // (c) 1 leads again. The old entry reaches a majority, but its own no-op reaches no other node.
   cluster.restart(1)
   stand(
     1,

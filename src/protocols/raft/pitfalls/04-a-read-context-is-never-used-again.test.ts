@@ -18,7 +18,7 @@ test('an answer to a heartbeat that left before a read began does not confirm it
   const second = solo.read()
   const effects = solo.heartbeatResponse(2, before)
   expect(ofType(effects, 'read').map(({ token }) => token)).toEqual([first])
-  // The late answer of the other follower to the same heartbeat says nothing about the second read.
+  // The other follower's late response to the same heartbeat must not confirm the second read.
   expect(ofType(solo.heartbeatResponse(3, before), 'read')).toEqual([])
   const after = sent(effects, 'heartbeat').at(-1)!.readContext
   expect(ofType(solo.heartbeatResponse(3, after), 'read').map(({ token }) => token)).toEqual([second])
@@ -28,7 +28,7 @@ test('each attempt has a context of its own, above all before it', () => {
   const solo = leading()
   solo.read()
   for (let i = 0; i < 5; i++) {
-    // Both followers answer in time to keep it leading, but to no read.
+    // Both followers respond in time to keep the leader in office, but confirm no read.
     solo.heartbeatResponse(2, 0)
     solo.heartbeatResponse(3, 0)
     solo.tick(50)
@@ -53,7 +53,7 @@ test('a leader that was paused and replaced meanwhile does not answer a read', (
   const cluster = new Cluster()
   cluster.elect(1)
   const stale = cluster.read(1)
-  // Its heartbeats are answered, but 1 is paused before it sees the answers; the others go on without it.
+  // Its heartbeats are answered, but 1 is paused before it sees the responses, and the others continue without it.
   while (cluster.network.some(({ to }) => to !== 1)) {
     cluster.deliverAt(cluster.network.findIndex(({ to }) => to !== 1))
   }

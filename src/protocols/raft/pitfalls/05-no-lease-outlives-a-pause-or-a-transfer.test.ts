@@ -10,7 +10,7 @@ test('a leader that wakes from a pause answers nothing that a majority does not 
   solo.acknowledge(2, 1)
   solo.read()
   const { heartbeatIntervalMs } = raftDefaults
-  // It may have been replaced. It asks, for two heartbeats' time, and meanwhile only its word goes out.
+  // It may have been replaced. It stays leader for two heartbeat intervals while it waits for responses.
   solo.pause(10_000)
   expect(solo.raft.role).toBe('leader')
   solo.read()

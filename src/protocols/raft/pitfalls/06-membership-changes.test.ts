@@ -52,7 +52,7 @@ test('a joint configuration is left although the leader that entered it is gone'
   cluster.elect(1)
   cluster.add(nodeId(4))
   cluster.change(1, { transition: 'auto', steps: [add(4), remove(3)] })
-  // Everybody learns that it is entered, nobody gets the entry that leaves it.
+  // All nodes learn that the joint configuration is entered, but none receives the entry that leaves it.
   cluster.settle(
     (message) => message.type === 'append-request' && message.entries.some(({ index }) => index >= 3),
   )
@@ -119,7 +119,7 @@ test('nobody stands while a committed change is not handed out: it would count v
     commitIndex: logIndex(2),
     entries: [{ index: logIndex(2), term: term(1), kind: 'membership', data }],
   })
-  // Its disk has not written it yet, so it is committed and not handed out.
+  // The entry is not durable here yet, so it is committed but not handed out.
   expect(sent(solo.tick(1_000), 'vote-request')).toEqual([])
   solo.persisted()
   expect(solo.raft.membership.voters).toEqual([1, 2, 3, 4])
@@ -147,7 +147,7 @@ test('the last voter learns from a removed leader that it is alone now', () => {
   cluster.elect(1)
   cluster.change(1, { transition: 'auto', steps: [remove(1)] })
   cluster.propose(1, new Uint8Array(1))
-  // The proposal after it, and the news that it is committed, never arrive: node 1 has the longer log and cannot lead.
+  // The next proposal and the new commit index never arrive, so node 1 has the longer log but cannot lead.
   cluster.settle(
     (message) =>
       message.type === 'append-request' &&

@@ -25,7 +25,7 @@ const chunk = (solo: Solo, meta: SnapshotMeta, position: number, last: boolean, 
 const written = (solo: Solo, meta: SnapshotMeta, position: number) =>
   solo.step({ type: 'snapshot-written', index: meta.index, chunk: position })
 
-/** All of a snapshot of one chunk, up to the point where the table is to be replaced. */
+/** Delivers a one-chunk snapshot, up to the point where the table is about to be replaced. */
 function receive(solo: Solo, meta: SnapshotMeta): void {
   chunk(solo, meta, 0, true)
   written(solo, meta, 0)
@@ -113,7 +113,7 @@ test('of two snapshots close together the newer one wins, and a late chunk of th
   ])
   chunk(solo, newer, 1, true)
   written(solo, newer, 1)
-  // The table is being replaced: another one has to wait.
+  // The table is being replaced, so another snapshot has to wait.
   chunk(solo, metaAt(30, 5), 0, true)
   expect(ofType(solo.effects, 'install-snapshot').map(({ meta }) => meta.index)).toEqual([20])
   solo.step({ type: 'snapshot-installed', index: newer.index })
@@ -127,7 +127,8 @@ test('what the host answers about a stream that was given up is not taken for th
   const meta = metaAt(10, 5)
   chunk(solo, meta, 0, false, 5)
   chunk(solo, meta, 1, false, 5)
-  // Another leader sends the same snapshot; its chunks may be cut differently. It has to wait for the disk.
+  // Another leader sends the same snapshot, possibly with different chunk boundaries. It has to wait for the pending
+  // write.
   chunk(solo, meta, 0, false, 6, 3)
   expect(ofType(solo.effects, 'write-snapshot')).toHaveLength(2)
   written(solo, meta, 0)

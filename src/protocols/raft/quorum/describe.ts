@@ -2,8 +2,8 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import type { JointVoters } from './joint.ts'
 
 /**
- * A picture of who acknowledged what: one line for each voter, its arrow as long as the number of voters that it is
- * ahead of; `?` where nothing is known.
+ * Draws the acknowledged indexes: one line per voter, with an arrow as long as the number of voters it is ahead of, or
+ * `?` if its index is unknown.
  *
  * ```
  *        idx

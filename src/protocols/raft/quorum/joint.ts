@@ -14,7 +14,7 @@ export interface JointVoters {
   readonly votersOutgoing: readonly NodeId[]
 }
 
-/** `sizeOf`: how many of some voters are enough; a majority unless said. */
+/** `sizeOf` returns the quorum size for a number of voters (a majority by default). */
 export function jointCommittedIndex(
   joint: JointVoters,
   acknowledged: AcknowledgedIndex,

@@ -1,9 +1,9 @@
 import type { NodeId } from '../../../foundation/ids.ts'
 
-/** What a voter has acknowledged; 0 when nothing is known of it. */
+/** The highest index that a voter has acknowledged, or 0 if unknown. */
 export type AcknowledgedIndex = (voter: NodeId) => number
 
-/** What a voter answered; undefined when it has not yet. */
+/** A voter's response, or undefined if it has not responded yet. */
 export type VoteOf = (voter: NodeId) => boolean | undefined
 
 export type VoteResult = 'won' | 'lost' | 'pending'
@@ -11,10 +11,10 @@ export type VoteResult = 'won' | 'lost' | 'pending'
 export const majoritySize = (voters: number): number => (voters >> 1) + 1
 
 /**
- * The highest index that a majority has acknowledged; infinite for no voters, so that an empty half of a joint
+ * The highest index that a majority has acknowledged. Infinite if there are no voters, so that an empty half of a joint
  * configuration never holds the other back.
  *
- * Counting for each voter how many reach it is quadratic in a handful of voters, and makes no garbage.
+ * The algorithm is quadratic in the number of voters, which is small, and allocates nothing.
  */
 export function majorityCommittedIndex(
   voters: readonly NodeId[],
@@ -34,7 +34,7 @@ export function majorityCommittedIndex(
   return committed
 }
 
-/** Won by convention without voters, for the same reason. */
+/** With no voters the result is `won`, so that an empty half of a joint configuration never blocks the other. */
 export function majorityVoteResult(
   voters: readonly NodeId[],
   voteOf: VoteOf,

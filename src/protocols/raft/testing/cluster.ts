@@ -15,7 +15,7 @@ export type Answer = Extract<Effect, { type: 'proposed' | 'refused' | 'read' }>
 export interface ClusterOptions {
   readonly voters?: number
   readonly config?: Partial<RaftConfig>
-  /** Called with all that a step gave. */
+  /** Called with the effects of each step. */
   readonly observe?: (node: TestNode, event: RaftEvent, effects: readonly Effect[]) => void
 }
 
@@ -39,9 +39,9 @@ export class Cluster {
     for (const id of this.#founders) this.add(id)
   }
 
-  /** A node that starts empty. Also one that is to join knows whom the group was founded with: the log goes on from there. */
+  /** Adds an empty node. Even a joining node knows the founding voters, which the log's membership changes build on. */
   add(id: NodeId, voters: readonly NodeId[] = this.#founders, config: Partial<RaftConfig> = {}): TestNode {
-    // Without luck each node waits a time of its own; a test that wants chance passes `random`.
+    // By default each node has a fixed, distinct timeout. A test that wants randomness passes `random`.
     const random = () => (id - 1) / 16
     const disk = new TestDisk(emptyTable(membershipOf(voters)))
     const node = new TestNode({ ...testConfig, random, ...this.#options.config, ...config, id }, disk)
@@ -84,7 +84,7 @@ export class Cluster {
     return this.step(id, { type: 'tick', nowMs: this.nowMs })
   }
 
-  /** Moves time and wakes whom it is time to wake, but for one that stands still. */
+  /** Advances time and ticks every node whose deadline has passed, except a paused one. */
   advance(byMs: number, paused?: NodeId): void {
     this.nowMs += byMs
     for (const node of this.nodes.values()) {
@@ -135,14 +135,16 @@ export class Cluster {
     return true
   }
 
-  /** Delivers the message at a place in the network. */
+  /** Delivers the message at this index of `network`. */
   deliverAt(position: number): void {
     const [message] = this.network.splice(position, 1)
     if (message === undefined || !this.nodes.has(message.to)) return
     this.step(message.to, { type: 'message', nowMs: this.nowMs, message })
   }
 
-  /** Delivers, writes and works until nothing is left to do. Messages that `loses` names are lost. */
+  /**
+   * Delivers messages and completes disk work until nothing is left. Messages for which `loses` is true are dropped.
+   */
   settle(loses: (message: Message) => boolean = () => false): void {
     for (let rounds = 0; rounds < 10_000; rounds++) {
       let busy = false
@@ -162,7 +164,7 @@ export class Cluster {
     throw new Error('the cluster does not come to rest')
   }
 
-  /** Lets only the time of one node pass, until it stands. */
+  /** Advances time for one node only, until it campaigns. */
   stand(id: number): void {
     const node = this.node(id)
     this.nowMs += 2 * testConfig.electionTimeoutMs

@@ -1,4 +1,4 @@
-/** One case of a golden file: comments, a command with its input, `----`, the answer, a blank line. */
+/** One case of a golden file: comments, a command with its input, `----`, the expected output, a blank line. */
 export interface DataDrivenCase {
   readonly comment: string
   readonly command: string
@@ -6,7 +6,7 @@ export interface DataDrivenCase {
   readonly options: ReadonlyMap<string, readonly string[]>
   /** Words of the first line that are not options. */
   readonly words: readonly string[]
-  /** The first line as it stands. */
+  /** The first line, verbatim. */
   readonly line: string
   /** Lines between the first one and `----`. */
   readonly input: readonly string[]
@@ -33,7 +33,7 @@ export function parseDataDriven(content: string): readonly DataDrivenCase[] {
     at++
     let expected = ''
     while (at < lines.length && lines[at] !== '') {
-      // In the files at hand a comment that follows an answer directly belongs to no case.
+      // In these files, a comment directly after the expected output belongs to no case.
       if (!lines[at]!.startsWith('#')) expected += `${lines[at]}\n`
       at++
     }

@@ -27,7 +27,7 @@ interface Before {
   readonly membership: Membership
 }
 
-/** The promises of Raft (paper, figure 3), looked at after every step of every node. */
+/** Checks Raft's safety properties (paper, figure 3) after every step of every node. */
 export class Safety {
   readonly #nodes: ReadonlyMap<NodeId, TestNode>
   readonly #leaders = new Map<Term, NodeId>()
@@ -41,12 +41,12 @@ export class Safety {
     this.#nodes = nodes
   }
 
-  /** The highest index that anyone knows to be committed. */
+  /** The highest index that any node knows to be committed. */
   get committedIndex(): number {
     return this.#committed.length
   }
 
-  /** Whatever finished before a read begins is at or below what is committed now. */
+  /** Records the current commit index: every write that finished before the read is at or below it. */
   readBegins(token: number): void {
     this.#readFloors.set(token, this.committedIndex)
   }
@@ -193,7 +193,7 @@ export class Safety {
       before.role !== 'leader' || entryTerm === raft.term,
       'a leader counts entries of its own term only',
     )
-    // A membership may have taken effect in this very step: what the one before decided stands.
+    // A membership may have taken effect in this step, so a quorum of the previous one is also valid.
     const held = [before.membership, raft.membership].some(
       (membership) =>
         jointVoteResult(

@@ -3,7 +3,7 @@ import { type NodeId, nodeId } from '../../../foundation/ids.ts'
 import type { MembershipStep } from '../membership.ts'
 import { Cluster } from './cluster.ts'
 
-/** A small generator of its own, so that a schedule depends on its seed alone (xorshift). */
+/** A small xorshift generator, so that a schedule depends only on its seed. */
 export function seeded(seed: number): () => number {
   let state = seed | 0 || 0x9e3779b9
   return () => {
@@ -26,9 +26,9 @@ export interface ScheduleReport {
 const NODES_MAX = 6
 
 /**
- * A few nodes under a random schedule: messages lost, doubled, reordered, cut off; writes that wait; crashes that lose
- * what was not written; compaction, snapshots, changes of membership, reads, transfers. Then everything is healed and
- * the cluster must come to agree.
+ * Runs a few nodes under a random schedule: lost, duplicated and reordered messages; partitions; delayed writes;
+ * crashes that lose unsynced writes; compaction, snapshots, membership changes, reads and transfers. Then all faults
+ * are healed, and the cluster must converge.
  */
 export function runSchedule(seed: number, steps: number): ScheduleReport {
   const random = seeded(seed)
@@ -54,7 +54,7 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
     },
   })
   const { network, nodes } = cluster
-  // Swarm: each schedule has faults of its own kinds and strengths.
+  // Swarm testing: each schedule enables its own kinds and rates of faults.
   const lossRate = random() < 0.5 ? random() * 0.3 : 0
   const copyRate = random() < 0.5 ? random() * 0.3 : 0
   const reorders = random() < 0.6
@@ -66,7 +66,7 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
   // The disk of one node may lag far behind the others.
   const laggard = random() < 0.5 ? 1 + pick(5) : 0
   let cut = new Set<number>()
-  // A process that stands still: it gets what was sent meanwhile when it goes on.
+  // A paused process receives the messages sent meanwhile when it resumes.
   const pauseWeight = random() < 0.5 ? 2 : 0
   let paused: NodeId | undefined
   const anyNode = () => [...nodes.keys()][pick(nodes.size)]!
@@ -120,7 +120,7 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
       () => {
         const resumed = paused
         paused = resumed === undefined ? someLeader() : undefined
-        // Who reads right after a pause must not get what was true before it.
+        // A read right after a pause must not return the state from before it.
         if (resumed !== undefined) cluster.read(resumed)
       },
     ],

@@ -23,7 +23,7 @@ export interface SoloOptions {
   readonly config?: Partial<RaftConfig>
 }
 
-/** Node 1 alone with a test that plays all the others, message by message. */
+/** Runs node 1 alone, while the test plays all other nodes message by message. */
 export class Solo {
   readonly raft: Raft
   readonly effects: Effect[] = []
@@ -58,7 +58,7 @@ export class Solo {
     return effects
   }
 
-  /** Time passes, and it is woken whenever it asked to be. */
+  /** Advances time, with a tick at each deadline that the node requests. */
   tick(afterMs = 0): readonly Effect[] {
     const before = this.effects.length
     const end = this.nowMs + afterMs
@@ -71,7 +71,7 @@ export class Solo {
     return this.effects.slice(before)
   }
 
-  /** Time passes, and the process does not run. */
+  /** Advances time while the process is paused. */
   pause(forMs: number): readonly Effect[] {
     this.nowMs += forMs
     return this.step({ type: 'tick' })
@@ -81,7 +81,7 @@ export class Solo {
     return this.step({ type: 'message', message: { ...message, to: nodeId(1) } as Message })
   }
 
-  /** The disk has done all that it was given, or up to a sequence. */
+  /** Completes all pending writes, or those up to `sequence`. */
   persisted(sequence = this.#sequence): readonly Effect[] {
     return this.step({ type: 'persisted', sequence })
   }
@@ -98,7 +98,7 @@ export class Solo {
     return token
   }
 
-  /** Campaigns and wins with the votes of all others; its no-op is on its way. */
+  /** Campaigns and wins with the votes of all other nodes. Its no-op is then in flight. */
   lead(): void {
     this.tick(2 * testConfig.electionTimeoutMs)
     const inTerm = term(this.raft.term + 1)
@@ -111,7 +111,7 @@ export class Solo {
       this.receive({ ...noCommit, type: 'vote-response', from, term: inTerm, preVote: false, granted: true })
   }
 
-  /** A follower has everything up to an index. */
+  /** Delivers a follower's acknowledgement of all entries up to `index`. */
   acknowledge(from: number, index: number): readonly Effect[] {
     return this.receive({
       type: 'append-response',
@@ -124,7 +124,7 @@ export class Solo {
     })
   }
 
-  /** A leader of a term sends entries of these terms. */
+  /** Delivers an append from the leader of `inTerm`, with entries of these terms. */
   append(
     from: number,
     inTerm: number,

@@ -1,4 +1,4 @@
 import { raftDefaults } from '../config.ts'
 
-/** The times that tests and transcripts are written for, whatever suits real clusters. */
+/** The timeouts that tests and transcripts assume, independent of the production defaults. */
 export const testConfig = { ...raftDefaults, electionTimeoutMs: 300, heartbeatIntervalMs: 50 } as const

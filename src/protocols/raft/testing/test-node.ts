@@ -32,7 +32,7 @@ export class TestDisk {
     return this.entries[index - this.base.index - 1]?.term
   }
 
-  /** Whether the entry with this place is here: in the log, or in what the table or the log's base stand for. */
+  /** Whether the disk holds this entry: in the log, or covered by the table or the log's base. */
   holds(index: number, entryTerm: Term): boolean {
     return index <= this.table.index || index < this.base.index || this.termAt(index) === entryTerm
   }
@@ -60,7 +60,7 @@ export class TestDisk {
   }
 }
 
-/** A host with everything in its own hands: nothing is written, read or applied durably until a test says so. */
+/** A manually driven host: nothing is written, read or flushed until the test requests it. */
 export class TestNode {
   readonly id: NodeId
   readonly config: RaftConfig
@@ -83,7 +83,9 @@ export class TestNode {
     this.raft = this.#restore()
   }
 
-  /** Loses what was not written. The first `written` waiting log writes reached the disk, though nobody was told. */
+  /**
+   * Crashes and loses unwritten data. The first `written` pending log writes reach the disk without being confirmed.
+   */
   crash(written: number): void {
     for (const write of this.logWrites.slice(0, written)) this.disk.write(write)
     this.isUp = false
@@ -104,7 +106,7 @@ export class TestNode {
     this.disk.table = this.table
   }
 
-  /** Writes the oldest log writes; the answer for the core, when there is one. */
+  /** Performs the oldest pending log writes, and returns the event for the core, if any. */
   writeLog(nowMs: number, count = this.logWrites.length): RaftEvent | undefined {
     let sequence: number | undefined
     for (const write of this.logWrites.splice(0, count)) {
@@ -114,13 +116,13 @@ export class TestNode {
     return sequence === undefined ? undefined : { type: 'persisted', nowMs, sequence }
   }
 
-  /** Does the oldest work on snapshots; the answer for the core. */
+  /** Performs the oldest pending snapshot operation, and returns the event for the core. */
   workOnTable(nowMs: number): RaftEvent | undefined {
     const work = this.tableWork.shift()
     if (work === undefined) return undefined
     switch (work.type) {
       case 'read-snapshot': {
-        // Who joins with nothing needs a snapshot, also of a table that was never flushed.
+        // An empty joining node needs a snapshot even if the table was never flushed.
         if (this.disk.table.index === 0) this.flushTable()
         if (work.chunk === 0 && work.index === undefined) this.#opened.set(work.to, this.disk.table)
         const table = this.#opened.get(work.to)

@@ -8,17 +8,17 @@ import { Cluster } from './cluster.ts'
 import type { DataDrivenCase } from './data-driven.ts'
 
 /**
- * A conversation between nodes as text. Commands:
+ * Runs a scripted exchange between nodes, and prints it as text. Commands:
  *
  * - `add-nodes 3`: the founders; later `add-node 4`: an empty node that is to join.
- * - `advance 50`: time passes and whoever is due wakes; `advance 50 only=(1)`: only those.
+ * - `advance 50`: time passes and every node that is due ticks; `advance 50 only=(1)`: only those.
  * - `campaign 1`: its election timeout passes.
  * - `propose 1 a b`, `read 1`, `change 1 v4 r2 [transition=joint]`, `transfer 1 2`, `compact 1 [keep=100]`
- * - `deliver [to=(2)] [from=(1)]`: what is in the network now, once; `drop`: the same, lost.
- * - `persist 2 [count=1]`: its disk writes; `table 2`: its work on snapshots is done.
+ * - `deliver [to=(2)] [from=(1)]`: delivers the messages now in the network; `drop`: drops them instead.
+ * - `persist 2 [count=1]`: its disk writes; `table 2`: its snapshot operations complete.
  * - `crash 2`, `restart 2`
  * - `stabilize`: deliver, write and work until nothing is left.
- * - `status`: where everyone stands.
+ * - `status`: prints the state of every node.
  */
 export class Transcript {
   #cluster: Cluster | undefined

@@ -6,8 +6,8 @@ export interface InflightLimits {
 }
 
 /**
- * Append messages on their way to one follower: a window by number and by bytes. A ring of the last index and the size
- * of each; an acknowledgement frees everything up to its index.
+ * The in-flight append messages to one follower, as a window bounded by count and bytes. A ring buffer holds each
+ * message's last index and size; an acknowledgement frees all messages up to its index.
  */
 export class Inflights {
   readonly #limits: InflightLimits
@@ -23,7 +23,7 @@ export class Inflights {
     this.#sizesBytes = new Float64Array(limits.inflightMessagesMax)
   }
 
-  /** A message larger than the window still goes, alone. */
+  /** A message larger than the byte limit can still be sent, because the limit is checked before sending. */
   get isFull(): boolean {
     return this.#count === this.#limits.inflightMessagesMax || this.#bytes >= this.#limits.inflightBytesMax
   }

@@ -4,9 +4,9 @@ import { type InflightLimits, Inflights } from './inflights.ts'
 import type { SnapshotTransfer } from './snapshot-transfer.ts'
 
 /**
- * - `probe`: where the logs meet is not known; one message at a time looks for it.
- * - `replicate`: it is known; messages are sent ahead of their acknowledgements, as far as the window allows.
- * - `snapshot`: what it needs was compacted; a snapshot is on its way and no append is sent.
+ * - `probe`: the point where the logs match is unknown; one message at a time searches for it.
+ * - `replicate`: it is known; messages are pipelined as far as the window allows.
+ * - `snapshot`: the follower needs compacted entries; a snapshot is in flight and no entries are sent.
  */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 
@@ -16,21 +16,21 @@ export class Progress {
   readonly inflights: Inflights
   isLearner: boolean
   state: ProgressState = 'probe'
-  /** The last index known to be durable there, equal to ours. */
+  /** The last index known to be durable on the member and equal to our log. */
   match = 0
   /** The first index to send next. */
   next: number
-  /** `probe` only: one message is on its way. */
+  /** In `probe` only: a message is in flight. */
   probeSent = false
-  /** `snapshot` only. */
+  /** In `snapshot` only. */
   transfer: SnapshotTransfer | undefined
-  /** When anything of this term came from it. */
+  /** When the last message of this term arrived from the member. */
   lastHeardMs: number
   /** The newest read context that it answered in this term. */
   readContext = 0
-  /** What is stuck is sent again no sooner than this: at the pace of heartbeats, however many answers come. */
+  /** The earliest time for a retransmission, which limits them to the heartbeat rate however many responses arrive. */
   retryAtMs = 0
-  /** `match` at the last look for something stuck. */
+  /** `match` at the last check for stalled replication. */
   matchAtRetry = 0
 
   constructor(id: NodeId, options: ProgressOptions) {
@@ -72,7 +72,7 @@ export class Progress {
     this.transfer = transfer
   }
 
-  /** An acknowledgement; false when it was known already. */
+  /** Records an acknowledgement. Returns false if it was already known. */
   acknowledge(index: number): boolean {
     this.inflights.freeUpTo(index)
     if (this.next <= index) this.next = index + 1

@@ -1,25 +1,28 @@
 import type { SnapshotMeta } from '../message.ts'
 
-/** Chunks that may be on their way at once. */
+/** Maximum number of chunks in flight. */
 const SNAPSHOT_WINDOW = 4
 
 /**
- * A snapshot on its way to one follower. Chunks below `acknowledged` are there; those below `requested` were asked of
- * the host, one at a time: only what was read tells whether another one follows.
+ * A snapshot in flight to one follower. Chunks below `acknowledged` have arrived. Chunks below `requested` were
+ * requested from the host one at a time, because only reading a chunk reveals whether another follows.
  */
 export class SnapshotTransfer {
-  /** Known once the first chunk was read: its index says which snapshot the follower's answers are about. */
+  /** Known once the first chunk is read. Its index identifies the snapshot in the follower's responses. */
   meta: SnapshotMeta | undefined
   acknowledged = 0
   requested = 0
-  /** Asked of the host and not yet answered. */
+  /** The chunk that the host is currently reading. */
   reading: number | undefined
   /** The last chunk's position, once it was read. */
   lastChunk = Number.POSITIVE_INFINITY
-  /** Something came back since the last look for something stuck. */
+  /** Whether the transfer has made progress since the last retry check. */
   moved = true
 
-  /** The chunk to ask the host for; undefined while it is busy, when the window is full or when nothing is left. */
+  /**
+   * The next chunk to request from the host. Undefined while a read is pending, the window is full, or no chunk is
+   * left.
+   */
   nextToRead(): number | undefined {
     if (this.reading !== undefined || this.requested > this.lastChunk) return undefined
     if (this.requested >= this.acknowledged + SNAPSHOT_WINDOW) return undefined
@@ -27,7 +30,7 @@ export class SnapshotTransfer {
     return this.reading
   }
 
-  /** Begins again at what the follower wants: something was lost. */
+  /** Restarts from the chunk that the follower needs, after a loss. */
   rewind(): void {
     this.requested = this.acknowledged
   }

@@ -6,7 +6,7 @@ import { jointCommittedIndex, jointVoteResult } from '../quorum/joint.ts'
 import type { InflightLimits } from './inflights.ts'
 import { Progress } from './progress.ts'
 
-/** What a leader knows of everyone in the membership. */
+/** The leader's replication progress for every member. */
 export class Tracker {
   readonly #limits: InflightLimits
   readonly #self: NodeId
@@ -28,7 +28,7 @@ export class Tracker {
     return this.#all
   }
 
-  /** Everyone but ourselves. */
+  /** All members except this node. */
   get peers(): readonly Progress[] {
     return this.#peers
   }
@@ -37,13 +37,13 @@ export class Tracker {
     return this.#byId.get(id)
   }
 
-  /** A new term of leadership: nothing is known of anyone. */
+  /** Discards all progress at the start of a new term as leader. */
   reset(membership: Membership, next: number, nowMs: number): void {
     this.#byId.clear()
     this.reconfigure(membership, next, nowMs)
   }
 
-  /** Keeps what is known of those who stay. Those who come are probed from `next`. */
+  /** Keeps the progress of remaining members, and probes new members from `next`. Returns the removed members. */
   reconfigure(membership: Membership, next: number, nowMs: number): readonly Progress[] {
     this.#membership = membership
     const members = membersOf(membership)
@@ -66,12 +66,12 @@ export class Tracker {
     return removed
   }
 
-  /** The highest index that enough voters have, of every set in force. */
+  /** The highest index that a quorum of each voter set holds. */
   committedIndex(): number {
     return jointCommittedIndex(this.#membership, this.#matchOf, this.#sizeOf)
   }
 
-  /** Whether every majority in force fulfils `holds`; ourselves, when we vote, count as yes. */
+  /** Whether `holds` is true for a quorum of each voter set. This node, if it is a voter, always counts. */
   hasQuorum(holds: (progress: Progress) => boolean): boolean {
     const voteOf = (id: NodeId): boolean => {
       if (id === this.#self) return true

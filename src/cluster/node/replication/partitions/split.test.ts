@@ -54,7 +54,7 @@ test('a cut that is none is refused, and says what can be given', async () => {
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
   await dure.createKeyspace('visits', { split: 'ring', partitions: 2 })
   await expect(dure.splitKeyspace('orders', { at: 'm' })).rejects.toThrow('partition 2 begins at "m" already')
-  await expect(dure.splitKeyspace('orders', { partition: 1 })).rejects.toThrow('say at which key')
+  await expect(dure.splitKeyspace('orders', { partition: 1 })).rejects.toThrow('name the key to split at')
   await expect(dure.splitKeyspace('visits', { at: 'm' })).rejects.toThrow('name a partition')
   await expect(dure.splitKeyspace('visits', { partition: 9 })).rejects.toThrow('there is no partition 9')
   await expect(dure.splitKeyspace('other', { at: 'm' })).rejects.toThrow('has no partitions')
