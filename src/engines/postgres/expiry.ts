@@ -30,6 +30,11 @@ export class Expiry {
   /** Undefined during a poll. */
   #timer: NodeJS.Timeout | undefined
   #pollAtMs = 0
+  /**
+   * The first interval is halved. Otherwise each poll would coincide with the fallback poll of the watches that started
+   * with the store, and the pool would open a second connection for it.
+   */
+  #bystanderPollMs = BYSTANDER_POLL_MS / 2
   #isClosed = false
 
   constructor(connections: Connections, writes: Writes) {
@@ -95,6 +100,9 @@ export class Expiry {
     // A commit removes a limited number of rows. If rows are later than polling explains, there may be more.
     if (isExpirer && leftMs < -2 * POLL_MS) return BACKLOG_POLL_MS
     if (isExpirer && !isDue) return Math.min(leftMs + 1, POLL_MS)
-    return this.#rank !== null || startMs < this.#standByUntilMs ? POLL_MS : BYSTANDER_POLL_MS
+    if (this.#rank !== null || startMs < this.#standByUntilMs) return POLL_MS
+    const delayMs = this.#bystanderPollMs
+    this.#bystanderPollMs = BYSTANDER_POLL_MS
+    return delayMs
   }
 }

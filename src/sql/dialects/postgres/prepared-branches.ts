@@ -1,4 +1,5 @@
-import type { Pool } from 'pg'
+import type { EventEmitter } from 'node:events'
+import type { Pool, PoolClient } from 'pg'
 import { DureError } from '../../../foundation/errors.ts'
 import type { SqlBranch, SqlBranches } from '../../../ports/sql/sql-database.ts'
 import { HeldConnections } from '../held-connections.ts'
@@ -120,6 +121,7 @@ function branchOn(
     async rollback() {
       try {
         await transaction.begun()
+        await untilQueueIsEmpty(client)
         await client.query('rollback')
         release()
       } catch {
@@ -127,6 +129,19 @@ function branchOn(
       }
     },
   }
+}
+
+/** A function can fail while its statements are still queued in the client, and pg deprecates adding to that queue. */
+async function untilQueueIsEmpty(client: PoolClient): Promise<void> {
+  if (!(client as { readonly _queryQueue?: readonly unknown[] })._queryQueue?.length) return
+  const events = ['drain', 'error', 'end'] as const
+  await new Promise<void>((resolve) => {
+    const finish = (): void => {
+      for (const event of events) client.off(event, finish)
+      resolve()
+    }
+    for (const event of events) (client as EventEmitter).on(event, finish)
+  })
 }
 
 function notPreparableError(cause: unknown): DureError {
