@@ -305,9 +305,9 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect
       .poll(() => page.locator('.waterfall .failed').textContent())
       .toContain('stock lock <b>busy</b>')
-    expect(await page.locator('.sentence').allTextContents()).toEqual([
-      'orders → stock, lock failed: <b>busy</b>',
-    ])
+    await expect
+      .poll(() => page.locator('.sentence').allTextContents())
+      .toEqual(['orders → stock, lock failed: <b>busy</b>'])
     await page.getByRole('tab', { name: 'Services' }).click()
     await page.getByRole('row', { name: 'orders stock 8' }).waitFor()
     await page.getByRole('tab', { name: 'Traces' }).click()

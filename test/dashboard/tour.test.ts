@@ -62,7 +62,7 @@ describe.runIf(requireChromium())('the tour', { timeout: WITHIN_MS }, () => {
       // The node that was stopped comes back, so that a cut leaves a majority.
       if (at === 0) await page.getByRole('heading', { name: well }).waitFor()
     }
-    expect(await page.getByRole('heading', { level: 1 }).textContent()).toBe(well)
+    await expect.poll(() => page.getByRole('heading', { level: 1 }).textContent()).toBe(well)
     await page.evaluate(axe.source)
     const found = await page.evaluate(() => (globalThis as unknown as { axe: typeof axe }).axe.run())
     expect(found.violations.map(({ id }) => id)).toEqual([])

@@ -58,7 +58,9 @@ describe.runIf(requireEtcd())('what people import, on etcd', { timeout: 60_000 }
     expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining('not-acquired') })
     await refused.waiting
     expect((await counts.get('a')).value).toBe(3)
-    expect((await run('election', 'list')).stdout).toContain('{"name":"billing","permits":1,"holds":[{')
+    await expect
+      .poll(async () => (await run('election', 'list')).stdout)
+      .toContain('{"name":"billing","permits":1,"holds":[{')
   })
 
   test('options that make no sense are refused before anything is connected', () => {

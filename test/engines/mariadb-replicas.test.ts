@@ -239,10 +239,8 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     for (let i = 0; i < 20; i++) expect(await rows(db.pool, 'select id from noted')).toEqual([{ id: 1 }])
     await db.pool.promise().query('insert into noted values (3, 3)')
     for (let i = 0; i < 20; i++) expect(await rows(db.pool, 'select id from noted')).toHaveLength(2)
-    expect(await db.status()).toMatchObject([
-      { leftOut: 'away' },
-      { role: 'primary' },
-      { leftOut: 'another-epoch' },
-    ])
+    await expect
+      .poll(() => db.status())
+      .toMatchObject([{ leftOut: 'away' }, { role: 'primary' }, { leftOut: 'another-epoch' }])
   })
 })

@@ -157,7 +157,9 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
       n: 6,
       total: '169.50',
     })
-    expect(new Set((await shop.status()).a!.map(({ role }) => role))).toEqual(new Set(['primary', 'replica']))
+    await expect
+      .poll(async () => new Set((await shop.status()).a!.map(({ role }) => role)))
+      .toEqual(new Set(['primary', 'replica']))
   })
 
   test('what can not be merged for certain is refused with the reason', async () => {

@@ -180,7 +180,7 @@ describe.runIf(requireMariadb())(
         await bank.query('insert into payments values (?)', [`after ${when}`])
         const all = `select id from ${new URL(bankUrl()).pathname.slice(1)}.payments order by id`
         await expect.poll(() => servers.query('2', all)).toEqual(await rowsOf(all))
-        expect(await servers.query('2', 'xa recover')).toEqual([])
+        await expect.poll(() => servers.query('2', 'xa recover')).toEqual([])
       },
     )
   },

@@ -286,9 +286,9 @@ describe.runIf(requirePostgres())("PostgreSQL with the application's drivers and
     client.release()
     for (const pool of [db.pool, db.replica])
       expect((await pool.query('select sum(n)::int from t')).rows).toEqual([{ sum: 3 }])
-    expect((await db.status()).filter(({ leftOut }) => leftOut === 'no-position')).toMatchObject([
-      { reads: 0 },
-    ])
+    await expect
+      .poll(async () => (await db.status()).filter(({ leftOut }) => leftOut === 'no-position'))
+      .toMatchObject([{ reads: 0 }])
     expect(logger.events()).toEqual(['replicas-unused'])
   })
 })

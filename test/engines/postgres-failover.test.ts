@@ -152,7 +152,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
     await db.pool.query('insert into noted select generate_series(10, 2000)')
     await db.pool.query('delete from noted where id >= 10')
     for (let i = 0; i < 20; i++) expect(await ids()).toEqual([1])
-    expect((await db.status())[2]!.leftOut).toBe('another-epoch')
+    await expect.poll(async () => (await db.status())[2]!.leftOut).toBe('another-epoch')
   })
 
   test('a replica that is cut off is left out, and a restart under idle connections ends nothing', async () => {

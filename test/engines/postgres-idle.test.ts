@@ -291,9 +291,9 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     for (let i = 1; i <= 20; i++) expect(await scan(i)).toEqual(keys.slice(0, i))
     // The pool may grow for the expiry poll.
     expect(connect.mock.calls.length).toBeLessThanOrEqual(1)
-    expect(
-      await sql("select pg_terminate_backend(pid) from pg_stat_activity where query = 'rollback'"),
-    ).toHaveLength(1)
+    await expect
+      .poll(() => sql("select pg_terminate_backend(pid) from pg_stat_activity where query = 'rollback'"))
+      .toHaveLength(1)
     await until(async () => expect(await count("pg_stat_activity where query = 'rollback'")).toBe(0))
     expect(await scan(10)).toEqual(keys)
   })

@@ -184,7 +184,14 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
 
   /** What a replica does not have yet can't be missed by accident. */
   const whileReplicasStand = async (run: () => Promise<void>) => {
-    await Promise.all([1, 2].map((index) => ask(servers.urls[index]!, 'select pg_wal_replay_pause()')))
+    // The replicas must first have the test's setup, such as a truncate.
+    const [primary] = await ask(servers.urls[0]!, 'select pg_current_wal_flush_lsn()::text as position')
+    for (const url of servers.urls.slice(1)) {
+      await expect
+        .poll(() => ask(url, `select where pg_last_wal_replay_lsn() >= '${primary!.position}'`))
+        .toHaveLength(1)
+      await ask(url, 'select pg_wal_replay_pause()')
+    }
     try {
       await run()
     } finally {

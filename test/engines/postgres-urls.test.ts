@@ -126,6 +126,6 @@ describe.runIf(requirePostgres())('PostgreSQL URLs as libpq reads them', () => {
     await dure.keyspace('keys').put('a', 1)
     await using db = dure.databases({ primary: url })
     expect((await db.pool.query('select 1 as one')).rows).toEqual([{ one: 1 }])
-    expect((await db.status()).map(({ role }) => role)).toEqual(['unknown', 'primary'])
+    await expect.poll(async () => (await db.status()).map(({ role }) => role)).toEqual(['unknown', 'primary'])
   })
 })

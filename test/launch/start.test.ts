@@ -56,16 +56,19 @@ test('npm start: five nodes, real places in them, a hint what to try, and an end
     expect(said).toMatch(new RegExp(`^open http://127\\.0\\.0\\.1:${basePort + 10}$`, 'm'))
     expect(said).toContain('npx dure partition --split "1,2|3,4,5"')
 
-    const statuses = await Promise.all(
-      Array.from({ length: 5 }, async (_, i) => {
-        const response = await fetch(`http://127.0.0.1:${basePort + i}/status`)
-        return (await response.json()) as { node_id: number; state: string; cluster_size: number }
-      }),
-    )
-    expect(statuses.map(({ node_id, cluster_size }) => [node_id, cluster_size])).toEqual(
+    const statuses = () =>
+      Promise.all(
+        Array.from({ length: 5 }, async (_, i) => {
+          const response = await fetch(`http://127.0.0.1:${basePort + i}/status`)
+          return (await response.json()) as { node_id: number; state: string; cluster_size: number }
+        }),
+      )
+    expect((await statuses()).map(({ node_id, cluster_size }) => [node_id, cluster_size])).toEqual(
       [1, 2, 3, 4, 5].map((node) => [node, 5]),
     )
-    expect(statuses.filter(({ state }) => state === 'leader')).toHaveLength(1)
+    await expect
+      .poll(async () => (await statuses()).filter(({ state }) => state === 'leader'))
+      .toHaveLength(1)
 
     const { country, name, lat, lng } = cities[7]!
     const key = encodeURIComponent(`${country}/${name}/${lat},${lng}`)

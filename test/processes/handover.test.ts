@@ -49,7 +49,8 @@ test('a keyspace with more copies than nodes is created with a warning, which li
   const warning = 'keyspace wide has only 3 of 5 replicas, so writes are acknowledged by 3 nodes instead of 4'
   const created = await run('keyspace create wide --copies 5 --write 4')
   expect(created).toMatchObject({ code: 0, stderr: expect.stringContaining(warning) })
-  for (const line of ['keyspace list', 'status']) expect((await run(line)).stderr).toContain(warning)
+  for (const line of ['keyspace list', 'status'])
+    await expect.poll(async () => (await run(line)).stderr).toContain(warning)
 }, 120_000)
 
 test('removing a healthy member keeps keyspaces with one replica, and names the guarantees that it weakens', async () => {

@@ -81,7 +81,7 @@ test('a drill changes nothing in production, and cannot be resumed while the ori
   const copy = await startCopy()
   await copy.run('delete lamp')
   await copy.run('put sofa 0')
-  expect(await copy.links()).toContain('paused by a restore')
+  await soon(copy.links).toContain('paused by a restore')
   for (const command of ['resume', 'create']) {
     const { stderr } = await dure(`link ${command} eu=${copy.peer} us=${us.peer} --keyspace cat`)
     expect(stderr).toContain(`still runs at ${eu.peer}`)
@@ -91,10 +91,8 @@ test('a drill changes nothing in production, and cannot be resumed while the ori
   await dure(`link pause eu=${eu.peer} us=${us.peer} --keyspace cat`)
   await us.run('put desk 5')
   await soon(us.links).toContain('eu has paused the link')
-  expect([await eu.get('desk'), await eu.links()]).toEqual([
-    '',
-    expect.stringContaining('paused by an operator'),
-  ])
+  await soon(eu.links).toContain('paused by an operator')
+  expect(await eu.get('desk')).toBe('')
   await dure(`link resume eu=${eu.peer} us=${us.peer} --keyspace cat`)
   await soon(() => eu.get('desk')).toBe('5')
   for (const live of [eu, us]) expect([await live.get('lamp'), await live.get('sofa')]).toEqual(['40', '900'])

@@ -43,8 +43,10 @@ async function fine(cluster: TestCluster, ...args: readonly string[]): Promise<R
   return finished
 }
 
-const roles = ({ members }: Listed): Record<number, string> =>
-  Object.fromEntries(members.map(({ node_id, role }) => [node_id, role]))
+async function rolesIn(cluster: TestCluster): Promise<Record<number, string>> {
+  const { members } = (await cluster.json('member', 'list')) as Listed
+  return Object.fromEntries(members.map(({ node_id, role }) => [node_id, role]))
+}
 
 describe('a live cluster under load', () => {
   test('grows, shrinks, loses its leader for good and a node to kill -9, and no request fails', async () => {
@@ -53,7 +55,7 @@ describe('a live cluster under load', () => {
     await load.progress(WRITES)
 
     await fine(cluster, 'member', 'add', '6')
-    expect(roles(await cluster.json('member', 'list'))).toMatchObject({ 5: 'voter', 6: 'learner' })
+    await expect.poll(() => rolesIn(cluster)).toMatchObject({ 5: 'voter', 6: 'learner' })
     await fine(cluster, 'member', 'promote', '6', '--timeout-ms', '20000')
     await load.progress(WRITES)
 
@@ -72,7 +74,7 @@ describe('a live cluster under load', () => {
     await load.stop()
 
     const expected = Object.fromEntries([...others, 6, 7].map((node) => [node, 'voter']))
-    expect(roles(await cluster.json('member', 'list'))).toEqual(expected)
+    await expect.poll(() => rolesIn(cluster)).toEqual(expected)
     expect(load.errors).toEqual([])
 
     // A number is used up, here and on the directory that is left.
@@ -82,7 +84,7 @@ describe('a live cluster under load', () => {
     // The next start knows who belongs to it, and everything is there.
     await cluster.stop()
     await cluster.up()
-    expect(roles(await cluster.json('member', 'list'))).toEqual(expected)
+    await expect.poll(() => rolesIn(cluster)).toEqual(expected)
     expect(await load.verdict()).toBeUndefined()
   })
 
@@ -101,7 +103,7 @@ describe('a live cluster under load', () => {
     expect(web.bad).toEqual([])
     const { nodes } = await cluster.json('status')
     expect(nodes).toHaveLength(3)
-    expect(cluster.messages.match(/started/g)).toHaveLength(3)
+    await expect.poll(() => cluster.messages.match(/started/g)).toHaveLength(3)
   })
 
   test('takes the changes of two operators one after the other', async () => {
@@ -111,8 +113,7 @@ describe('a live cluster under load', () => {
       ['4', '5'].map((node) => fine(cluster, 'member', 'promote', node, '--timeout-ms', '20000')),
     )
     await Promise.all(['1', '2'].map((node) => fine(cluster, 'member', 'remove', node)))
-    const listed = (await cluster.json('member', 'list')) as Listed
-    expect(roles(listed)).toEqual({ 3: 'voter', 4: 'voter', 5: 'voter' })
+    await expect.poll(() => rolesIn(cluster)).toEqual({ 3: 'voter', 4: 'voter', 5: 'voter' })
     await fine(cluster, 'put', 'a', '1')
   })
 

@@ -63,8 +63,8 @@ describe('connections with certificates', () => {
     one.setPeers(new Map([[2, two.address!]]))
     const heard: string[] = []
     two.onMessage((_, message) => void heard.push(text(message)))
-    await vi.waitFor(() => expect(two.send(endpoint(1), utf8('from two'))).toBe('accepted'))
-    await vi.waitFor(() => expect(heard).toEqual(['from two!']))
+    await expect.poll(() => two.send(endpoint(1), utf8('from two'))).toBe('accepted')
+    await expect.poll(() => heard).toEqual(['from two!'])
     for (let i = 0; i < 3; i++) {
       current = identity('node-1')
       expect(await shownAt(one.address!)).toBe(new X509Certificate(current.cert!).fingerprint256)
@@ -72,7 +72,7 @@ describe('connections with certificates', () => {
       const answers: string[] = []
       client.onMessage((_, message) => void answers.push(text(message)))
       client.send(client.connect(one.address!), utf8('from a client'))
-      await vi.waitFor(() => expect(answers).toEqual(['from a client!']))
+      await expect.poll(() => answers).toEqual(['from a client!'])
     }
   })
 
@@ -87,9 +87,9 @@ describe('connections with certificates', () => {
       stranger.onMessage(() => {})
       stranger.onDisconnect(lost)
       stranger.send(stranger.connect(one.address!), utf8('let me in'))
-      await vi.waitFor(() => expect(lost).toHaveBeenCalled())
+      await expect.poll(() => lost).toHaveBeenCalled()
     }
-    expect(one.problems[0]!.message).toContain('refused a connection from 127.0.0.1:')
+    await expect.poll(() => one.problems[0]?.message).toContain('refused a connection from 127.0.0.1:')
     expect(heard).toEqual([])
   })
 
@@ -107,9 +107,9 @@ describe('connections with certificates', () => {
     one.onMessage(() => {})
     for (const name of ['client', 'node-3']) {
       const liar = await open({ nodeId: 2, tls: source(name), peers: new Map([[1, one.address!]]) })
-      await vi.waitFor(() =>
-        expect(liar.problems.map(({ message }) => message).join()).toContain('not that of node-2'),
-      )
+      await expect
+        .poll(() => liar.problems.map(({ message }) => message).join())
+        .toContain('not that of node-2')
       expect(liar.isReachable(endpoint(1))).toBe(false)
     }
   })

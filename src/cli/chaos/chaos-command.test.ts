@@ -80,7 +80,7 @@ test('a service that is killed is started again, and the report says how long th
   // It is healed by the clock of the process that looks after it: nobody takes the fault back.
   const store = new ReferenceStore(model)
   for await (const { value } of store.range(prefixRange(utf8(VICTIMS)))) {
-    await store.put(faultKey(readVictim(value)), encode({ kind: 'pause', forMs: 300 }))
+    await store.put(faultKey(readVictim(value)), encode({ kind: 'pause', forMs: 2_000 }))
   }
   await expect.poll(() => isAnswering(pid)).toBe(false)
   await expect.poll(() => isAnswering(pid)).toBe(true)

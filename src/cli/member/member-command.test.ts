@@ -25,7 +25,7 @@ test('replace: a dead node that never was is refused, and no voter is left behin
 test('replace: goes on from a learner of an earlier try, and may be asked for again', async () => {
   expect(await cluster.run('member', 'add', '4')).toMatchObject({ code: 0 })
   expect(await cluster.run('member', 'replace', '1', '4', '--timeout-ms', '20000')).toMatchObject({ code: 0 })
-  expect(await roles()).toEqual(['2 voter', '3 voter', '4 voter'])
+  await expect.poll(roles).toEqual(['2 voter', '3 voter', '4 voter'])
 
   expect(await cluster.json('member', 'replace', '1', '4')).toEqual({
     node: 4,
@@ -34,7 +34,7 @@ test('replace: goes on from a learner of an earlier try, and may be asked for ag
     lost: [],
     weakened: [],
   })
-  expect(await roles()).toEqual(['2 voter', '3 voter', '4 voter'])
+  await expect.poll(roles).toEqual(['2 voter', '3 voter', '4 voter'])
 })
 
 test('up tells what to try with the numbers of the nodes that there are, and names the one whose port it shows', async () => {
