@@ -22,6 +22,8 @@ const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 500 }
 interface Query {
   readonly text: string
   readonly values?: readonly unknown[]
+  /** Replaces `values` once an attempt of the call has got no response. */
+  readonly resentValues?: readonly unknown[]
   /** Whether the statement may have changed something if no response arrives. */
   readonly hasEffect?: boolean
 }
@@ -71,9 +73,11 @@ export class Connections {
    */
   async query(call: Call, query: Query, tx?: SqlTransaction): Promise<readonly Row[]> {
     await this.prepare(call)
-    const { text, values = [], hasEffect = false } = query
+    const { text, values = [], resentValues = values, hasEffect = false } = query
     if (tx === undefined) {
-      return this.#attempt(call, hasEffect, () => runStatement(this.#server, text, values, call.remainingMs))
+      return this.#attempt(call, hasEffect, () =>
+        runStatement(this.#server, text, call.isOutcomeUnknown ? resentValues : values, call.remainingMs),
+      )
     }
     return this.#queryInTransaction(call, query, tx)
   }

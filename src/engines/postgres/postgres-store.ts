@@ -1,4 +1,5 @@
 import { DureError } from '../../foundation/errors.ts'
+import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
@@ -28,6 +29,7 @@ import type {
 } from '../../ports/key-value/sql-transaction.ts'
 import {
   validateCallOptions,
+  validateClaim,
   validateCommitOptions,
   validateKey,
   validateKeys,
@@ -43,6 +45,7 @@ import {
 import { versionFromNumber } from '../../ports/key-value/version.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
 import { Call, Calls } from '../core/call.ts'
+import { decodeClaim, encodeClaim } from './claims.ts'
 import { Connections } from './connections.ts'
 import { Expiry } from './expiry.ts'
 import { Feed } from './feed.ts'
@@ -54,6 +57,7 @@ import { readRange } from './range.ts'
 import { Reads } from './reads.ts'
 import { encodeRequest } from './requests.ts'
 import { serialized } from './serialized-transaction.ts'
+import { ShortRanges } from './short-ranges.ts'
 import { Snapshots } from './snapshots.ts'
 import { Staging } from './staging.ts'
 import { errorOf, Writes } from './writes.ts'
@@ -68,6 +72,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
   readonly #connections: Connections
   readonly #calls = new Calls('PostgreSQL did not answer')
   readonly #reads: Reads
+  readonly #shortRanges: ShortRanges
   readonly #writes: Writes
   readonly #staging: Staging
   readonly #leases: Leases
@@ -93,6 +98,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     this.#connections = connections
     this.#writes = new Writes(connections)
     this.#reads = new Reads(connections, this.#writes)
+    this.#shortRanges = new ShortRanges(connections, this.#writes)
     this.#staging = new Staging(connections, this.#writes)
     this.#leases = new Leases(connections, this.#calls, this.#writes)
     this.#feed = new Feed(connections)
@@ -145,6 +151,13 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     validateTransaction(transaction, this.#leases.isOwn)
     validateCommitOptions(options)
     return this.#commit(transaction, options)
+  }
+
+  async claim(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult> {
+    validateClaim(request, options)
+    const encoded = encodeClaim(request)
+    const response = await this.#calls.run(options, (call) => this.#writes.sendClaim(call, encoded))
+    return decodeClaim(response, request.label.length)
   }
 
   async stage(
@@ -201,7 +214,12 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     validateRange(range, options)
     const tx = txOf(options)
     const joined = tx === undefined ? options : { ...options, tx: serialized(tx) }
-    const sources = { connections: this.#connections, writes: this.#writes, snapshots: this.#snapshots }
+    const sources = {
+      connections: this.#connections,
+      writes: this.#writes,
+      snapshots: this.#snapshots,
+      shortRanges: this.#shortRanges,
+    }
     yield* readRange(sources, this.#calls, range, joined)
   }
 

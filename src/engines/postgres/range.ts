@@ -1,10 +1,12 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, RangeOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
 import type { SqlCallOptions } from '../../ports/key-value/sql-transaction.ts'
 import type { Calls } from '../core/call.ts'
 import type { Connections } from './connections.ts'
-import { ENTRY_COLUMNS, storedRow } from './entry-row.ts'
+import { entryColumns, storedRow } from './entry-row.ts'
 import { readFirstPage } from './first-page.ts'
+import { SHORT_RANGE_ROWS_MAX, type ShortRanges } from './short-ranges.ts'
 import type { Snapshots } from './snapshots.ts'
 import type { Writes } from './writes.ts'
 
@@ -14,6 +16,7 @@ interface RangeSources {
   readonly connections: Connections
   readonly writes: Writes
   readonly snapshots: Snapshots
+  readonly shortRanges: ShortRanges
 }
 
 /**
@@ -22,18 +25,27 @@ interface RangeSources {
  * they could not return one snapshot while the range is being written.
  */
 export async function* readRange(
-  { connections, writes, snapshots }: RangeSources,
+  { connections, writes, snapshots, shortRanges }: RangeSources,
   calls: Calls,
   { from, to }: KeyRange,
   options: RangeOptions = {},
 ): AsyncGenerator<StoredRow, void, undefined> {
-  const { limit, reverse, pageSize = PAGE } = options
+  const { limit, reverse = false, pageSize = PAGE } = options
   const { tx } = options as SqlCallOptions
+  const valueBytesMax = Math.min(options.valueBytesMax ?? limits.valueBytesMax, limits.valueBytesMax)
+  const isShort = limit !== undefined && limit <= pageSize
+  if (isShort && limit <= SHORT_RANGE_ROWS_MAX && tx === undefined) {
+    const range = { from, to, limit, reverse, valueBytesMax, isStrong: options.consistency !== 'eventual' }
+    for (const row of await calls.run(options, (call) => shortRanges.read(call, range))) {
+      checkOpen(calls, options)
+      yield row
+    }
+    return
+  }
   const order = reverse ? 'desc' : 'asc'
-  const text = `select ${ENTRY_COLUMNS} from ${connections.schema}.entry
+  const text = `select ${entryColumns(valueBytesMax)} from ${connections.schema}.entry
     where key >= $1 and ($2::bytea is null or key < $2) and ${connections.schema}.leads() order by key ${order}`
   const values = [from, to ?? null]
-  const isShort = limit !== undefined && limit <= pageSize
   const first = Math.min(limit ?? Number.POSITIVE_INFINITY, pageSize + (isShort ? 0 : 1))
   const firstPage = { text: `${text} limit ${first}`, values }
   const rows = await calls.run(options, (call) =>

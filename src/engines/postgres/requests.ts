@@ -1,11 +1,14 @@
 import { createHash } from 'node:crypto'
 import { utf8 } from '../../foundation/bytes.ts'
-import type { Operation, Transaction } from '../../ports/key-value/key-value-store.ts'
+import type { Comparison, Operation, Transaction } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import type { HeldLease } from '../core/held-lease.ts'
 
-const base64 = (bytes: Uint8Array): string =>
+export const base64 = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')
+
+export const encodeComparisons = (comparisons: readonly Comparison[]): unknown[] =>
+  comparisons.map(({ key, version }) => [base64(key), version])
 
 /** Encodes a commit for the schema's functions. If one of its leases is lost, throws the reason of that lease's signal. */
 export function encodeRequest({
@@ -15,11 +18,11 @@ export function encodeRequest({
   idempotencyKey,
 }: Transaction): string {
   const request = JSON.stringify({
-    compare: comparisons.map(({ key, version }) => [base64(key), version]),
+    compare: encodeComparisons(comparisons),
     ranges: ranges.map(({ from, to, rows }) => [
       base64(from),
       to === undefined ? null : base64(to),
-      rows.map(({ key, version }) => [base64(key), version]),
+      encodeComparisons(rows),
     ]),
     operations: operations.map(encodeOperation),
   })

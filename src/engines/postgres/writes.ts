@@ -15,6 +15,11 @@ export interface CommitResponse {
   readonly existed?: readonly boolean[]
   readonly numbers?: readonly number[]
   readonly found?: readonly number[]
+  /** For each selection of a claim: the number of its rows, and whether it may have left some. */
+  readonly counts?: readonly number[]
+  readonly hasMore?: readonly boolean[]
+  /** The rows of a claim; see `movedRowsSql`. */
+  readonly moved?: string
   readonly error?: 'lease' | 'reused'
   readonly lease?: number
 }
@@ -29,8 +34,16 @@ type Submitted = { readonly failures?: readonly string[] } & (
 const DRAINING = 'the store was still applying a large backlog of writes from committed SQL transactions'
 /** The longest wait for the lock in one statement. The first is short, so that queued calls soon learn who holds it. */
 const LOCK_WAITS: Backoff = { firstMs: 250, maxMs: 2_000 }
+/** What a claim counts towards the size of a batch. It limits the claims of a batch, whose responses can be large. */
+const CLAIM_BYTES = 128 << 10
+
+interface Request {
+  readonly json: string
+  readonly isClaim: boolean
+}
+
 /** Stands for a caller that needs a batch to run, but has no request of its own. */
-const NO_REQUEST = ''
+const NO_REQUEST: Request = { json: '', isClaim: false }
 
 /**
  * Sends commits with group commit: the requests that arrive while a batch is in flight share the next transaction. One
@@ -40,10 +53,12 @@ const NO_REQUEST = ''
 export class Writes {
   readonly #connections: Connections
   readonly #client = randomUUID()
-  readonly #batches: Batches<string, CommitResponse>
+  readonly #batches: Batches<Request, CommitResponse>
   #batchNumber = 0
   /** The number of consecutive statements that did not get the lock. */
   #blockedCount = 0
+  /** Whether the last batch with requests ended without being applied, so that a copy of it may still reach the server. */
+  #mayHaveStrayBatch = false
 
   constructor(connections: Connections) {
     this.#connections = connections
@@ -51,7 +66,7 @@ export class Writes {
       // The server remembers only the last batch of each client.
       concurrency: 1,
       hasEffect: (request) => request !== NO_REQUEST,
-      bytesOf: ({ length }) => length,
+      bytesOf: ({ json, isClaim }) => json.length + (isClaim ? CLAIM_BYTES : 0),
       sendBatch: (call, requests, batch) => this.#sendBatch(call, requests, batch),
     })
   }
@@ -62,7 +77,11 @@ export class Writes {
   }
 
   send(call: Call, request: string): Promise<CommitResponse> {
-    return this.#batches.send(call, request)
+    return this.#batches.send(call, { json: request, isClaim: false })
+  }
+
+  sendClaim(call: Call, request: string): Promise<CommitResponse> {
+    return this.#batches.send(call, { json: request, isClaim: true })
   }
 
   /** Commits inside the application's transaction, which then holds the lock until it ends. */
@@ -82,21 +101,25 @@ export class Writes {
 
   /** Applies all rows that were staged by transactions that committed before this call. */
   async drain(call: Call): Promise<void> {
-    await this.send(call, NO_REQUEST)
+    await this.#batches.send(call, NO_REQUEST)
   }
 
   /** Removes expired leases and entries. */
   async expireDue(call: Call): Promise<void> {
-    await this.send(call, NO_REQUEST)
+    await this.#batches.send(call, NO_REQUEST)
   }
 
   async #sendBatch(
     call: Call,
-    requests: readonly string[],
+    requests: readonly Request[],
     batch: Batch,
   ): Promise<readonly CommitResponse[] | Postponed> {
-    const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5)::text as result`
-    const json = `[${requests.filter((request) => request !== NO_REQUEST).join(',')}]`
+    const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5, $6)::text as result`
+    const sent = requests.filter((request) => request !== NO_REQUEST)
+    const json = `[${sent.map((request) => request.json).join(',')}]`
+    // Claims that move nothing need no record, unless it must stop a delayed copy of this batch or of an earlier one.
+    const mustRecord = this.#mayHaveStrayBatch || sent.some(({ isClaim }) => !isClaim)
+    if (sent.length > 0) this.#mayHaveStrayBatch = true
     const number = ++this.#batchNumber
     for (let upTo: number | null = null; ; ) {
       const waitsMs = batch.calls.map(lockWaitMs).filter((ms) => ms > 0)
@@ -104,11 +127,17 @@ export class Writes {
       // Abandoning the statement would not end it, and the next batch would wait beside it on another connection.
       batch.keepFor(waitMs)
       const values: unknown[] = [this.#client, number, json, waitMs, upTo]
-      const [row] = await this.#connections.query(call, { text, values, hasEffect: true })
+      const [row] = await this.#connections.query(call, {
+        text,
+        values: [...values, mustRecord],
+        resentValues: [...values, true],
+        hasEffect: true,
+      })
       const result: Submitted = JSON.parse(row!.result as string)
       this.#warnOf(result)
       this.#blockedCount = 'holder' in result ? this.#blockedCount + 1 : 0
       if ('answers' in result) {
+        if (sent.length > 0) this.#mayHaveStrayBatch = false
         let next = 0
         return requests.map((request) => (request === NO_REQUEST ? {} : result.answers[next++]!))
       }

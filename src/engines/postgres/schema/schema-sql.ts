@@ -1,6 +1,7 @@
 import { clientsSql } from './clients.ts'
 import { commitFunctionSql } from './commit-function.ts'
 import { idempotencyNameSql } from './idempotency-name.ts'
+import { rangeFunctionSql } from './range-function.ts'
 import { tablesSql } from './tables.ts'
 import { timelineSql } from './timeline.ts'
 
@@ -24,5 +25,6 @@ ${idempotencyNameSql(schema)}
 ${timelineSql(schema, name)}
 ${clientsSql(schema, name)}
 ${commitFunctionSql(schema, name)}
+${rangeFunctionSql(schema)}
 comment on function ${schema}.commit is '${REVISION}';
 `

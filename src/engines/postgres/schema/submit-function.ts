@@ -1,3 +1,4 @@
+import { movedRowsSql } from './claim.ts'
 import { FORBID_PREPARE_SQL, lockKeySql } from './lock-function.ts'
 import { PLAN_SETTINGS } from './plan-settings.ts'
 import { requestDrainSql } from './staging.ts'
@@ -9,13 +10,15 @@ export const submitFunctionSql = (schema: string, name: string): string => `
 --   backlog  Part of a long backlog was drained, and the batch was not applied. Call again with this value as up_to.
 --   answers  The batch was applied.
 -- client_id is null inside an application's transaction.
-create or replace function ${schema}.submit(client_id uuid, batch_number bigint, batch jsonb, wait_ms int, up_to bigint)
+create or replace function ${schema}.submit(
+  client_id uuid, batch_number bigint, batch jsonb, wait_ms int, up_to bigint, must_record boolean default true)
 returns jsonb language plpgsql
 ${PLAN_SETTINGS}
 as $function$
 declare
   holder constant text := ${schema}.acquire_lock(wait_ms);
   result jsonb := '{}';
+  answers jsonb;
 begin
   if holder is not null then return jsonb_build_object('holder', holder); end if;
   if client_id is null then ${FORBID_PREPARE_SQL} end if;
@@ -28,7 +31,8 @@ begin
   end if;
   if not result ? 'backlog' then
     result := result || jsonb_build_object('answers',
-      case when up_to is not null and batch = '[]' then '[]' else ${schema}.apply(client_id, batch_number, batch) end);
+      case when up_to is not null and batch = '[]' then '[]' else ${schema}.apply(client_id, batch_number, batch, must_record) end);
+    ${movedRowsSql(schema)}
   end if;
   -- Expiry may have removed the drain request of a row that remains.
   if exists (select from ${schema}.staged where id > 0) then ${requestDrainSql(schema)} end if;

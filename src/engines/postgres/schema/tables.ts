@@ -1,3 +1,8 @@
+import { limits } from '../../../ports/key-value/limits.ts'
+
+/** An upper bound for a range that has none, so that one cached plan serves both kinds. */
+export const AFTER_ALL_KEYS = `decode(repeat('ff', ${limits.keyBytesMax + 1}), 'hex')`
+
 /** The tables and indexes of the store. `schema` is a quoted identifier. */
 export const tablesSql = (schema: string, format: number): string => `
 create table if not exists ${schema}.state (

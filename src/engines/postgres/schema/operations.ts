@@ -1,0 +1,112 @@
+// Fragments of `apply` that evaluate the commit in its variable `request`. A statement for many rows takes longer to start
+// than a statement for one, so short lists are handled row by row.
+
+const SET_BASED_COMPARISONS_MIN = 3
+const SET_BASED_OPERATIONS_MIN = 6
+
+/** Sets `holds` and `found_versions`. */
+export const compareSql = (schema: string): string => `
+    holds := true;
+    found_versions := '{}';
+    parts := request->'compare';
+    if jsonb_array_length(parts) >= ${SET_BASED_COMPARISONS_MIN} then
+      select array_agg(version), bool_and(version = expected) into found_versions, holds from (
+        select (comparison->1)::bigint as expected,
+          coalesce((select version from ${schema}.entry where key = decode(comparison->>0, 'base64')), 0) as version
+        from jsonb_array_elements(parts) as comparison offset 0
+      ) as compared;
+    else
+      for i in 0 .. jsonb_array_length(parts) - 1 loop
+        part_key := decode(parts->i->>0, 'base64');
+        select version into part_version from ${schema}.entry where key = part_key;
+        part_version := coalesce(part_version, 0);
+        found_versions := array_append(found_versions, part_version);
+        holds := holds and part_version = (parts->i->1)::bigint;
+      end loop;
+    end if;
+    parts := coalesce(request->'ranges', '[]');
+    for i in 0 .. jsonb_array_length(parts) - 1 loop
+      exit when not holds;
+      part := parts->i;
+      -- One row more than expected is enough to detect a change, however long the range has become.
+      select count(*) = jsonb_array_length(part->2) and coalesce(bool_and((key, version) in (
+          select decode(row->>0, 'base64'), (row->>1)::bigint from jsonb_array_elements(part->2) as row
+        )), true)
+        into holds from (
+          select key, version from ${schema}.entry
+            where key >= decode(part->>0, 'base64') and key < coalesce(
+              decode(part->>1, 'base64'), (select key || decode('00', 'hex') from ${schema}.entry order by entry.key desc limit 1))
+            limit jsonb_array_length(part->2) + 1
+        ) as present;
+    end loop;`
+
+/** Applies the operations as the commit `at_commit`, and sets `result`. */
+export const operationsSql = (schema: string): string => `
+      parts := request->'operations';
+      has_numbers := parts @? '$[*].count';
+      if jsonb_array_length(parts) >= ${SET_BASED_OPERATIONS_MIN} and not has_numbers then
+        ${setBasedSql(schema)}
+      else
+        ${rowByRowSql(schema)}
+      end if;
+      result := jsonb_build_object('committed', true, 'version', at_commit, 'existed', existed);
+      if has_numbers then result := result || jsonb_build_object('numbers', numbers); end if;`
+
+const OVERWRITE = `on conflict (key) do update
+  set value = excluded.value, version = excluded.version, due = excluded.due, lease = excluded.lease`
+
+/** The operations of a commit have distinct keys, so their order matters only in the feed. A null value is a deletion. */
+const setBasedSql = (schema: string): string => `
+        with operation as materialized (
+          select ordinal, decode(item->>'key', 'base64') as key, decode(item->>'value', 'base64') as value,
+            (item->>'ttl')::float8 as ttl_ms, (item->>'lease')::bigint as lease
+          from jsonb_array_elements(parts) with ordinality as each (item, ordinal)
+        ), deleted as (
+          delete from ${schema}.entry where key = any(array(select key from operation where value is null)) returning key
+        ), written as (
+          insert into ${schema}.entry
+            select key, value, at_commit, (select clock_timestamp()) + ttl_ms * interval '1 millisecond', lease
+            from operation where value is not null
+            ${OVERWRITE} returning key, xmax <> 0 as is_update
+        ), outcome as materialized (
+          select key, value, key in (select key from deleted union all select key from written where is_update) as was_present
+          from operation
+        ), feed as (
+          insert into ${schema}.change
+            select at_commit, row_number() over (), key, value from outcome where was_present or value is not null
+        )
+        select array(select was_present from outcome) into existed;`
+
+const rowByRowSql = (schema: string): string => `
+        place := 0;
+        existed := '{}';
+        numbers := '{}';
+        for i in 0 .. jsonb_array_length(parts) - 1 loop
+          part := parts->i;
+          part_key := decode(part->>'key', 'base64');
+          number := 0;
+          if part->>'kind' = 'delete' then
+            delete from ${schema}.entry where key = part_key;
+            there := found;
+            if there then
+              place := place + 1;
+              changes := array_append(changes, (at_commit, place, part_key, null)::${schema}.change);
+            end if;
+          else
+            part_value := decode(part->>'value', 'base64');
+            if part->>'kind' = 'append' then
+              insert into ${schema}.sequence values (part_key, (part->>'count')::bigint)
+                on conflict (key) do update set last = sequence.last + excluded.last returning last into number;
+              part_key := part_key || convert_to(lpad(number::text, 16, '0'), 'utf8');
+            end if;
+            place := place + 1;
+            part_due := clock_timestamp() + (part->>'ttl')::float8 * interval '1 millisecond';
+            lease_id := part->>'lease';
+            -- xmax is set if the row existed, because the update has locked it.
+            insert into ${schema}.entry values (part_key, part_value, at_commit, part_due, lease_id)
+              ${OVERWRITE} returning number = 0 and xmax <> 0 into there;
+            changes := array_append(changes, (at_commit, place, part_key, part_value)::${schema}.change);
+          end if;
+          existed := array_append(existed, there);
+          numbers := array_append(numbers, number);
+        end loop;`
