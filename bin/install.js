@@ -1,18 +1,19 @@
 // Installs what package-lock.json asks for and node_modules lacks. Plain JavaScript for any Node from 20 on.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, relative } from 'node:path'
 import { root } from './paths.js'
 
 /** Where npm notes what it installed. */
 const INSTALLED = 'node_modules/.package-lock.json'
 
-/** Installs what is missing; output goes to stderr. Ends the process with a message when that fails. */
-export function ensureInstalled() {
-  const missing = missingPackages()
+/** Installs what the package in `directory` lacks; output goes to stderr. Ends the process with a message when that fails. */
+export function ensureInstalled(directory = root) {
+  const missing = missingPackages(directory)
   if (missing.length === 0) return
-  const fresh = !existsSync(join(root, INSTALLED))
-  const what = fresh ? 'the packages of package-lock.json' : `what is missing: ${summary(missing)}`
+  const fresh = !existsSync(join(directory, INSTALLED))
+  const lockFile = relative(root, join(directory, 'package-lock.json'))
+  const what = fresh ? `the packages of ${lockFile}` : `what is missing: ${summary(missing)}`
   process.stderr.write(`dure: installing ${what} …\n`)
   // `npm ci` empties node_modules first: never under a cluster that may be running from it.
   const command = fresh ? ['ci'] : ['install', '--no-save']
@@ -30,7 +31,7 @@ export function ensureInstalled() {
     ],
     // Under `npm install --global` npm tells its children to install globally, too.
     {
-      cwd: root,
+      cwd: directory,
       stdio: ['ignore', 'ignore', 2],
       shell,
       env: { ...process.env, npm_config_global: undefined },
@@ -39,22 +40,22 @@ export function ensureInstalled() {
   if (result.status !== 0) {
     const found = result.error?.message ?? `npm ended with ${result.signal ?? `exit code ${result.status}`}`
     fail(
-      `the packages could not be installed: ${found}. Run \`npm ci\` in ${root} to see why, then try again.`,
+      `the packages could not be installed: ${found}. Run \`npm ci\` in ${directory} to see why, then try again.`,
     )
   }
-  const still = missingPackages()
+  const still = missingPackages(directory)
   if (still.length > 0) {
     fail(
-      `npm finished, but ${summary(still)} did not arrive. Remove ${join(root, 'node_modules')} and run \`npm ci\`.`,
+      `npm finished, but ${summary(still)} did not arrive. Remove ${join(directory, 'node_modules')} and run \`npm ci\`.`,
     )
   }
 }
 
 /** Names in package-lock.json that this platform needs and node_modules does not hold in that version. */
-function missingPackages() {
-  const wanted = packagesOf(join(root, 'package-lock.json'))
+function missingPackages(directory) {
+  const wanted = packagesOf(join(directory, 'package-lock.json'))
   if (wanted === undefined) return []
-  const found = packagesOf(join(root, INSTALLED)) ?? {}
+  const found = packagesOf(join(directory, INSTALLED)) ?? {}
   const missing = []
   for (const [path, entry] of Object.entries(wanted)) {
     if (!path.startsWith('node_modules/') || entry.peer || !suits(entry)) continue
@@ -62,7 +63,7 @@ function missingPackages() {
     if (entry.optional && !/\/node-(bin-)?(linux|darwin|win)-/.test(path)) continue
     if (
       (!entry.link && found[path]?.version !== entry.version) ||
-      !existsSync(join(root, path, 'package.json'))
+      !existsSync(join(directory, path, 'package.json'))
     ) {
       missing.push(path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length))
     }

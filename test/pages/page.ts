@@ -11,9 +11,9 @@ const importSources = new URL('../promises/programs/import-sources.ts', import.m
 
 export const readPage = (path: string): Promise<string> => readFile(join(root, path), 'utf8')
 
-/** The Markdown files in a folder and below it, relative to the root. */
+/** The Markdown files in a folder and below it, relative to the root. docs/source holds a template of the site, not pages. */
 export const listPages = (folder: string): string[] =>
-  globSync(`${folder}/**/*.md`, { cwd: root, exclude: ['**/node_modules'] })
+  globSync(`${folder}/**/*.md`, { cwd: root, exclude: ['**/node_modules', 'docs/source'] })
     .map((path) => path.replaceAll('\\', '/'))
     .toSorted()
 

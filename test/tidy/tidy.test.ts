@@ -10,6 +10,7 @@ import { checkCycles } from './rules/cycles.ts'
 import { checkDeadFiles, checkUnusedExports } from './rules/dead-code.ts'
 import { checkForbiddenCalls } from './rules/forbidden-calls.ts'
 import { checkImports } from './rules/imports.ts'
+import { checkLinks } from './rules/links.ts'
 import { checkOldestNode } from './rules/oldest-node.ts'
 import { checkBarrels, checkDefaultExports, checkLength, checkOnly } from './rules/shape.ts'
 import { checkWords, type TextFile } from './rules/words.ts'
@@ -48,6 +49,10 @@ test.for([
 
 test('the project speaks of itself alone', () => {
   expect(checkWords(textFiles())).toEqual([])
+})
+
+test('every link in a Markdown file leads to a file or a heading', () => {
+  expect(checkLinks(textFiles(), (path) => existsSync(join(root, path)))).toEqual([])
 })
 
 /** What git tracks or would track, but for golden files taken from elsewhere and the rules that name the words. */

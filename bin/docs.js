@@ -1,0 +1,21 @@
+// `npm run docs [-- build]`: serves or builds the documentation site. Its tools are a separate package in docs/, installed on first use,
+// so that `npm start` and `npm test` do not wait for them. Plain JavaScript for any Node from 20 on.
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { ensureInstalled } from './install.js'
+import { root } from './paths.js'
+
+const docs = join(root, 'docs')
+const args = process.argv.slice(2)
+const command = args[0] === undefined || args[0].startsWith('-') ? 'dev' : args.shift()
+if (command !== 'dev' && command !== 'build') {
+  process.stderr.write(`dure: unknown command '${command}'. Use \`npm run docs\` or \`npm run docs -- build\`.\n`)
+  process.exit(64)
+}
+
+ensureInstalled(docs)
+// From the root, esbuild would read the root's tsconfig.json, whose target it does not know.
+process.chdir(docs)
+const vitepress = join(docs, 'node_modules/vitepress/bin/vitepress.js')
+process.argv.splice(1, process.argv.length, vitepress, command, docs, ...args)
+await import(pathToFileURL(vitepress).href)

@@ -1,0 +1,74 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { type DefaultTheme, defineConfig } from 'vitepress'
+import { type Entry, readContents } from './contents.ts'
+import { githubMarkdown } from './github-markdown.ts'
+import { llmsText } from './llms.ts'
+import { resolveLink, slugify } from './markdown-links.ts'
+import { pageOf, root } from './source-pages.ts'
+
+const { version, description } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const sections = readContents()
+
+const linkTo = (path: string): string => `/${pageOf(resolveLink('docs/README.md', path)!.path)}`
+
+const sidebarItem = ({ label, path, children }: Entry): DefaultTheme.SidebarItem => ({
+  text: label.replaceAll('`', ''),
+  ...(path !== undefined && { link: linkTo(path) }),
+  ...(children.length > 0 && { collapsed: true, items: children.map(sidebarItem) }),
+})
+
+export default defineConfig({
+  title: 'Dure',
+  description,
+  head: [['link', { rel: 'icon', type: 'image/svg+xml', href: '/logo.svg' }]],
+  // Pages link to the local cluster of `npm start`.
+  ignoreDeadLinks: [/^http:\/\/(localhost|127\.0\.0\.1)/],
+  metaChunk: true,
+  markdown: {
+    anchor: { slugify },
+    // Braces are text, as on GitHub.
+    attrs: { disable: true },
+    languageAlias: { edn: 'clojure', service: 'ini' },
+    theme: { light: 'github-light-default', dark: 'github-dark-default' },
+    config: githubMarkdown,
+  },
+  transformPageData(page) {
+    if (page.relativePath.startsWith('source/')) Object.assign(page.frontmatter, { prev: false, next: false })
+  },
+  vite: {
+    plugins: [llmsText(description)],
+    server: { host: '127.0.0.1' },
+    // The search index is one large chunk, which loads when the search opens.
+    build: { chunkSizeWarningLimit: 2_000 },
+  },
+  themeConfig: {
+    logo: { src: '/logo.svg', alt: '' },
+    nav: [
+      { text: 'Get started', link: linkTo(sections[0]!.entries[0]!.path!) },
+      { text: 'API', link: '/api' },
+      { text: 'All pages', link: '/README' },
+      { text: 'Examples', link: linkTo('../examples') },
+      { text: `v${version}`, link: linkTo('../CHANGELOG.md') },
+    ],
+    sidebar: sections.map(({ title, entries }, index) => ({
+      text: title,
+      // The section of the current page opens by itself.
+      collapsed: index > 1,
+      items: entries.map(sidebarItem),
+    })),
+    outline: [2, 3],
+    search: { provider: 'local', options: {
+        detailedView: true,
+        miniSearch: {
+          searchOptions: {
+            // Guides rank above pages that only mention a term. VitePress sends this function to the browser as text.
+            boostDocument: (id) =>
+              /^\/(README|decisions\/|benchmarks|mutants|proof|verify|famous-failures|reference\/cli)/.test(id) ? 0.4 : 1,
+          },
+        },
+      },
+    },
+    footer: { message: 'Apache-2.0 · <a href="/llms.txt" target="_self">llms.txt</a>' },
+  },
+})
