@@ -9,7 +9,9 @@ const docs = join(root, 'docs')
 const args = process.argv.slice(2)
 const command = args[0] === undefined || args[0].startsWith('-') ? 'dev' : args.shift()
 if (command !== 'dev' && command !== 'build') {
-  process.stderr.write(`dure: unknown command '${command}'. Use \`npm run docs\` or \`npm run docs -- build\`.\n`)
+  process.stderr.write(
+    `dure: unknown command '${command}'. Use \`npm run docs\` or \`npm run docs -- build\`.\n`,
+  )
   process.exit(64)
 }
 

@@ -58,13 +58,19 @@ export default defineConfig({
       items: entries.map(sidebarItem),
     })),
     outline: [2, 3],
-    search: { provider: 'local', options: {
+    search: {
+      provider: 'local',
+      options: {
         detailedView: true,
         miniSearch: {
           searchOptions: {
             // Guides rank above pages that only mention a term. VitePress sends this function to the browser as text.
             boostDocument: (id) =>
-              /^\/(README|decisions\/|benchmarks|mutants|proof|verify|famous-failures|reference\/cli)/.test(id) ? 0.4 : 1,
+              /^\/(README|decisions\/|benchmarks|mutants|proof|verify|famous-failures|reference\/cli)/.test(
+                id,
+              )
+                ? 0.4
+                : 1,
           },
         },
       },

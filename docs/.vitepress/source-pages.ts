@@ -33,7 +33,9 @@ export const originOf = (page: string): string =>
 /** Every file and folder that can be reached by links from the pages, except the pages themselves and images. */
 export function linkedFiles(): string[] {
   const entries = readContents().flatMap(({ entries }) => entries.flatMap((each) => [each, ...each.children]))
-  const listed = entries.flatMap(({ path }) => (path ? fileOf(resolveLink('docs/README.md', path)!.path) : []))
+  const listed = entries.flatMap(({ path }) =>
+    path ? fileOf(resolveLink('docs/README.md', path)!.path) : [],
+  )
   // A Set visits the items that are added while it is iterated.
   const found = new Set(['docs/index.md', ...listed])
   for (const file of found) {

@@ -17,6 +17,8 @@ test('code is not read as a link', () => {
 test('a missing file and a missing heading are reported with their lines', () => {
   expect(check('```\n```\n[`a`](jobs.md)\n[b](../jobs.md#backoff)')).toEqual([
     'docs/a/page.md:3 links to jobs.md, but docs/a/jobs.md does not exist',
-    expect.stringContaining('docs/a/page.md:4 links to ../jobs.md#backoff, but that page has no such heading'),
+    expect.stringContaining(
+      'docs/a/page.md:4 links to ../jobs.md#backoff, but that page has no such heading',
+    ),
   ])
 })

@@ -1,0 +1,105 @@
+import type { Command, Option } from 'commander'
+import type { CommandContext } from '../../src/cli/command-context.ts'
+import { createProgram } from '../../src/cli/program.ts'
+import { usage as nodeUsage } from '../../src/server/process/node-arguments.ts'
+
+const INTRODUCTION = `# Command-line reference
+
+<!-- Generated from the program's help. Regenerate it with: npm test -- test/pages/cli-page -u -->
+
+Run \`npx dure\` in a project that has installed Dure, or in a clone. \`dure COMMAND --help\` prints the same information as this page. Data goes to
+stdout, and messages go to stderr. [Error codes](errors.md) gives the exit code of each error.`
+
+/** docs/reference/cli.md: every command, with its examples and options. */
+export function renderCliPage(): string {
+  const plain = (_tone: unknown, text: string): string => text
+  // Describing a command uses nothing else of the context.
+  const context = { shell: { stdout: {} }, styles: { stderr: plain } } as unknown as CommandContext
+  const program = createProgram(context, '0.0.0', [])
+  const { before, after } = helpTexts(program)
+  const groups = Map.groupBy(subcommands(program), (command) => command.helpGroup().replace(/:$/, ''))
+  const parts = [
+    INTRODUCTION,
+    fenced(before),
+    '## Global options',
+    optionTable(program),
+    fenced(after),
+    ...[...groups].flatMap(([title, commands]) => [`## ${title}`, ...commands.flatMap(describe)]),
+  ]
+  return `${parts.filter((part) => part !== '').join('\n\n')}\n`
+}
+
+const subcommands = (command: Command): Command[] =>
+  command
+    .createHelp()
+    .visibleCommands(command)
+    .filter((each) => each.name() !== 'help')
+
+const pathOf = (command: Command): string[] =>
+  command.parent === null ? [command.name()] : [...pathOf(command.parent), command.name()]
+
+function describe(command: Command): string[] {
+  const path = pathOf(command)
+  const heading = `${path.length === 2 ? '###' : '####'} \`${path.join(' ')}\``
+  // The node process parses its own arguments.
+  if (path.join(' ') === 'dure node') return [heading, fenced(nodeUsage)]
+  const { before, after } = helpTexts(command)
+  const usage = `${path.join(' ')} ${command.usage()}`.replace(
+    ' [options]',
+    command.options.length > 0 ? '$&' : '',
+  )
+  const described = command.registeredArguments.filter(({ description }) => description !== '')
+  return [
+    heading,
+    sentence(command.description()),
+    `Usage: \`${usage}\``,
+    fenced(before),
+    table(
+      'Argument',
+      described.map((each) => [each.name(), command.createHelp().argumentDescription(each)]),
+    ),
+    optionTable(command),
+    fenced(after),
+    ...subcommands(command).flatMap(describe),
+  ]
+}
+
+/** The text around the generated part of the help: examples before it, and notes after it. */
+function helpTexts(command: Command): { readonly before: string; readonly after: string } {
+  let output = ''
+  command.configureOutput({ writeOut: (text) => (output += text) }).outputHelp()
+  const [before = '', after = ''] = output.split(command.helpInformation())
+  return { before: before.replace(/^ {2}/gm, ''), after }
+}
+
+function optionTable(command: Command): string {
+  const help = command.createHelp()
+  const row = (option: Option): [string, string] => [option.flags, help.optionDescription(option)]
+  return table('Option', command.options.filter(({ hidden }) => !hidden).map(row))
+}
+
+function table(title: string, rows: readonly (readonly [name: string, description: string])[]): string {
+  if (rows.length === 0) return ''
+  const lines = rows.map(([name, text]) =>
+    [`\`${name}\``, escaped(text)].map((cell) => cell.replaceAll('|', '\\|')),
+  )
+  return [[title, 'Description'], ['---', '---'], ...lines]
+    .map((cells) => `| ${cells.join(' | ')} |`)
+    .join('\n')
+}
+
+/** Help is plain text, apart from code in backticks. Flags become code too. */
+const escaped = (text: string): string =>
+  text
+    .replace(/\s+/g, ' ')
+    .replace(/`[^`]*`|(?<![\w-])--[a-z][a-z-]*|[<*]/g, (found) =>
+      found.startsWith('`') ? found : found.startsWith('--') ? `\`${found}\`` : `\\${found}`,
+    )
+
+const sentence = (text: string): string =>
+  escaped(text)
+    .replace(/^[a-z]/, (first) => first.toUpperCase())
+    .replace(/[^.]$/, '$&.')
+
+const fenced = (text: string): string =>
+  text.trim() === '' ? '' : `\`\`\`text\n${text.replace(/^\n+|\s+$/g, '')}\n\`\`\``
