@@ -82,7 +82,9 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array | undefined {
   let length = prefix.length
   while (length > 0 && prefix[length - 1] === 0xff) length--
   if (length === 0) return undefined
-  const end = prefix.slice(0, length)
+  // `slice` would return a view of a Buffer, and the increment would change the argument.
+  const end =
+    length > IN_HEAP_BYTES_MAX ? new Uint8Array(prefix.subarray(0, length)) : smallCopy(prefix, 0, length)
   end[length - 1]!++
   return end
 }

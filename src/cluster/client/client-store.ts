@@ -1,5 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { GroupId } from '../../foundation/ids.ts'
+import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
+import { claimOptimistically } from '../../ports/key-value/claim-rows.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
@@ -22,7 +24,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
-import { validateRange } from '../../ports/key-value/validation.ts'
+import { validateClaim, validateRange } from '../../ports/key-value/validation.ts'
 import type { Watch } from '../../ports/key-value/watch.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { PARTITIONS_VERSION, SHARED_LEASES_VERSION } from '../wire/protocol-version.ts'
@@ -31,6 +33,7 @@ import { plainLevel } from './consistency-requirements.ts'
 import { readCursor } from './cursor-string.ts'
 import { GroupStore } from './group-store.ts'
 import { FIRST_GROUP } from './group-suffix.ts'
+import { isRefusal } from './is-refusal.ts'
 import type { ManualLeases } from './manual-leases.ts'
 import { CrossPartitionCommit, type KeyLocator } from './partitions/cross-partition-commit.ts'
 import { IntentResolver } from './partitions/intent-resolver.ts'
@@ -139,6 +142,16 @@ export class ClientStore implements KeyValueStore {
         return this.#spanning.run(transaction, this.#locator, options)
       },
     )
+  }
+
+  /** The first group applies a claim natively. Any other claim is emulated with `range` and `commit`; see DESIGN.md. */
+  async claim(request: ClaimRequest, options: CallOptions = {}): Promise<ClaimResult> {
+    validateClaim(request, options)
+    const isSplit = request.selections.some(({ sources }) =>
+      sources.some(({ prefix }) => !this.prefersSharedCalls(prefix)),
+    )
+    const result = isSplit ? undefined : await this.#first.claims.send(request, options)
+    return result ?? claimOptimistically(this, request, options)
   }
 
   range(range: KeyRange, options: RangeOptions = {}): AsyncGenerator<StoredRow, void, undefined> {
@@ -364,9 +377,6 @@ export class ClientStore implements KeyValueStore {
 }
 
 const firstOnly: ReadonlySet<GroupId> = new Set([FIRST_GROUP])
-
-const isRefusal = (error: unknown): boolean =>
-  error instanceof DureError && error.code === 'unsupported' && error.outcome === 'failed'
 
 const noCursorInPartitions = (name: string): DureError =>
   new DureError(

@@ -1,5 +1,6 @@
 import { text } from '../../foundation/bytes.ts'
 import { type GroupId, sessionId } from '../../foundation/ids.ts'
+import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
 import type {
   CommitResult,
   KeyRange,
@@ -18,6 +19,7 @@ import type { Consistency, ReadRequirements, Request, WriteRequirements } from '
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { PROTOCOL_VERSION_MIN } from '../wire/protocol-version.ts'
 import { ATTEMPT_MS_MAX, Call, type CallDependencies, type Done, unexpected } from './call.ts'
+import { claimWrite } from './claim-call.ts'
 import { completeWrite } from './complete-write.ts'
 import { contextOf } from './consistency-requirements.ts'
 import { requestCurrentPosition } from './current-position.ts'
@@ -175,6 +177,11 @@ export class Client {
         else commitWithoutSession(call, transaction)
       },
     )
+  }
+
+  claim(request: ClaimRequest, timeoutMs: number, done: Done<ClaimResult>): void {
+    const call = new Call(this.#dependencies, timeoutMs, done)
+    this.#writes.send(call, claimWrite(call, request))
   }
 
   /** Never sent again when it may have happened: it would count twice. */

@@ -23,6 +23,11 @@ export class ClusterProtocol {
     this.#run = run
   }
 
+  /** Whether an earlier call has found this version. Sends no request. */
+  hasReached(version: number): boolean {
+    return this.#inUse >= version
+  }
+
   /** As `reaches`, but never says no from memory. */
   reachesNow(version: number, options: CallOptions): Promise<boolean> {
     this.#retryAtMs = Number.NEGATIVE_INFINITY

@@ -82,6 +82,8 @@ export function completeRefusedWrite(
       return call.fail(new DureError('invalid', result.message))
     case 'committed':
     case 'comparison-failed':
+    case 'claimed':
+    case 'claim-applied':
     case 'session-opened':
     case 'lease-granted':
     case 'leases-kept':

@@ -41,7 +41,7 @@ import {
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { CommandOperation } from '../wire/command/command.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
-import { SESSIONS_VERSION } from '../wire/protocol-version.ts'
+import { CLAIMS_VERSION, SESSIONS_VERSION } from '../wire/protocol-version.ts'
 import type { Done } from './call.ts'
 import type { AcknowledgedTransaction, Client, ClientTransaction } from './client.ts'
 import { ClientLeases } from './client-leases.ts'
@@ -55,7 +55,9 @@ import {
   writeRequirements,
 } from './consistency-requirements.ts'
 import { cursorOf, positionOf } from './cursor-string.ts'
+import { refusedByOldNode } from './is-refusal.ts'
 import { ManualLeases } from './manual-leases.ts'
+import { NativeClaims } from './native-claims.ts'
 import { lockedKeyIn } from './partitions/locked-key.ts'
 import type { ResolveRequest } from './partitions/resolve-request.ts'
 import type { SnapshotReadRequest, SnapshotReadResponse } from './partitions/snapshot-read-request.ts'
@@ -94,6 +96,7 @@ export interface PartitionSupport {
 export class GroupStore implements KeyValueStore {
   readonly guarantees: Guarantees
   readonly manualLeases: ManualLeases
+  readonly claims: NativeClaims
   readonly #leases: ClientLeases
   readonly #protocol: ClusterProtocol
   readonly #runtime: Runtime
@@ -123,6 +126,7 @@ export class GroupStore implements KeyValueStore {
     this.#leases = partition ? partition.first.#leases : new ClientLeases(runtime, client, this.#run)
     this.manualLeases = new ManualLeases(client, this.#run, this.#leases)
     this.#protocol = new ClusterProtocol(runtime, client, this.#run)
+    this.claims = new NativeClaims(client, this.#run, this.#protocol)
   }
 
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<Stored> {
@@ -212,9 +216,12 @@ export class GroupStore implements KeyValueStore {
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
         ? readToTheEnd
         : readRange
+    // Only truncation is worth a request for the protocol version.
+    if (options.valueBytesMax !== undefined) await this.#protocol.reaches(CLAIMS_VERSION, options)
+    const sendsHints = this.#protocol.hasReached(CLAIMS_VERSION)
     const level = this.#usualLevel
     try {
-      const paged = { ...this.#atLevel(options), ...part }
+      const paged = { ...this.#atLevel(options), ...part, sendsHints }
       yield* read(this.#client, this.#run, range, paged, this.#isOld(options))
     } catch (error) {
       // It was refused before its first row.
@@ -488,11 +495,3 @@ interface OpenCall extends Indexed {
 
 const hasLease = (operation: Operation): boolean =>
   operation.kind !== 'delete' && operation.lease !== undefined
-
-/** Dure 0.1.0 takes for damaged what it does not know. */
-function refusedByOldNode(error: unknown): never {
-  if (!(error instanceof DureError) || error.code !== 'protocol') throw error
-  const message =
-    'the cluster runs a version of Dure that cannot compare ranges, as transactions over lists and locks with `waitMs: 0` do, or cannot append: update its nodes'
-  throw new DureError('unsupported', message, { cause: error })
-}

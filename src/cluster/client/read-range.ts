@@ -15,7 +15,11 @@ export interface PartOptions {
   readonly views?: OpenViews | undefined
 }
 
-type PagedOptions = RangeOptions & PartOptions
+type PagedOptions = RangeOptions &
+  PartOptions & {
+    /** Whether all nodes understand `valueBytesMax` and `isLastPage` in a request. */
+    readonly sendsHints?: boolean
+  }
 
 /** Options of a read as it is sent. */
 export type LevelOptions<Options extends ReadOptions> = Omit<Options, 'consistency'> & {
@@ -34,7 +38,15 @@ export async function* readRange(
   options: LevelOptions<PagedOptions>,
   isOld: IsOld = isNeverOld,
 ): AsyncGenerator<StoredRow, void, undefined> {
-  const { signal, consistency, pageSize = PAGE_ROWS, reverse = false, views } = options
+  const {
+    signal,
+    consistency,
+    pageSize = PAGE_ROWS,
+    reverse = false,
+    views,
+    sendsHints,
+    valueBytesMax,
+  } = options
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
   let snapshot = 0
@@ -48,7 +60,13 @@ export async function* readRange(
     while (left > 0) {
       const limit = Math.min(left, pageSize, (snapshot === 0 && options.firstPageSize) || pageSize)
       const bounds = { from, to, limit, consistency, snapshot }
-      const request: PageRequest = { kind: 'range', ...bounds, ...(reverse && { reverse }) }
+      const request: PageRequest = {
+        kind: 'range',
+        ...bounds,
+        ...(reverse && { reverse }),
+        ...(sendsHints && valueBytesMax !== undefined && { valueBytesMax }),
+        ...(sendsHints && limit === left && { isLastPage: true }),
+      }
       const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
       snapshot = page.next === undefined ? 0 : page.snapshot
       // They come with the first page: nothing was handed over yet.

@@ -12,6 +12,7 @@
  * | 7 | keyspaces with a primary of their own |
  * | 8 | reads and writes in a session, causal reads, copies counted for one call, contexts of siblings; gossip; keyspaces split by a directory |
  * | 9 | a request that a node passes on names its user; leases in partitions, lists of one moment over partitions, beats for partitions that rest |
+ * | 10 | claims; range requests that truncate values or need no further page |
  *
  * A cluster uses one of them: every node writes into the log only what that version knows, because a command that one node
  * applies and another does not know makes two different tables. The version is raised by an entry of the log, once every
@@ -21,7 +22,7 @@
  * the data directory (`cluster/storage/identity/identity.ts`).
  */
 export const PROTOCOL_VERSION_MIN = 2
-export const PROTOCOL_VERSION_MAX = 9
+export const PROTOCOL_VERSION_MAX = 10
 /** The first with partitions. Groups that came with them begin with it. */
 export const PARTITIONS_VERSION = 6
 /** The first with `requirements` in reads and writes, and with gossip. */
@@ -30,3 +31,5 @@ export const SESSIONS_VERSION = 8
 export const FORWARDED_CALLER_VERSION = 9
 /** The first with leases in partitions, lists of one moment over partitions, and partitions that rest. */
 export const SHARED_LEASES_VERSION = 9
+/** The first with the claim command, and with `valueBytesMax` and `isLastPage` in range requests. */
+export const CLAIMS_VERSION = 10

@@ -1,4 +1,5 @@
 import type {
+  ClaimCommand,
   Command,
   CommandOperation,
   CommandResult,
@@ -6,7 +7,7 @@ import type {
 } from '../../cluster/wire/command/command.ts'
 import type { WireChange } from '../../cluster/wire/envelope/change-batch.ts'
 import { unreachable } from '../../foundation/assert.ts'
-import { text } from '../../foundation/bytes.ts'
+import { concatBytes, equalBytes, text } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 
@@ -73,6 +74,8 @@ export class ExpectedState {
   }
 
   step(index: number, command: Command, result: CommandResult, changes: readonly WireChange[]): void {
+    if (command.kind === 'claim' && result.kind === 'claimed' && result.version === index)
+      return this.#claim(index, command, result, changes)
     if (command.logTimeMs > this.logTimeMs) this.logTimeMs = command.logTimeMs
     const happened = command.kind === 'commit' && result.kind === 'committed' && result.version === index
     const all = happened ? this.#numbered(index, command, result) : []
@@ -93,6 +96,35 @@ export class ExpectedState {
   isLive(lease: LeaseId): boolean {
     const held = this.leases.get(lease)
     return held !== undefined && this.logTimeMs <= held.expiresAtMs
+  }
+
+  /** Checks a claim as the commit that moves the rows of its result. The conformance cases check which rows it chooses. */
+  #claim(
+    index: number,
+    command: ClaimCommand,
+    { version, selected }: Extract<CommandResult, { kind: 'claimed' }>,
+    changes: readonly WireChange[],
+  ): void {
+    const operations = selected.flatMap(({ rows }, at) =>
+      rows.flatMap(({ key, value }): CommandOperation[] => {
+        const source = command.selections[at]!.sources.find(({ prefix }) =>
+          equalBytes(prefix, key.subarray(0, prefix.length)),
+        )
+        if (source === undefined || this.rows.get(text(key))?.value !== text(value))
+          throw new UnexpectedStep(
+            `entry ${index} claimed ${text(key)}, which its sources do not have with that value`,
+          )
+        const moved = concatBytes([source.into, key.subarray(source.prefix.length)])
+        return [
+          { kind: 'delete', key },
+          { kind: 'put', key: moved, value: concatBytes([command.label, value]) },
+        ]
+      }),
+    )
+    const expired = new Set(changes.slice(0, changes.length - operations.length).map(({ key }) => text(key)))
+    const existed = operations.map(({ key }) => this.rows.has(text(key)) && !expired.has(text(key)))
+    const commit = { ...command, kind: 'commit', idempotencyKey: '', operations } as const
+    this.step(index, commit, { kind: 'committed', version, existed }, changes)
   }
 
   #remove(index: number, removed: readonly WireChange[], ending: LeaseId | undefined): void {
@@ -234,6 +266,7 @@ export class ExpectedState {
         this.#over.delete(lease)
         return
       }
+      case 'claim':
       case 'open-session':
       case 'end-session':
       case 'advance-time':

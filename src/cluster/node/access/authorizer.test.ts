@@ -16,6 +16,7 @@ import type {
 } from '../../wire/command/command.ts'
 import type { Request } from '../../wire/envelope/envelope.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
+import { claim, source } from '../state-machine/testing/machine.ts'
 import { Users } from '../state-machine/users.ts'
 import { Authorizer } from './authorizer.ts'
 
@@ -166,10 +167,27 @@ const requests: Readonly<Record<Request['kind'], readonly Case[]>> = {
 }
 
 const inSession = { session: sessionId(1), sequence: 1, lowWater: 1 }
+const claiming = (one: ReturnType<typeof source>, compared = key): Request =>
+  command(
+    claim({
+      ...inSession,
+      selections: [{ sources: [one], limit: 1 }],
+      comparisons: [{ key: compared, version: absent }],
+    }),
+  )
+const ownSource = source('accounts\0wait/', 'accounts\0run/')
 /** The same for what stands in the log. */
 const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], readonly Case[]>> = {
   commit: [
     ['of a user', commit([{ kind: 'put', key: userKey('reader'), value: utf8('{}') }]), ['administrator']],
+  ],
+  claim: [
+    ['within a keyspace', claiming(ownSource), writers],
+    ['from another keyspace', claiming(source('other\0', 'accounts\0')), ['administrator']],
+    ['into another keyspace', claiming(source('accounts\0', 'other\0')), ['administrator']],
+    ['comparing a key of another keyspace', claiming(ownSource, utf8('other\0a')), ['administrator']],
+    ['into the rows of sessions', claiming(source('accounts\0', '+session\0a')), ['administrator']],
+    ['into a range without an end', claiming({ ...ownSource, into: Uint8Array.of(0xff) }), ['administrator']],
   ],
   put: [['', commit([{ kind: 'put', key, value: utf8('1') }]), writers]],
   delete: [['', commit([{ kind: 'delete', key }]), writers]],

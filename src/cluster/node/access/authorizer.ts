@@ -235,7 +235,9 @@ export class Authorizer {
     switch (permission.kind) {
       case 'write':
         return (
-          this.#isBookkeeping(permission.key, user) ||
+          // The range of a claim may begin at a bookkeeping row and end anywhere.
+          ((permission.to === undefined || permission.append !== undefined) &&
+            this.#isBookkeeping(permission.key, user)) ||
           covers(roles, permission.key, permission.to, 'write') ||
           (permission.append !== undefined &&
             covers(roles, permission.key, permission.to, 'append') &&

@@ -1,9 +1,10 @@
 import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
+import { rangeOfSource } from '../../../ports/key-value/claim-rows.ts'
 import { DEPARTURES_NAME } from '../../../ports/key-value/node-removal.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeSnapshotReadRequest } from '../../client/partitions/snapshot-read-request.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
-import type { Command, CommitCommand } from '../../wire/command/command.ts'
+import type { ClaimCommand, Command, CommitCommand } from '../../wire/command/command.ts'
 import type { Request } from '../../wire/envelope/envelope.ts'
 import type { RequiredPermission } from './permission.ts'
 import {
@@ -74,6 +75,8 @@ export function permissionsForCommand(command: Command): readonly RequiredPermis
       return []
     case 'commit':
       return permissionsForCommit(command)
+    case 'claim':
+      return permissionsForClaim(command)
     case 'keep-leases':
       return command.leases.map((lease) => ({ kind: 'lease', lease }))
     case 'end-lease':
@@ -96,10 +99,31 @@ function permissionsForCommit({
       const appended = operation.kind === 'append' && { to: prefixEnd(key), append: operation }
       return permissionsToWrite(operation, own) ?? [{ kind: 'write', key, ...appended }]
     }),
-    // Whether one holds tells something of the row.
-    ...comparisons.flatMap(
-      (one): readonly RequiredPermission[] => permissionsToCompare(one) ?? [{ kind: 'read', key: one.key }],
-    ),
+    ...permissionsForComparisons(comparisons),
     ...ranges.map(({ from, to = END }): RequiredPermission => ({ kind: 'list', from, to })),
   ]
 }
+
+/** A claim may write any key of a source or its destination. Write access includes the right to read the moved values. */
+function permissionsForClaim({ selections, comparisons }: ClaimCommand): readonly RequiredPermission[] {
+  const ranges = selections
+    .flatMap(({ sources }) => sources)
+    .flatMap((source) => [rangeOfSource(source), rangeOfSource({ ...source, prefix: source.into })])
+  return [
+    ...ranges.map(
+      ({ from, to }): RequiredPermission =>
+        to === undefined
+          ? { kind: 'administer', what: 'claim a range that has no end' }
+          : { kind: 'write', key: from, to },
+    ),
+    ...permissionsForComparisons(comparisons),
+  ]
+}
+
+/** The outcome of a comparison reveals the version of the row. */
+const permissionsForComparisons = (
+  comparisons: CommitCommand['comparisons'],
+): readonly RequiredPermission[] =>
+  comparisons.flatMap(
+    (one): readonly RequiredPermission[] => permissionsToCompare(one) ?? [{ kind: 'read', key: one.key }],
+  )

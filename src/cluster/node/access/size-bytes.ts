@@ -1,4 +1,4 @@
-import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { ClaimedRow } from '../../../ports/key-value/claim.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 
 /** Of the keys and values in a request, about. */
@@ -23,7 +23,10 @@ export function responseBytes(response: Response): number {
     case 'value':
       return response.value?.length ?? 0
     case 'rows':
-      return response.rows.reduce((sum, row) => sum + rowBytes(row), 0)
+      return rowsBytes(response.rows)
+    case 'command':
+      if (response.result.kind !== 'claimed') return 0
+      return response.result.selected.reduce((sum, { rows }) => sum + rowsBytes(rows), 0)
     case 'json':
       return response.json.length
     default:
@@ -31,4 +34,5 @@ export function responseBytes(response: Response): number {
   }
 }
 
-const rowBytes = ({ key, value }: StoredRow): number => key.length + value.length
+const rowsBytes = (rows: readonly ClaimedRow[]): number =>
+  rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0)

@@ -113,6 +113,12 @@ function decryptCommandIds(command: Command, cipher: UserIdCipher, keys: UserKey
         operations: operations.map((one) => keys.scoped(one)),
       }
     }
+    case 'claim':
+      return {
+        ...command,
+        session: session(command.session),
+        comparisons: command.comparisons.map((one) => keys.scoped(one)),
+      }
     case 'grant-lease':
     case 'end-session':
       return { ...command, session: session(command.session) }

@@ -1,11 +1,15 @@
 import { assert } from '../../../foundation/assert.ts'
+import { bytesFrom, concatBytes } from '../../../foundation/bytes.ts'
 import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
+import type { ClaimSource } from '../../../ports/key-value/claim.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { ByteReader } from '../../wire/bytes/byte-reader.ts'
 import { ByteWriter } from '../../wire/bytes/byte-writer.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
+import type { ClaimCommand } from '../../wire/command/command.ts'
 import type { WireChange } from '../../wire/envelope/change-batch.ts'
 import { numbered } from './append-numbering.ts'
+import { type Move, sourcesOf } from './claim-selection.ts'
 
 /** An entry that changed something, and how. */
 export interface EntryChanges {
@@ -32,10 +36,18 @@ export interface Extra {
   readonly missed: readonly number[] | undefined
   /** For each operation, the number of an append, else 0; undefined when nothing was appended. */
   readonly numbers: readonly number[] | undefined
+  readonly moved: Moved | undefined
+}
+
+/** The rows that a claim moved. The log does not contain them, so the feed stores them. */
+export interface Moved {
+  readonly moves: readonly Move[]
+  readonly sources: readonly ClaimSource[]
 }
 
 /** The removed keys, then the numbers of the appends, of which there are as many as the command has, then the missed deletions. */
-export function encodeExtra({ removed, missed, numbers }: Extra): Uint8Array {
+export function encodeExtra({ removed, missed, numbers, moved }: Extra): Uint8Array {
+  if (moved !== undefined) return encodeMoves(removed, moved)
   if (removed.length === 0 && missed === undefined && numbers === undefined) return noExtra
   // Kept as long as the entry is, and most have one number: no larger than that needs.
   const writer = new ByteWriter(removed.length === 0 ? 24 : 256)
@@ -44,6 +56,38 @@ export function encodeExtra({ removed, missed, numbers }: Extra): Uint8Array {
   for (const number of numbers ?? []) if (number > 0) writer.varint(number)
   for (const operation of missed ?? []) writer.varint(operation)
   return writer.take()
+}
+
+/** The removed keys, then for each moved row the index of its source, the suffix of its key, and its value without the label. */
+function encodeMoves(removed: readonly Uint8Array[], { moves, sources }: Moved): Uint8Array {
+  // The feed retains the whole buffer, so it is allocated close to its final size.
+  let sizeBytes = 16
+  for (const key of removed) sizeBytes += 2 + key.length
+  for (const { key, value, source } of moves)
+    sizeBytes += 6 + key.length - sources[source]!.prefix.length + value.length
+  const writer = new ByteWriter(sizeBytes)
+  writer.varint(removed.length)
+  for (const key of removed) writer.bytes(key)
+  for (const { key, value, source } of moves) {
+    writer.varint(source)
+    writer.bytes(bytesFrom(key, sources[source]!.prefix.length))
+    writer.bytes(value)
+  }
+  return writer.take()
+}
+
+function decodeMoves(
+  reader: ByteReader,
+  command: ClaimCommand,
+  change: (key: Uint8Array, value: Uint8Array | undefined) => void,
+): void {
+  const sources = sourcesOf(command)
+  while (!reader.atEnd) {
+    const { prefix, into } = sources[reader.varint()]!
+    const suffix = reader.bytes()
+    change(concatBytes([prefix, suffix]), undefined)
+    change(concatBytes([into, suffix]), concatBytes([command.label, reader.bytes()]))
+  }
 }
 
 export function decodeChanges(
@@ -58,9 +102,10 @@ export function decodeChanges(
   }
   const reader = extra.length > 0 ? new ByteReader(extra, 'entry of the change feed') : undefined
   for (let left = reader?.count(1) ?? 0; left > 0; left--) change(reader!.bytes(), undefined)
-  if (command !== undefined) {
-    const decoded = decodeCommand(command)
-    assert(decoded.kind === 'commit', 'the feed keeps commits')
+  const decoded = command && decodeCommand(command)
+  if (decoded?.kind === 'claim') decodeMoves(reader!, decoded, change)
+  else if (decoded !== undefined) {
+    assert(decoded.kind === 'commit', 'the feed keeps commits and claims')
     const operations = decoded.operations.map((operation) =>
       operation.kind === 'append' ? numbered(operation, reader!.varint()) : operation,
     )

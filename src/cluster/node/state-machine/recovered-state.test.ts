@@ -7,7 +7,19 @@ import type { Command, CommandResult } from '../../wire/command/command.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import { space } from './row.ts'
 import type { StateMachineBounds } from './state-machine.ts'
-import { advance, append, commit, end, grant, keep, Machine, put, remove } from './testing/machine.ts'
+import {
+  advance,
+  append,
+  claim,
+  commit,
+  end,
+  grant,
+  keep,
+  Machine,
+  put,
+  remove,
+  source,
+} from './testing/machine.ts'
 
 /** Of the log, for the feed: some ten entries. */
 const LOG_BYTES_MAX = 1_500
@@ -59,6 +71,23 @@ const anyCommand = fc.oneof(
       idempotencyKey: fc.constantFrom('x', 'y'),
     })
     .map(commit),
+  {
+    weight: 2,
+    arbitrary: fc
+      .tuple(
+        fc.shuffledSubarray(['a', 'b', 'c', 'd'], { minLength: 2 }),
+        fc.nat({ max: 3 }),
+        fc.integer({ min: 1, max: 4 }),
+      )
+      .map(([[prefix, into], session, sequence]) =>
+        claim({
+          selections: [{ sources: [source(prefix!, into!)], limit: 2 }],
+          session: sessionId(session),
+          sequence,
+          lowWater: 1,
+        }),
+      ),
+  },
   fc.constant<Command>({ kind: 'raise-protocol', logTimeMs: 0, version: PROTOCOL_VERSION_MAX }),
   { weight: 3, arbitrary: anyTtl.map((ttlMs) => grant(ttlMs)) },
   { weight: 2, arbitrary: fc.array(anyLease, { maxLength: 3 }).map((leases) => keep(leases)) },

@@ -204,6 +204,7 @@ function forget(session: Session, sequence: number): void {
 
 /** No less than what it takes in the row. */
 function weightOf(result: CommandResult): number {
+  if (result.kind === 'claim-applied') return 64 + 3 * result.counts.length
   return 64 + (result.kind === 'comparison-failed' ? 8 * result.found.length : 0)
 }
 

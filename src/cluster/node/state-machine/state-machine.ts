@@ -1,6 +1,6 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { type LeaseId, type LogIndex, leaseId, type NodeId, sessionId } from '../../../foundation/ids.ts'
+import { type LeaseId, type LogIndex, leaseId, sessionId } from '../../../foundation/ids.ts'
 import { mark } from '../../../foundation/marks.ts'
 import type { Stored } from '../../../ports/key-value/key-value-store.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
@@ -10,6 +10,7 @@ import type { MembershipChange } from '../../../protocols/raft/membership.ts'
 import type { RowChange, Table, TablePosition } from '../../storage/table/table.ts'
 import { decodeCommand } from '../../wire/command/codec.ts'
 import type {
+  ClaimCommand,
   Command,
   CommandOperation,
   CommandResult,
@@ -27,6 +28,7 @@ import {
 } from '../../wire/protocol-version.ts'
 import { numberAppends, numbered } from './append-numbering.ts'
 import { ChangeFeed, type FeedBounds, type FeedLog, feedBounds } from './change-feed.ts'
+import { applyClaim, withoutRows, withRows } from './claims.ts'
 import { ComparedRows, rowBefore } from './compared-rows.ts'
 import { attachmentOf, Expiry } from './expiry.ts'
 import { encodeExtra } from './feed-entry.ts'
@@ -40,6 +42,7 @@ import { rangeMatches } from './range-comparison.ts'
 import { rowAttachment, rowContent, rowVersion, space, userRowKey, userRowValue, viewOf } from './row.ts'
 import { Sessions } from './sessions.ts'
 import { Users } from './users.ts'
+import { newWork, type Work } from './work.ts'
 
 const writtenByNewer = (index: LogIndex, cause: UnknownCommandError): DureError =>
   new DureError(
@@ -65,24 +68,6 @@ export interface StateMachineBounds {
 }
 
 export const stateMachineBounds: StateMachineBounds = { feed: feedBounds, expiredPerEntryMax: 256 }
-
-/** An entry that is being applied, and what it changes. */
-interface Work {
-  readonly index: LogIndex
-  readonly voters: readonly NodeId[]
-  /** The bytes of its command. */
-  readonly data: Uint8Array
-  readonly changes: RowChange[]
-  /** Users' keys that its log time, or the end of a lease, removes. */
-  readonly removed: Uint8Array[]
-  /** Whether its operations happen. */
-  commits: boolean
-  /** Operations, by number from 0, that find nothing to delete. */
-  missed: number[] | undefined
-  /** For each operation, the number of an append; undefined when nothing was appended. */
-  numbers: readonly number[] | undefined
-  compared: ComparedRows | undefined
-}
 
 /**
  * The replicated state machine: applied commands in, rows and results out. Deterministic and total: every node that
@@ -207,22 +192,11 @@ export class StateMachine {
    * end with, nothing changed: `data-directory` for a command of a newer version, `corrupt` for a row that is damaged.
    */
   apply(data: Uint8Array, position: TablePosition): CommandResult {
-    const { index, membership } = position
-    const work: Work = {
-      index,
-      voters: membership.voters,
-      data,
-      changes: [],
-      removed: [],
-      commits: false,
-      missed: undefined,
-      numbers: undefined,
-      compared: undefined,
-    }
+    const work = newWork(data, position)
     const result = this.#run(work)
     if (work.commits || work.removed.length > 0) {
       const commit = work.commits ? data : undefined
-      this.feed.append(index, encodeExtra(work), commit, work.changes)
+      this.feed.append(work.index, encodeExtra(work), commit, work.changes)
     }
     this.feed.passed(data.length)
     this.#table.commit(work.changes, position)
@@ -273,6 +247,7 @@ export class StateMachine {
     if (this.#expiry.isDue(this.#logTimeMs)) this.#expire(work)
     switch (command.kind) {
       case 'commit':
+      case 'claim':
       case 'grant-lease':
         return this.#once(command, work)
       case 'open-session': {
@@ -343,7 +318,7 @@ export class StateMachine {
     if (changes.length > 0) this.#table.commit(changes, this.#table.position)
   }
 
-  #once(command: CommitCommand | GrantLeaseCommand, work: Work): CommandResult {
+  #once(command: CommitCommand | ClaimCommand | GrantLeaseCommand, work: Work): CommandResult {
     if (command.session !== 0) {
       const response = this.#sessions.before(
         command.session,
@@ -351,9 +326,10 @@ export class StateMachine {
         command.lowWater,
         this.#logTimeMs,
       )
-      if (response !== undefined) return response
+      if (response !== undefined)
+        return command.kind === 'claim' ? withRows(response, command, this.feed) : response
       const result = this.#execute(command, work)
-      this.#sessions.remember(command.session, command.sequence, result)
+      this.#sessions.remember(command.session, command.sequence, withoutRows(result))
       return result
     }
     if (command.kind === 'commit' && command.idempotencyKey !== '') {
@@ -369,7 +345,11 @@ export class StateMachine {
     return this.#execute(command, work)
   }
 
-  #execute(command: CommitCommand | GrantLeaseCommand, work: Work): CommandResult {
+  #execute(command: CommitCommand | ClaimCommand | GrantLeaseCommand, work: Work): CommandResult {
+    if (command.kind === 'claim') {
+      const keyspaces = this.ownedRange === this.keyspaces ? this.keyspaces : undefined
+      return applyClaim({ table: this.#table, keyspaces, operate: this.#operate.bind(this) }, command, work)
+    }
     return command.kind === 'commit' ? this.#commit(command, work) : this.#grantLease(command, work.index)
   }
 

@@ -3,9 +3,11 @@ import { type LeaseId, leaseId, sessionId } from '../../../foundation/ids.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter, varintSizeBytes } from '../bytes/byte-writer.ts'
+import { claimSizeBytesMax, readClaim, writeClaim } from './claim-codec.ts'
 import type { Command, CommandRange, CommitCommand, GrantLeaseCommand } from './command.ts'
 import {
   ADVANCE_TIME,
+  CLAIM,
   COMMAND_FORMAT,
   COMMIT,
   COMMIT_WITH_RANGES,
@@ -49,6 +51,11 @@ export function encodeCommand(command: Command): Uint8Array {
       writer.byte(command.ranges === undefined ? COMMIT : COMMIT_WITH_RANGES)
       writer.uint48(command.logTimeMs)
       writeCommit(writer, command)
+      break
+    case 'claim':
+      writer.byte(CLAIM)
+      writer.uint48(command.logTimeMs)
+      writeClaim(writer, command)
       break
     case 'grant-lease':
       writer.byte(GRANT_LEASE)
@@ -114,6 +121,8 @@ function readCommand(reader: ByteReader, kind: CommandKind, logTimeMs: number): 
       return readCommit(reader, logTimeMs, false)
     case COMMIT_WITH_RANGES:
       return readCommit(reader, logTimeMs, true)
+    case CLAIM:
+      return readClaim(reader, logTimeMs)
     case OPEN_SESSION:
       return { kind: 'open-session', logTimeMs }
     case GRANT_LEASE:
@@ -149,6 +158,7 @@ type CommandKind =
   | typeof COMPARE_REPLICAS
   | typeof END_SESSION
   | typeof COMMIT_WITH_RANGES
+  | typeof CLAIM
 
 /** A look at the beginning, because it may be asked of every command. */
 export const isKeepLeases = (bytes: Uint8Array): boolean =>
@@ -159,7 +169,7 @@ export function readCommandKind(reader: ByteReader): CommandKind {
   const format = reader.byte()
   if (format !== COMMAND_FORMAT) throw new UnknownCommandError('format', format, 0)
   const kind = reader.byte()
-  if (kind < OPEN_SESSION || kind > COMMIT_WITH_RANGES) throw new UnknownCommandError('kind', kind, 1)
+  if (kind < OPEN_SESSION || kind > CLAIM) throw new UnknownCommandError('kind', kind, 1)
   return kind as CommandKind
 }
 
@@ -255,6 +265,8 @@ function sizeBytesMax(command: Command): number {
       return size + tokenSizeBytes(command) + varintSizeBytes(command.ttlMs)
     case 'commit':
       return size + commitSizeBytesMax(command)
+    case 'claim':
+      return size + claimSizeBytesMax(command)
     default:
       return unreachable(command)
   }

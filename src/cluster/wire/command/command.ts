@@ -1,11 +1,14 @@
 import type { LeaseId, SessionId } from '../../../foundation/ids.ts'
+import type { Selected, Selection } from '../../../ports/key-value/claim.ts'
 import type { FencingToken } from '../../../ports/key-value/lease.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
+import { CLAIMS_VERSION } from '../protocol-version.ts'
 
 /** What a Raft entry of kind `command` holds: the input of the replicated state machine. */
 export type Command =
   | OpenSessionCommand
   | CommitCommand
+  | ClaimCommand
   | GrantLeaseCommand
   | KeepLeasesCommand
   | EndLeaseCommand
@@ -16,6 +19,7 @@ export type Command =
 
 /** The protocol version that a cluster must use before its log may hold a command of this kind. */
 export function versionOf(kind: Command['kind'] | 'commit with ranges' | 'append'): number {
+  if (kind === 'claim') return CLAIMS_VERSION
   if (kind === 'append') return 4
   return kind === 'compare-copies' || kind === 'end-session' || kind === 'commit with ranges' ? 3 : 2
 }
@@ -60,6 +64,24 @@ export interface CommandRange {
   readonly to: Uint8Array | undefined
   readonly rowCount: number
   readonly newest: Version
+}
+
+/** `KeyValueStore.claim`. It is deduplicated by session and sequence, like a commit. */
+export interface ClaimCommand extends Timed {
+  readonly kind: 'claim'
+  readonly session: SessionId
+  readonly sequence: number
+  readonly lowWater: number
+  readonly comparisons: CommitCommand['comparisons']
+  readonly selections: readonly Selection[]
+  readonly label: Uint8Array
+  readonly skipMarker: Uint8Array | undefined
+}
+
+/** The result of one selection of a claim, without its rows. */
+export interface SelectedCount {
+  readonly rowCount: number
+  readonly mayHaveMore: boolean
 }
 
 /** Told apart from a retry by session and sequence, as a commit. The lease's id is the index of its entry. */
@@ -129,7 +151,7 @@ interface CommandValue {
   readonly lease?: LeaseId
 }
 
-/** What applying a command gives; remembered for retries, so it is small and never holds values. */
+/** The result of applying a command. Sessions store it for retries, so only `claimed`, which is never stored, holds values. */
 export type CommandResult =
   | { readonly kind: 'session-opened'; readonly session: SessionId }
   | {
@@ -139,6 +161,9 @@ export type CommandResult =
       /** For each operation, the last number of an append, else 0. Left out when nothing was appended. */
       readonly numbers?: readonly number[]
     }
+  | { readonly kind: 'claimed'; readonly version: Version; readonly selected: readonly Selected[] }
+  /** The stored form of `claimed`. A retry receives it only if the change feed has dropped the rows. */
+  | { readonly kind: 'claim-applied'; readonly version: Version; readonly counts: readonly SelectedCount[] }
   | { readonly kind: 'comparison-failed'; readonly found: readonly Version[] }
   /** The session is unknown or expired, or the response was already acknowledged: what happened cannot be told. */
   | { readonly kind: 'session-expired' }
@@ -159,7 +184,7 @@ export type CommandResult =
   | { readonly kind: 'session-ended'; readonly existed: boolean }
   /** A transaction over several partitions holds the key: nothing was done. Only partitions answer so. */
   | { readonly kind: 'key-held'; readonly key: Uint8Array }
-  /** The key lies in another group: nothing was done. The map of its keyspace says where. Only with partitions. */
+  /** The key lies in another group: nothing was done. The map of its keyspace says where. Also the refusal of a claim that must be emulated. */
   | { readonly kind: 'elsewhere'; readonly message: string }
   /** A command of the leader's own. Nothing but the log time is changed for users. */
   | { readonly kind: 'time-advanced' }

@@ -12,6 +12,7 @@
  * |   | of a keep-alive: the ids of leases; of an end: the id of the lease |
  * |   | of a raise: the protocol version; of a comparison: the key of the row to begin with, bytes |
  * |   | of the end of a session: its id |
+ * |   | of a claim: session, sequence, low water, comparisons, label, skip marker, selections |
  *
  * An operation is its kind, the key, of an append the count of its numbers, of both a put and an append the value, and then its time
  * to live or its lease if it has one.
@@ -36,6 +37,7 @@ export const RAISE_PROTOCOL = 7
 export const COMPARE_REPLICAS = 8
 export const END_SESSION = 9
 export const COMMIT_WITH_RANGES = 10
+export const CLAIM = 11
 
 export const LOG_TIME_OFFSET = 2
 export const LOG_TIME_BYTES = 6

@@ -4,6 +4,7 @@ import type { FencingToken } from '../../../ports/key-value/lease.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
 import { ByteWriter } from '../bytes/byte-writer.ts'
+import { readSelected, readSelectedCounts, writeSelected, writeSelectedCounts } from './claim-codec.ts'
 import type { CommandResult } from './command.ts'
 
 /** The format of a stored result; inside an envelope the format of the message stands for it. */
@@ -27,6 +28,8 @@ const SESSION_ENDED = 15
 const COMMITTED_WITH_NUMBERS = 16
 const KEY_HELD = 17
 const ELSEWHERE = 18
+const CLAIMED = 19
+const CLAIM_APPLIED = 20
 
 /** The bytes of a result, as they stand in the state of a session. */
 export function encodeCommandResult(result: CommandResult): Uint8Array {
@@ -58,6 +61,16 @@ export function writeCommandResult(writer: ByteWriter, result: CommandResult): v
       writeFlags(writer, result.existed)
       // One for each operation.
       for (const number of result.numbers ?? []) writer.varint(number)
+      return
+    case 'claimed':
+      writer.byte(CLAIMED)
+      writer.varint(result.version)
+      writeSelected(writer, result.selected)
+      return
+    case 'claim-applied':
+      writer.byte(CLAIM_APPLIED)
+      writer.varint(result.version)
+      writeSelectedCounts(writer, result.counts)
       return
     case 'comparison-failed':
       writer.byte(COMPARISON_FAILED)
@@ -135,6 +148,14 @@ export function readCommandResult(reader: ByteReader): CommandResult {
       const existed = readFlags(reader)
       return { kind: 'committed', version, existed, numbers: existed.map(() => reader.varint()) }
     }
+    case CLAIMED:
+      return { kind: 'claimed', version: reader.varint() as Version, selected: readSelected(reader) }
+    case CLAIM_APPLIED:
+      return {
+        kind: 'claim-applied',
+        version: reader.varint() as Version,
+        counts: readSelectedCounts(reader),
+      }
     case COMPARISON_FAILED: {
       const found: Version[] = []
       for (let left = reader.count(1); left > 0; left--) found.push(reader.varint() as Version)

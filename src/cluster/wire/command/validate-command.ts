@@ -12,13 +12,16 @@ import {
   DistinctKeys,
   refuseArgument,
 } from '../../../ports/key-value/limits.ts'
+import { validateClaim } from '../../../ports/key-value/validation.ts'
 import { ByteReader } from '../bytes/byte-reader.ts'
+import { readClaim } from './claim-codec.ts'
 import { readCommandKind } from './codec.ts'
 import { type Command, versionOf } from './command.ts'
 import {
   APPEND,
   APPEND_WITH_LEASE,
   APPEND_WITH_TTL,
+  CLAIM,
   COMMIT,
   COMMIT_WITH_RANGES,
   COMPARE_REPLICAS,
@@ -49,6 +52,10 @@ export function validateCommand(command: Command): void {
       return checkTtl(command.ttlMs)
     case 'keep-leases':
       return checkLeaseCount(command.leases.length)
+    case 'claim': {
+      const { comparisons, selections, label, skipMarker } = command
+      return validateClaim({ comparisons, selections, label, skipMarker }, undefined)
+    }
     case 'commit': {
       checkIdempotencyKey(command.idempotencyKey)
       checkCount('comparisons', command.comparisons.length)
@@ -93,10 +100,12 @@ export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   if (kind === RAISE_PROTOCOL || kind === COMPARE_REPLICAS) refuseLeadersOwn()
   if (kind === END_SESSION) checkVersion('end-session', protocolVersion)
   if (kind === COMMIT_WITH_RANGES) checkVersion('commit with ranges', protocolVersion)
+  if (kind === CLAIM) checkVersion('claim', protocolVersion)
   reader.uint48()
   if (kind === COMMIT || kind === COMMIT_WITH_RANGES) {
     checkCommit(reader, bytes, kind === COMMIT_WITH_RANGES, protocolVersion)
   } else if (kind === GRANT_LEASE) checkGrant(reader)
+  else if (kind === CLAIM) validateCommand(readClaim(reader, 0))
   else if (kind === KEEP_LEASES) checkKeep(reader)
   else if (kind === END_LEASE || kind === END_SESSION) reader.varint()
   reader.expectEnd()

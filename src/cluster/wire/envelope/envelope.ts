@@ -103,6 +103,10 @@ export type Request =
       readonly snapshot: number
       /** From the last row to the first; then `next` of the answer is the end of the next page. From protocol version 4 on. */
       readonly reverse?: true
+      /** The node may truncate each value to this size. From protocol version 10 on. */
+      readonly valueBytesMax?: number
+      /** The client needs no row beyond `limit`, so the node holds no snapshot after a full page. From protocol version 10 on. */
+      readonly isLastPage?: true
     }
   /**
    * Answered by `rows`: those that are there, in the order of the keys. `next` is the first key that was not looked at. From protocol

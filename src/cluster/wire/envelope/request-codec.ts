@@ -29,6 +29,9 @@ const STRONG = 1
 const HAS_END = 2
 const REVERSE = 4
 const OWN = 8
+const TRUNCATES = 16
+const LAST_PAGE = 32
+const RANGE_FLAGS = STRONG | HAS_END | REVERSE | OWN | TRUNCATES | LAST_PAGE
 /** Never reordered. */
 const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove'] as const
 const REPLICA_ACTIONS = [
@@ -85,12 +88,15 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
       writer.byte(
         (request.consistency === 'strong' ? STRONG : request.consistency === 'own' ? OWN : 0) |
           (request.to === undefined ? 0 : HAS_END) |
-          (request.reverse ? REVERSE : 0),
+          (request.reverse ? REVERSE : 0) |
+          (request.valueBytesMax === undefined ? 0 : TRUNCATES) |
+          (request.isLastPage ? LAST_PAGE : 0),
       )
       writer.bytes(request.from)
       if (request.to !== undefined) writer.bytes(request.to)
       writer.varint(request.limit)
       writer.varint(request.snapshot)
+      if (request.valueBytesMax !== undefined) writer.varint(request.valueBytesMax)
       return
     case 'get-many':
       writeHead(writer, REQUEST_GET_MANY, envelope)
@@ -203,8 +209,8 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
     }
     case REQUEST_RANGE: {
       const flags = reader.byte()
-      if (flags > (HAS_END | REVERSE | OWN | STRONG) || (flags & (STRONG | OWN)) === (STRONG | OWN)) {
-        reader.fail(`expected three flags and a level, found ${flags}`, 1)
+      if (flags > RANGE_FLAGS || (flags & (STRONG | OWN)) === (STRONG | OWN)) {
+        reader.fail(`expected the flags and level of a range, found ${flags}`, 1)
       }
       return {
         kind: 'range',
@@ -214,6 +220,8 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
         consistency: (flags & STRONG) !== 0 ? 'strong' : (flags & OWN) !== 0 ? 'own' : 'eventual',
         snapshot: reader.varint(),
         ...((flags & REVERSE) !== 0 && { reverse: true }),
+        ...((flags & TRUNCATES) !== 0 && { valueBytesMax: reader.varint() }),
+        ...((flags & LAST_PAGE) !== 0 && { isLastPage: true }),
       }
     }
     case REQUEST_GET_MANY: {

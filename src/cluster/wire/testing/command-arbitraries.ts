@@ -90,6 +90,23 @@ const anyCommit: fc.Arbitrary<CommitCommand> = fc.oneof(
   },
 )
 
+const anyOptionalBytes = fc.option(anyBytes, { nil: undefined })
+const anySource = fc.record({ prefix: anyBytes, from: anyBytes, to: anyOptionalBytes, into: anyBytes })
+
+const anyClaim: fc.Arbitrary<Command> = fc.record({
+  kind: fc.constant('claim' as const),
+  logTimeMs: anyLogTime,
+  session: anySession,
+  sequence: anyNumber,
+  lowWater: anyNumber,
+  comparisons: commitFields.comparisons,
+  selections: fc.array(fc.record({ sources: fc.array(anySource, { maxLength: 2 }), limit: anyNumber }), {
+    maxLength: 2,
+  }),
+  label: anyBytes,
+  skipMarker: anyOptionalBytes,
+})
+
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('open-session' as const), logTimeMs: anyLogTime }) },
   {
@@ -145,6 +162,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
       session: anySession,
     }),
   },
+  { weight: 2, arbitrary: anyClaim },
   { weight: 9, arbitrary: anyCommit },
 )
 
@@ -164,6 +182,22 @@ export const anyCommandResult: fc.Arbitrary<CommandResult> = fc.oneof(
   fc.record({
     kind: fc.constant('comparison-failed' as const),
     found: fc.array(anyVersion, { maxLength: 20 }),
+  }),
+  fc.record({
+    kind: fc.constant('claimed' as const),
+    version: anyVersion,
+    selected: fc.array(
+      fc.record({
+        rows: fc.array(fc.record({ key: anyBytes, value: anyBytes }), { maxLength: 3 }),
+        mayHaveMore: fc.boolean(),
+      }),
+      { maxLength: 3 },
+    ),
+  }),
+  fc.record({
+    kind: fc.constant('claim-applied' as const),
+    version: anyVersion,
+    counts: fc.array(fc.record({ rowCount: anyNumber, mayHaveMore: fc.boolean() }), { maxLength: 3 }),
   }),
   fc.constantFrom<CommandResult>(
     { kind: 'session-expired' },

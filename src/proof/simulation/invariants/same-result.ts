@@ -1,4 +1,5 @@
 import type { CommandResult } from '../../../cluster/wire/command/command.ts'
+import { encodeCommandResult } from '../../../cluster/wire/command/result-codec.ts'
 import { unreachable } from '../../../foundation/assert.ts'
 import { equalBytes } from '../../../foundation/bytes.ts'
 
@@ -13,6 +14,9 @@ export function sameResult(left: CommandResult | undefined, right: CommandResult
       return (
         right.kind === left.kind && right.version === left.version && sameItems(right.existed, left.existed)
       )
+    case 'claimed':
+    case 'claim-applied':
+      return equalBytes(encodeCommandResult(left), encodeCommandResult(right))
     case 'comparison-failed':
       return right.kind === left.kind && sameItems(right.found, left.found)
     case 'lease-granted':

@@ -8,6 +8,8 @@ import { RANGE_SNAPSHOTS_MAX, type RangeSnapshots } from './range-snapshots.ts'
 
 /** A page ends after this many bytes of rows, whatever its limit. */
 const PAGE_BYTES_MAX = 512 << 10
+/** A page of truncated values ends after this many bytes were read for it. */
+const PAGE_READ_BYTES_MAX = 8 << 20
 
 /** What is read in pages. */
 export type PagedRequest = Extract<Request, { kind: 'range' | 'get-many' }>
@@ -64,18 +66,22 @@ function findRow(source: Table | FrozenTable, key: Uint8Array): Uint8Array | und
 
 function readRange(
   source: Table | FrozenTable,
-  { from, to, limit, reverse }: Extract<Request, { kind: 'range' }>,
+  { from, to, limit, reverse, valueBytesMax, isLastPage }: Extract<Request, { kind: 'range' }>,
 ): ReadPage {
   const rows: StoredRow[] = []
   let sizeBytes = 0
+  let readBytes = 0
   const end = to === undefined ? userSpaceEnd : userRowKey(to)
   for (const row of source.scan(userRowKey(from), end, reverse)) {
     const stored = storedRow(row)
-    if (rows.length >= limit || sizeBytes >= PAGE_BYTES_MAX) {
+    if (rows.length >= limit || sizeBytes >= PAGE_BYTES_MAX || readBytes >= PAGE_READ_BYTES_MAX) {
       return { rows, next: reverse ? rows.at(-1)!.key : stored.key }
     }
-    rows.push(stored)
-    sizeBytes += stored.key.length + stored.value.length
+    const value = valueBytesMax === undefined ? stored.value : stored.value.subarray(0, valueBytesMax)
+    rows.push(value === stored.value ? stored : { ...stored, value })
+    if (isLastPage && rows.length >= limit) break
+    sizeBytes += stored.key.length + value.length
+    readBytes += stored.value.length
   }
   return { rows, next: undefined }
 }

@@ -1,6 +1,7 @@
 import { expect } from 'vitest'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, leaseId, logIndex, nodeId, sessionId, term } from '../../../../foundation/ids.ts'
+import type { ClaimSource } from '../../../../ports/key-value/claim.ts'
 import type { Entry } from '../../../../protocols/raft/entry.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import { Simulation } from '../../../../runtime/simulated/simulation.ts'
@@ -9,6 +10,7 @@ import { MemoryTableStore } from '../../../storage/table/memory/memory-table-sto
 import type { RowChange, Table, TablePosition } from '../../../storage/table/table.ts'
 import { encodeCommand } from '../../../wire/command/codec.ts'
 import type {
+  ClaimCommand,
   Command,
   CommandResult,
   CommitCommand,
@@ -159,6 +161,23 @@ export const commit = (fields: Partial<CommitCommand>): CommitCommand => ({
   comparisons: [],
   operations: [],
   ...fields,
+})
+export const claim = (fields: Partial<ClaimCommand>): ClaimCommand => ({
+  kind: 'claim',
+  logTimeMs: 0,
+  session: sessionId(0),
+  sequence: 0,
+  lowWater: 0,
+  comparisons: [],
+  selections: [],
+  label: utf8('w:'),
+  skipMarker: undefined,
+  ...fields,
+})
+export const source = (prefix: string, into: string): ClaimSource => ({
+  prefix: utf8(prefix),
+  from: utf8(''),
+  into: utf8(into),
 })
 /** Of a value, for good unless said. */
 export const put = (key: string, value: string) => ({

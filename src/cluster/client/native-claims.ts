@@ -1,0 +1,46 @@
+import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { CLAIMS_VERSION } from '../wire/protocol-version.ts'
+import type { Client } from './client.ts'
+import type { ClusterProtocol } from './cluster-protocol.ts'
+import { isRefusal } from './is-refusal.ts'
+import { owned } from './read-range.ts'
+import type { RunCall } from './run-call.ts'
+
+/** Sends claims to the state machine of the first group. */
+export class NativeClaims {
+  readonly #client: Client
+  readonly #run: RunCall
+  readonly #protocol: ClusterProtocol
+
+  constructor(client: Client, run: RunCall, protocol: ClusterProtocol) {
+    this.#client = client
+    this.#run = run
+    this.#protocol = protocol
+  }
+
+  /** Returns undefined if nothing was moved and the caller has to emulate the claim. */
+  async send(request: ClaimRequest, options: CallOptions): Promise<ClaimResult | undefined> {
+    // Once the version is known nothing is awaited before the send, so claims and commits leave in the order of their calls.
+    const isSupported =
+      this.#protocol.hasReached(CLAIMS_VERSION) || (await this.#protocol.reaches(CLAIMS_VERSION, options))
+    if (!isSupported) return undefined
+    let result: ClaimResult
+    try {
+      result = await this.#run<ClaimResult>(options, true, (timeoutMs, done) =>
+        this.#client.claim(request, timeoutMs, done),
+      )
+    } catch (error) {
+      if (isRefusal(error)) return undefined
+      throw error
+    }
+    if (!result.committed) return result
+    const selected = result.selected.map(({ rows, mayHaveMore }) => ({
+      rows: rows.map(({ key, value }) => ({ key: owned(key), value: owned(value) })),
+      mayHaveMore,
+    }))
+    // The state machine skips a bounded number of rows. The emulation reads past the others in pages.
+    const gaveUp = selected.every(({ rows }) => rows.length === 0) && selected.some((one) => one.mayHaveMore)
+    return gaveUp ? undefined : { ...result, selected }
+  }
+}

@@ -1,0 +1,110 @@
+import { bytesFrom, concatBytes, utf8 } from '../../../foundation/bytes.ts'
+import type { ClaimedRow } from '../../../ports/key-value/claim.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { type Version, versionFromNumber } from '../../../ports/key-value/version.ts'
+import type { Table } from '../../storage/table/table.ts'
+import type { ClaimCommand, CommandResult, RowOperation, SelectedCount } from '../../wire/command/command.ts'
+import type { ChangeFeed } from './change-feed.ts'
+import { destinationOf, selectRows, sourcesOf } from './claim-selection.ts'
+import { ComparedRows } from './compared-rows.ts'
+import type { Keyspaces } from './keyspaces.ts'
+import type { Work } from './work.ts'
+
+/**
+ * Rows that configure the cluster or belong to its protocols. Authorization and the audit log examine the key and value of each
+ * write to them, and a claim command contains neither.
+ */
+const RESERVED_PREFIXES: readonly Uint8Array[] = [
+  ...['+user', '+first-user', '+audit', '+keyspace', '+partitions', '+primary', '+copies'],
+  ...['+intent', '+reader', '+transaction', '+pause', '+sealed', '+shared', '+sharing'],
+].map((space) => utf8(`${space}\0`))
+
+interface ClaimDependencies {
+  readonly table: Table
+  /** Undefined in any group but the first. */
+  readonly keyspaces: Keyspaces | undefined
+  /** Applies a put or delete in the same way as an operation of a commit. */
+  readonly operate: (operation: RowOperation, version: Version, work: Work) => void
+}
+
+/** Applies a claim command. The result `elsewhere` tells the client to emulate the claim with a range read and a commit. */
+export function applyClaim(
+  { table, keyspaces, operate }: ClaimDependencies,
+  command: ClaimCommand,
+  work: Work,
+): CommandResult {
+  const refusal = keyspaces ? refusalOfClaim(keyspaces, command) : 'only the first group applies claims'
+  if (refusal !== undefined) return { kind: 'elsewhere', message: refusal }
+  const { hold, found } = new ComparedRows(table, command.comparisons)
+  if (!hold) return { kind: 'comparison-failed', found }
+  const { moves, counts } = selectRows(table, command)
+  const version = versionFromNumber(work.index)
+  const sources = sourcesOf(command)
+  for (const { key, value, source } of moves) {
+    operate({ kind: 'delete', key }, version, work)
+    const labelled = concatBytes([command.label, value])
+    operate({ kind: 'put', key: destinationOf(key, sources[source]!), value: labelled }, version, work)
+  }
+  if (moves.length > 0) {
+    work.commits = true
+    work.moved = { moves, sources }
+  }
+  return claimed(version, counts, moves)
+}
+
+/** Returns the result as a session stores it: that of a claim has only the number of its rows. */
+export function withoutRows(result: CommandResult): CommandResult {
+  if (result.kind !== 'claimed') return result
+  const counts = result.selected.map(({ rows, mayHaveMore }) => ({ rowCount: rows.length, mayHaveMore }))
+  return { kind: 'claim-applied', version: result.version, counts }
+}
+
+/** Restores the rows of a stored result from the change feed, for a retry. If the feed has dropped them, the result is unchanged. */
+export function withRows(result: CommandResult, { label }: ClaimCommand, feed: ChangeFeed): CommandResult {
+  if (result.kind !== 'claim-applied') return result
+  const { version, counts } = result
+  const rowCount = counts.reduce((sum, count) => sum + count.rowCount, 0)
+  if (rowCount === 0) return claimed(version, counts, [])
+  const index: number = version
+  const [entry] = index > feed.compactedIndex ? feed.after(index - 1) : []
+  if (entry?.index !== index) return result
+  // The entry ends with a delete and a put for each row. Expired keys come before them.
+  const { changes } = entry
+  const rows: ClaimedRow[] = []
+  for (let at = changes.length - 2 * rowCount; at < changes.length; at += 2)
+    rows.push({ key: changes[at]!.key, value: bytesFrom(changes[at + 1]!.value!, label.length) })
+  return claimed(version, counts, rows)
+}
+
+function claimed(
+  version: Version,
+  counts: readonly SelectedCount[],
+  all: readonly ClaimedRow[],
+): CommandResult {
+  let end = 0
+  const selected = counts.map(({ rowCount, mayHaveMore }) => {
+    end += rowCount
+    return { rows: all.slice(end - rowCount, end).map(({ key, value }) => ({ key, value })), mayHaveMore }
+  })
+  return { kind: 'claimed', version, selected }
+}
+
+function refusalOfClaim(keyspaces: Keyspaces, command: ClaimCommand): string | undefined {
+  const isOrdinary = (prefix: Uint8Array): boolean => {
+    if (RESERVED_PREFIXES.some((reserved) => overlap(reserved, prefix))) return false
+    const range = prefixRange(prefix)
+    return (keyspaces.splitWithin(range) ?? keyspaces.unwatchableWithin(range)) === undefined
+  }
+  const prefixes = sourcesOf(command).flatMap(({ prefix, into }) => [prefix, into])
+  const isAccepted =
+    prefixes.every(isOrdinary) &&
+    !command.comparisons.some(({ key }) => keyspaces.isStoredElsewhere(key) || keyspaces.refusal(key))
+  // Short, because the session stores it. Clients never show it.
+  return isAccepted ? undefined : 'emulate this claim with range and commit'
+}
+
+/** Whether one prefix begins with the other. */
+function overlap(left: Uint8Array, right: Uint8Array): boolean {
+  for (let i = 0; i < left.length && i < right.length; i++) if (left[i] !== right[i]) return false
+  return true
+}

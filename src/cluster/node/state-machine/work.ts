@@ -1,0 +1,37 @@
+import type { LogIndex, NodeId } from '../../../foundation/ids.ts'
+import type { RowChange, TablePosition } from '../../storage/table/table.ts'
+import type { ComparedRows } from './compared-rows.ts'
+import type { Moved } from './feed-entry.ts'
+
+/** An entry that is being applied, and the changes that it has made so far. */
+export interface Work {
+  readonly index: LogIndex
+  readonly voters: readonly NodeId[]
+  /** The encoded command. */
+  readonly data: Uint8Array
+  readonly changes: RowChange[]
+  /** User keys that expired, or whose lease ended, with this entry. */
+  readonly removed: Uint8Array[]
+  /** Whether the command itself changed a row. */
+  commits: boolean
+  /** The indexes of the delete operations that found no row. */
+  missed: number[] | undefined
+  /** For each operation, the number of an append; undefined when nothing was appended. */
+  numbers: readonly number[] | undefined
+  /** The rows that a claim moved. */
+  moved: Moved | undefined
+  compared: ComparedRows | undefined
+}
+
+export const newWork = (data: Uint8Array, { index, membership }: TablePosition): Work => ({
+  index,
+  voters: membership.voters,
+  data,
+  changes: [],
+  removed: [],
+  commits: false,
+  missed: undefined,
+  numbers: undefined,
+  moved: undefined,
+  compared: undefined,
+})
