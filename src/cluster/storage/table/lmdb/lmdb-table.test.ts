@@ -3,7 +3,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { afterEach, expect, test } from 'vitest'
+import fc from 'fast-check'
+import { RowArena } from './overlay/row-arena.ts'
+import { afterEach, expect, test, vi } from 'vitest'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, logIndex, nodeId, term } from '../../../../foundation/ids.ts'
 import type { Table, TablePosition, TableStore } from '../table.ts'
@@ -253,4 +255,50 @@ test('a process that is killed at any time leaves rows and position of one flush
     await close(store)
   }
   expect(readFileSync(join(path, 'data.mdb')).length).toBeGreaterThan(0)
+})
+
+test('scans that jump over tombstones return every live row, through puts, deletes and flushes', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const live = new Set<number>()
+  const keyOf = (number: number) => utf8(`${1_000 + number}`)
+  const anyNumber = fc.nat(400)
+  const anyStep = fc.tuple(fc.nat(19), anyNumber, anyNumber)
+  let index = 0
+  const change = (from: number, count: number, value: Uint8Array | undefined): void => {
+    for (let number = from; number < from + count; number++) {
+      table.commit([{ key: keyOf(number), value }], at(++index))
+      if (value === undefined) live.delete(number)
+      else live.add(number)
+    }
+  }
+  for (const [step, [action, first, second]] of fc.sample(anyStep, 4_000).entries()) {
+    if (action < 4) change(first, 1, utf8('v'))
+    else if (action === 4) change(first, second % 40, utf8('v'))
+    else if (action < 8) change(first, second % 80, undefined)
+    else {
+      const [from, to] = action < 14 ? [0, 500] : [first, second]
+      const found = [...table.scan(keyOf(from), keyOf(to))].map(({ key }) => Number(text(key)) - 1_000)
+      expect(found).toEqual([...live].filter((number) => number >= from && number < to).sort((a, b) => a - b))
+    }
+    if (step % 1_000 === 400) void flush(table)
+    if (step % 50 === 0) await new Promise(setImmediate)
+  }
+  await close(store)
+})
+
+test('only the first scan from the head of a drained queue steps over its tombstones', async () => {
+  const store = await open(directory())
+  const table = store.open(group, membership)
+  const keyOf = (number: number) => utf8(`job/${10_000 + number}`)
+  const head = () => [...table.scan(utf8('job/'), utf8('job0'))].map(({ key }) => text(key))
+  table.commit(Array.from({ length: 5_000 }, (_, i) => ({ key: keyOf(i), value: undefined })), at(1))
+  using keyAt = vi.spyOn(RowArena.prototype, 'keyAt')
+  expect(head()).toEqual([])
+  expect(keyAt.mock.calls.length).toBeGreaterThanOrEqual(5_000)
+  keyAt.mockClear()
+  table.commit([2_000, 6_000].map((number) => ({ key: keyOf(number), value: utf8('v') })), at(2))
+  expect(head()).toEqual(['job/12000', 'job/16000'])
+  expect(keyAt.mock.calls.length).toBeLessThan(50)
+  await close(store)
 })

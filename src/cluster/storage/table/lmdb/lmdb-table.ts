@@ -16,7 +16,8 @@ import type { Database } from './environment.ts'
 import { HotRowCache } from './hot-row-cache.ts'
 import { afterGeneration, KEY_BYTES_MAX, metaKey, rowPrefix } from './key.ts'
 import { LmdbSnapshot } from './lmdb-snapshot.ts'
-import { mergedRows } from './merged-rows.ts'
+import { EmptyRanges } from './empty-ranges.ts'
+import { mergedRows, rowsSkippingTombstones } from './merged-rows.ts'
 import { keyHash } from './overlay/key-hash.ts'
 import { Overlay } from './overlay/overlay.ts'
 import type { PackedRows } from './overlay/packed-rows.ts'
@@ -57,6 +58,7 @@ export class LmdbTable implements Table {
   #meta: TableMeta
   #stored: StoredRows
   readonly #hotRows = new HotRowCache((key) => this.#stored.get(key))
+  readonly #emptyRanges = new EmptyRanges()
   #position: TablePosition
   readonly #pool = new ChunkPool()
   #active = new Overlay(this.#pool)
@@ -117,8 +119,10 @@ export class LmdbTable implements Table {
     const isEmpty =
       to !== undefined &&
       this.#stored.knownRows(from, to)?.length === 0 &&
-      !overlays.some((overlay) => overlay.hasValueIn(from, to))
-    return isEmpty ? [] : mergedRows(overlays, this.#stored, { from, to, reverse })
+      !overlays.some((overlay) => overlay.mayHaveValueIn(from, to))
+    if (isEmpty) return []
+    if (reverse) return mergedRows(overlays, this.#stored, { from, to, reverse })
+    return rowsSkippingTombstones(overlays, this.#stored, { from, to }, this.#emptyRanges)
   }
 
   commit(changes: readonly RowChange[], position: TablePosition): void {
@@ -126,6 +130,7 @@ export class LmdbTable implements Table {
     for (const change of changes) {
       assert(change.key.length <= KEY_BYTES_MAX, 'a key fits into LMDB')
       this.#active.set(change, keyHash(change.key, this.#dependencies.hashSeed))
+      if (change.value !== undefined) this.#emptyRanges.exclude(change.key)
     }
     this.#position = position
     for (const observer of this.#observers) observer.committed(changes)
@@ -232,6 +237,8 @@ export class LmdbTable implements Table {
         this.#warm = flushing
         this.#dependencies.warm.flushed(this, flushing.sizeBytes)
         this.#flushing = undefined
+        // Most of their tombstones are gone, and each range slows puts down.
+        this.#emptyRanges.clear()
         // Nothing was written meanwhile, so perhaps nothing will be for long.
         if (this.#active.isEmpty) this.#pool.clear()
         end()
@@ -292,6 +299,7 @@ export class LmdbTable implements Table {
       this.#stored = new StoredRows(this.#dependencies.database, this.#group, generation)
       this.#position = position
       this.#active = new Overlay(this.#pool)
+      this.#emptyRanges.clear()
       this.#warm = undefined
       for (const observer of this.#observers) observer.replaced()
       finished()

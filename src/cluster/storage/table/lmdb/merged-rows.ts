@@ -1,3 +1,5 @@
+import { compareBytes } from '../../../../foundation/bytes.ts'
+import type { EmptyRanges } from './empty-ranges.ts'
 import type { Row, RowChange } from '../table.ts'
 import { rowName } from './key.ts'
 import type { OverlayView } from './overlay/overlay.ts'
@@ -10,15 +12,60 @@ interface ScannedRange {
   readonly reverse: boolean
 }
 
+/** Restarting a scan costs about as much as stepping over this many tombstones. */
+const TOMBSTONES_PER_JUMP = 16
+
 /**
- * Rows in [from, to) of several layers, newest first: where two have the same key the newer one holds, and a removal
- * hides what lies below.
+ * Like `mergedRows` in ascending order, but jumps over the known empty ranges and records the long runs of tombstones that it finds.
+ * Without this, each scan from the head of a queue would step over every row that was deleted since the last flush.
  */
-export function* mergedRows(
+export function* rowsSkippingTombstones(
+  overlays: readonly OverlayView[],
+  stored: StoredRows,
+  { from, to }: Omit<ScannedRange, 'reverse'>,
+  empty: EmptyRanges,
+): Generator<Row> {
+  const { revision } = empty
+  let start = empty.endOf(from)
+  // The current run: its first key, its last tombstone, and the cost of crossing it in tombstones.
+  let runFrom: Uint8Array | undefined = from
+  let runLast: Uint8Array | undefined
+  let runCost = start === undefined ? 0 : TOMBSTONES_PER_JUMP
+  const endRun = (): void => {
+    // A run ends at its last tombstone, so that puts at the tail of a queue do not split the range.
+    if (runLast !== undefined && runCost >= TOMBSTONES_PER_JUMP && empty.revision === revision)
+      empty.add(runFrom!, runLast)
+    runFrom = runLast = undefined
+    runCost = 0
+  }
+  for (start ??= from; start !== undefined && (to === undefined || compareBytes(start, to) < 0); ) {
+    const changes = merge(overlays, stored, { from: start, to, reverse: false }, true)
+    start = undefined
+    for (const { key, value } of changes) {
+      if (value !== undefined) {
+        endRun()
+        yield { key, value }
+        continue
+      }
+      runFrom ??= key
+      runLast = key
+      if (++runCost % TOMBSTONES_PER_JUMP === 0 && empty.revision === revision) start = empty.endOf(key)
+      if (start !== undefined) break
+    }
+  }
+  endRun()
+}
+
+/** The live rows in [from, to) of several layers, newest first. The newest layer that has a key decides, also by a tombstone. */
+export const mergedRows = (overlays: readonly OverlayView[], stored: StoredRows, range: ScannedRange): Generator<Row> =>
+  merge(overlays, stored, range, false) as Generator<Row>
+
+function* merge(
   overlays: readonly OverlayView[],
   stored: StoredRows,
   { from, to, reverse }: ScannedRange,
-): Generator<Row> {
+  yieldsTombstones: boolean,
+): Generator<RowChange> {
   const first = rowName(from)
   const end = to === undefined ? undefined : rowName(to)
   const isOver = reverse
@@ -41,8 +88,7 @@ export function* mergedRows(
       if (newest === undefined) return
       const { name, change } = newest
       for (const layer of layers) if (layer.name === name) layer.advance()
-      const { key, value } = change!
-      if (value !== undefined) yield { key, value }
+      if (yieldsTombstones || change!.value !== undefined) yield change!
     }
   } finally {
     bottom.return(undefined)

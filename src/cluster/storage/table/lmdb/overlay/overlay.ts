@@ -3,7 +3,7 @@ import type { PackedRows } from './packed-rows.ts'
 import { type RowAddress, RowArena } from './row-arena.ts'
 import type { ChunkPool } from './row-chunks.ts'
 import { NOT_HERE, RowIndex } from './row-index.ts'
-import { hasLiveRow, inOrder, inReverse, SortedRuns } from './sorted-runs.ts'
+import { mayHaveLiveRow, inOrder, inReverse, SortedRuns } from './sorted-runs.ts'
 
 /** Rows in memory that are newer than LMDB's. */
 export interface OverlayView {
@@ -75,9 +75,9 @@ export class Overlay implements OverlayView {
     return this.#changes(inOrder(this.#rows, this.#order.runs(), key, end))
   }
 
-  /** Whether any key from `key` on and before `end` has a value here. */
-  hasValueIn(key: Uint8Array, end: Uint8Array): boolean {
-    return hasLiveRow(this.#rows, this.#order.runs(), key, end)
+  /** False only if no key in [key, end) has a value here. */
+  mayHaveValueIn(key: Uint8Array, end: Uint8Array): boolean {
+    return mayHaveLiveRow(this.#rows, this.#order.runs(), key, end)
   }
 
   before(key: Uint8Array | undefined): IterableIterator<readonly [string, RowChange]> {

@@ -12,6 +12,8 @@ const MERGED_ROWS_MAX = 32_768
 const RUNS_MIN = 16
 /** Runs that are this small together are merged in any case: it costs no more than a few scans of both. */
 const FEW_ROWS = 64
+/** Beyond this, a scan that jumps over known tombstones is cheaper than probing each of them. */
+const PROBED_ROWS_MAX = 256
 
 /**
  * Keeps the rows of an arena in order: what was added is sorted once it is enough for a run, or once somebody asks. Where
@@ -117,16 +119,17 @@ export function* inOrder(
   }
 }
 
-/** Whether any row from `key` on and before `end` is live. It needs no order, so it costs a fraction of `inOrder`. */
-export function hasLiveRow(
+/** False only if no row in [key, end) is live. It needs no order, so it costs a fraction of `inOrder`, but it gives up after `PROBED_ROWS_MAX` rows. */
+export function mayHaveLiveRow(
   rows: RowArena,
   runs: readonly SortedRun[],
   key: Uint8Array,
   end: Uint8Array,
 ): boolean {
+  let probed = 0
   for (const run of runs) {
     for (let at = lowerBound(rows, run, key); at < run.length && rows.compareKey(run[at]!, end) < 0; at++)
-      if (rows.isLive(run[at]!)) return true
+      if (rows.isLive(run[at]!) || ++probed > PROBED_ROWS_MAX) return true
   }
   return false
 }
