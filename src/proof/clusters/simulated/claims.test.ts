@@ -100,7 +100,7 @@ test('a claim is emulated before the protocol version is raised, in a split keys
     await enqueue(store, [...Array<string>(4_100).fill('taken'), 'free'])
     expect(valuesOf(await store.claim!(request(1)))).toEqual(['free'])
 
-    await dure.createKeyspace('split', { split: 'hash', partitions: 2 })
+    await dure.createKeyspace('split', { split: 'ring', partitions: 2 })
     await enqueue(store, ['a', 'b'], 'split')
     const { store: unaware } = await cluster.open()
     expect(valuesOf(await unaware.claim!(request(5, 'split')))).toEqual(['a', 'b'])

@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import fc from 'fast-check'
-import { RowArena } from './overlay/row-arena.ts'
 import { afterEach, expect, test, vi } from 'vitest'
 import { text, utf8 } from '../../../../foundation/bytes.ts'
 import { groupId, logIndex, nodeId, term } from '../../../../foundation/ids.ts'
@@ -12,6 +11,7 @@ import type { Table, TablePosition, TableStore } from '../table.ts'
 import { openDatabase } from './environment.ts'
 import { FORMAT_KEY, metaKey, rowPrefix, withPrefix } from './key.ts'
 import { type LmdbTablesOptions, openLmdbTables } from './lmdb-table-store.ts'
+import { RowArena } from './overlay/row-arena.ts'
 
 const membership = {
   voters: [nodeId(1)],
@@ -292,12 +292,18 @@ test('only the first scan from the head of a drained queue steps over its tombst
   const table = store.open(group, membership)
   const keyOf = (number: number) => utf8(`job/${10_000 + number}`)
   const head = () => [...table.scan(utf8('job/'), utf8('job0'))].map(({ key }) => text(key))
-  table.commit(Array.from({ length: 5_000 }, (_, i) => ({ key: keyOf(i), value: undefined })), at(1))
+  table.commit(
+    Array.from({ length: 5_000 }, (_, i) => ({ key: keyOf(i), value: undefined })),
+    at(1),
+  )
   using keyAt = vi.spyOn(RowArena.prototype, 'keyAt')
   expect(head()).toEqual([])
   expect(keyAt.mock.calls.length).toBeGreaterThanOrEqual(5_000)
   keyAt.mockClear()
-  table.commit([2_000, 6_000].map((number) => ({ key: keyOf(number), value: utf8('v') })), at(2))
+  table.commit(
+    [2_000, 6_000].map((number) => ({ key: keyOf(number), value: utf8('v') })),
+    at(2),
+  )
   expect(head()).toEqual(['job/12000', 'job/16000'])
   expect(keyAt.mock.calls.length).toBeLessThan(50)
   await close(store)

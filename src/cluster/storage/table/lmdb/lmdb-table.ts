@@ -12,11 +12,11 @@ import type {
   TablePosition,
   TableSnapshot,
 } from '../table.ts'
+import { EmptyRanges } from './empty-ranges.ts'
 import type { Database } from './environment.ts'
 import { HotRowCache } from './hot-row-cache.ts'
 import { afterGeneration, KEY_BYTES_MAX, metaKey, rowPrefix } from './key.ts'
 import { LmdbSnapshot } from './lmdb-snapshot.ts'
-import { EmptyRanges } from './empty-ranges.ts'
 import { mergedRows, rowsSkippingTombstones } from './merged-rows.ts'
 import { keyHash } from './overlay/key-hash.ts'
 import { Overlay } from './overlay/overlay.ts'

@@ -1,6 +1,6 @@
 import { compareBytes } from '../../../../foundation/bytes.ts'
-import type { EmptyRanges } from './empty-ranges.ts'
 import type { Row, RowChange } from '../table.ts'
+import type { EmptyRanges } from './empty-ranges.ts'
 import { rowName } from './key.ts'
 import type { OverlayView } from './overlay/overlay.ts'
 import type { StoredRows } from './stored-rows.ts'
@@ -57,8 +57,11 @@ export function* rowsSkippingTombstones(
 }
 
 /** The live rows in [from, to) of several layers, newest first. The newest layer that has a key decides, also by a tombstone. */
-export const mergedRows = (overlays: readonly OverlayView[], stored: StoredRows, range: ScannedRange): Generator<Row> =>
-  merge(overlays, stored, range, false) as Generator<Row>
+export const mergedRows = (
+  overlays: readonly OverlayView[],
+  stored: StoredRows,
+  range: ScannedRange,
+): Generator<Row> => merge(overlays, stored, range, false) as Generator<Row>
 
 function* merge(
   overlays: readonly OverlayView[],

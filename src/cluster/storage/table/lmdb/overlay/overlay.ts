@@ -3,7 +3,7 @@ import type { PackedRows } from './packed-rows.ts'
 import { type RowAddress, RowArena } from './row-arena.ts'
 import type { ChunkPool } from './row-chunks.ts'
 import { NOT_HERE, RowIndex } from './row-index.ts'
-import { mayHaveLiveRow, inOrder, inReverse, SortedRuns } from './sorted-runs.ts'
+import { inOrder, inReverse, mayHaveLiveRow, SortedRuns } from './sorted-runs.ts'
 
 /** Rows in memory that are newer than LMDB's. */
 export interface OverlayView {
