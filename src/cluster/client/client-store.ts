@@ -151,7 +151,7 @@ export class ClientStore implements KeyValueStore {
       sources.some(({ prefix }) => !this.prefersSharedCalls(prefix)),
     )
     const result = isSplit ? undefined : await this.#first.claims.send(request, options)
-    return result ?? claimOptimistically(this, request, options)
+    return result ?? claimOptimistically(this, request, options, this.#runtime)
   }
 
   range(range: KeyRange, options: RangeOptions = {}): AsyncGenerator<StoredRow, void, undefined> {

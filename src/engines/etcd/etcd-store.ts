@@ -1,5 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { allowsStaleRead } from '../../ports/key-value/allows-stale-read.ts'
+import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
+import { type ClaimRuntime, claimOptimistically } from '../../ports/key-value/claim-rows.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type {
@@ -59,6 +61,15 @@ import { Writes } from './write/writes.ts'
 const CLOSE_TIMEOUT_MS = 2_000
 /** Leases and slots are given back within this; they expire by themselves as well. */
 const CLEAN_UP_TIMEOUT_MS = 1_000
+
+const systemRuntime: ClaimRuntime = {
+  clock: { monotonicMs: () => performance.now() },
+  random: { next: () => Math.random() },
+  timer(delayMs, fire) {
+    const timer = setTimeout(fire, delayMs)
+    return { cancel: () => clearTimeout(timer) }
+  },
+}
 
 /** What etcd gives with its defaults; docs/engines/etcd.md says where its settings and versions take from it. */
 export const etcdGuarantees: Guarantees = {
@@ -152,6 +163,11 @@ export class EtcdStore implements KeyValueStore {
     validateTransaction(transaction, this.#leases.isOwn)
     validateCommitOptions(options)
     return this.#calls.run(options, (call) => this.#writes.commit(call, transaction, true))
+  }
+
+  /** etcd cannot choose rows inside a transaction, so claims are optimistic. */
+  claim(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult> {
+    return claimOptimistically(this, request, options, systemRuntime)
   }
 
   watch(range: KeyRange, options?: WatchOptions): Watch {

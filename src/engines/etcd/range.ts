@@ -74,7 +74,16 @@ function readPage(
       // A member that lags behind does not know the revision of the first page yet.
       const serializable = allowsStaleRead(options) && !isRetry
       const reverse = options?.reverse === true
-      const message = encodeRange({ key: from, rangeEnd: end, limit, revision, serializable, reverse })
+      const keysOnly = options?.valueBytesMax === 0
+      const message = encodeRange({
+        key: from,
+        rangeEnd: end,
+        limit,
+        revision,
+        serializable,
+        reverse,
+        keysOnly,
+      })
       try {
         const { header, pairs, more } = decodeRange(
           await rpc.request(call, '/etcdserverpb.KV/Range', message),

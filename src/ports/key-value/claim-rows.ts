@@ -1,66 +1,269 @@
-import { prefixEnd } from '../../foundation/bytes.ts'
+import { backoffMs } from '../../foundation/backoff.ts'
+import { concatBytes, prefixEnd } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type { ClaimRequest, ClaimResult, ClaimSource } from './claim.ts'
-import type { CallOptions, KeyRange, KeyValueStore, Operation, StoredRow } from './key-value-store.ts'
+import type { Append, CallOptions, KeyRange, KeyValueStore, Operation, StoredRow } from './key-value-store.ts'
 import { limits } from './limits.ts'
-import { absent } from './version.ts'
+import { validateClaim } from './validation.ts'
+import { absent, type Version } from './version.ts'
+
+const TIMEOUT_MS = 5_000
+/** Each row takes two operations. etcd needs one more operation to deduplicate the commit. */
+const ROWS_MAX = limits.commitOperationsMax / 2 - 1
+/** Lower bound on the page size, so that a run of skipped rows does not cost one request per row. */
+const PAGE_ROWS_MIN = 16
+/** The first backoff is up to this many times the duration of the attempt, so that it adapts to the store's latency. */
+const BACKOFF_ATTEMPTS = 4
+const BACKOFF_MS_MAX = 250
+/**
+ * A claim that has lost all its rows this often reads `READ_AHEAD` times as many as it needs. After its next conflict it
+ * can then commit again at once, while its competitors still have to read. This keeps it from starving.
+ */
+const LOSSES_BEFORE_READ_AHEAD = 3
+const READ_AHEAD = 4
+
+/** The part of a runtime that an emulated claim needs for its deadline and its backoff. */
+export interface ClaimRuntime {
+  readonly clock: { monotonicMs(): number }
+  readonly random: { next(): number }
+  timer(delayMs: number, fire: () => void): { cancel(): void }
+}
+
+type Store = Pick<KeyValueStore, 'range' | 'commit' | 'getMany'>
+
+/** The rows that one selection could move, in order. */
+interface Candidates {
+  readonly rows: readonly (StoredRow & { readonly source: ClaimSource })[]
+  /** Whether the sources had no further rows. */
+  readonly isComplete: boolean
+}
 
 /** Calls `store.claim`, or emulates it on a store that lacks it. */
 export function claimRows(
   store: KeyValueStore,
   request: ClaimRequest,
   options?: CallOptions,
+  runtime?: ClaimRuntime,
 ): Promise<ClaimResult> {
-  return store.claim?.(request, options) ?? claimOptimistically(store, request, options)
+  return store.claim?.(request, options) ?? claimOptimistically(store, request, options, runtime)
 }
 
-/** Emulates `claim`: reads the rows, moves them in a commit that compares their versions, and retries after a conflict. */
+/**
+ * Emulates `claim`: reads the rows, and moves them in a commit that compares their versions. After a conflict it commits
+ * the rows that are left; if there are none, it backs off and reads again. A conflict means that another writer has
+ * succeeded, so concurrent claims cannot livelock.
+ *
+ * Without a `runtime` it retries without a pause, and `timeoutMs` applies to each request instead of the whole call.
+ */
 export async function claimOptimistically(
-  store: Pick<KeyValueStore, 'range' | 'commit'>,
+  store: Store,
   request: ClaimRequest,
   options?: CallOptions,
+  runtime?: ClaimRuntime,
 ): Promise<ClaimResult> {
-  const { comparisons = [], selections, label, skipMarker } = request
-  for (;;) {
-    const compared = [...comparisons]
-    const operations: Operation[] = []
-    let sizeBytes = 0
-    const selected: { rows: StoredRow[]; mayHaveMore: boolean }[] = []
-    for (const { sources, limit } of selections) {
-      const rows: StoredRow[] = []
-      const isFull = (): boolean =>
-        rows.length >= limit ||
-        operations.length + 2 > limits.commitOperationsMax ||
-        sizeBytes >= limits.claimBytesMax
-      for (const source of sources) {
-        if (isFull()) break
-        for await (const row of store.range(rangeOfSource(source), { ...options, pageSize: limit })) {
-          if (skipMarker !== undefined && hasMarker(row.value, skipMarker)) continue
-          const key = Buffer.concat([source.into, row.key.subarray(source.prefix.length)])
-          compared.push({ key: row.key, version: row.version })
-          operations.push(
-            { kind: 'delete', key: row.key },
-            { kind: 'put', key, value: Buffer.concat([label, row.value]) },
-          )
-          rows.push(row)
-          sizeBytes += row.value.length
-          if (isFull()) break
-        }
-      }
-      selected.push({ rows, mayHaveMore: isFull() })
-    }
-    if (compared.length === 0) return { committed: true, version: absent, selected }
-    const result = await store.commit({ comparisons: compared, operations }, options)
-    if (result.committed) return { committed: true, version: result.version, selected }
-    const found = result.found.slice(0, comparisons.length)
-    if (comparisons.some(({ version }, at) => found[at] !== version)) return { committed: false, found }
+  validateClaim(request, options)
+  const nextOptions = optionsUntilDeadline(options, runtime)
+  for (let losses = 0; ; losses++) {
+    const startMs = runtime?.clock.monotonicMs() ?? 0
+    const factor = losses < LOSSES_BEFORE_READ_AHEAD ? 1 : READ_AHEAD
+    const candidates = await Promise.all(
+      request.selections.map(async ({ sources, limit }) => {
+        const count = Math.min(limit, ROWS_MAX) * factor
+        return joined(
+          await Promise.all(sources.map((each) => read(store, request, each, count, nextOptions))),
+        )
+      }),
+    )
+    if (candidates.every(({ rows }) => rows.length === 0)) return claimNothing(store, request, nextOptions())
+    const result = await move(store, request, candidates, nextOptions)
+    if (result !== undefined) return result
+    if (runtime === undefined) continue
+    const firstMs = Math.max(1, runtime.clock.monotonicMs() - startMs) * BACKOFF_ATTEMPTS
+    const delayMs = backoffMs(
+      { firstMs, maxMs: BACKOFF_MS_MAX, jitter: 'full' },
+      losses,
+      runtime.random.next(),
+    )
+    await pause(runtime, delayMs, nextOptions())
   }
+}
+
+/** Returns a function that gives the options for the next request, or throws `timeout` once the deadline has passed. */
+function optionsUntilDeadline(
+  options: CallOptions | undefined,
+  runtime: ClaimRuntime | undefined,
+): () => CallOptions {
+  const signal = options?.signal
+  if (runtime === undefined) return () => ({ signal, timeoutMs: options?.timeoutMs })
+  const totalMs = options?.timeoutMs ?? TIMEOUT_MS
+  const deadlineMs = runtime.clock.monotonicMs() + totalMs
+  return () => {
+    const timeoutMs = deadlineMs - runtime.clock.monotonicMs()
+    if (timeoutMs > 0) return { signal, timeoutMs }
+    throw new DureError(
+      'timeout',
+      `no rows were claimed within ${totalMs} ms, because the store is slow or other clients claimed them first: retry`,
+      { outcome: 'failed', retryable: true },
+    )
+  }
+}
+
+/** Reads the first `count` rows of a source that the request can move. */
+async function read(
+  store: Store,
+  request: ClaimRequest,
+  source: ClaimSource,
+  count: number,
+  nextOptions: () => CallOptions,
+): Promise<Candidates> {
+  const rows: Candidates['rows'][number][] = []
+  let sizeBytes = 0
+  const pageSize = Math.max(count, PAGE_ROWS_MIN)
+  for await (const row of store.range(rangeOfSource(source), { ...nextOptions(), pageSize })) {
+    if (!isClaimable(row, source, request)) {
+      // The scan applies its timeout to each page, so a long run of skipped rows could outlast the deadline.
+      nextOptions()
+      continue
+    }
+    rows.push({ ...row, source })
+    sizeBytes += row.value.length
+    if (rows.length === count || sizeBytes >= limits.claimBytesMax) return { rows, isComplete: false }
+  }
+  return { rows, isComplete: true }
+}
+
+/** Concatenates the sources up to the first incomplete one, whose unread rows come before those of later sources. */
+function joined(sources: readonly Candidates[]): Candidates {
+  const last = sources.findIndex(({ isComplete }) => !isComplete)
+  const usable = last === -1 ? sources : sources.slice(0, last + 1)
+  return { rows: usable.flatMap(({ rows }) => rows), isComplete: last === -1 }
+}
+
+/** Checks the comparisons of a claim that has nothing to move, without a write if the store can read them together. */
+async function claimNothing(store: Store, request: ClaimRequest, options: CallOptions): Promise<ClaimResult> {
+  const { comparisons = [], selections } = request
+  const keys = comparisons.map(({ key }) => key)
+  if (keys.length > 0 && store.getMany !== undefined) {
+    const found = (await store.getMany(keys, options)).map(({ version }) => version)
+    if (comparisons.some(({ version }, i) => found[i] !== version)) return { committed: false, found }
+  } else if (keys.length > 0) {
+    const result = await store.commit({ comparisons, operations: [] }, options)
+    if (!result.committed) return result
+  }
+  return {
+    committed: true,
+    version: absent,
+    selected: selections.map(() => ({ rows: [], mayHaveMore: false })),
+  }
+}
+
+/** Moves the first candidates that no other client has taken. Returns undefined if the sources must be read again. */
+async function move(
+  store: Store,
+  request: ClaimRequest,
+  initial: readonly Candidates[],
+  nextOptions: () => CallOptions,
+): Promise<ClaimResult | undefined> {
+  const { comparisons = [], label } = request
+  let candidates = initial
+  for (;;) {
+    const chosen = choose(request, candidates)
+    const rows = chosen.flat()
+    if (rows.length === 0) return undefined
+    const compared = [...comparisons, ...rows.map(({ key, version }) => ({ key, version }))]
+    const operations = rows.flatMap((row) => operationsOfMove(row, row.source, label))
+    const result = await store.commit({ comparisons: compared, operations }, nextOptions())
+    if (result.committed) {
+      const selected = candidates.map(({ rows, isComplete }, i) => ({
+        rows: chosen[i]!.map(({ key, value }) => ({ key, value })),
+        mayHaveMore: !isComplete || rows.length > chosen[i]!.length,
+      }))
+      return { committed: true, version: result.version, selected }
+    }
+    const found = result.found.slice(0, comparisons.length)
+    if (comparisons.some(({ version }, i) => found[i] !== version)) return { committed: false, found }
+    const taken = takenRows(rows, result.found.slice(comparisons.length))
+    if (taken === undefined) return undefined
+    candidates = candidates.map((each) => ({ ...each, rows: each.rows.filter((row) => !taken.has(row)) }))
+  }
+}
+
+/** The rows that no longer exist. Undefined if there are none, or if a row was rewritten and so must be read again. */
+function takenRows(rows: readonly StoredRow[], found: readonly Version[]): Set<StoredRow> | undefined {
+  const taken = new Set<StoredRow>()
+  for (const [i, row] of rows.entries()) {
+    if (found[i] === absent) taken.add(row)
+    else if (found[i] !== row.version) return undefined
+  }
+  return taken.size === 0 ? undefined : taken
+}
+
+/**
+ * Chooses the rows of one commit. The selections take turns, so that a backlog in one does not use up the commit. Only
+ * the first row may exceed `claimBytesMax`, which keeps the commit below etcd's request limit of 1.5 MiB.
+ */
+function choose({ selections }: ClaimRequest, candidates: readonly Candidates[]): Candidates['rows'][] {
+  const counts = candidates.map(() => 0)
+  let total = 0
+  let sizeBytes = 0
+  for (let turn = 0; turn < ROWS_MAX; turn++) {
+    for (const [i, { rows }] of candidates.entries()) {
+      const row = rows[turn]
+      if (row === undefined || counts[i] !== turn || turn >= selections[i]!.limit) continue
+      if (total === ROWS_MAX || (total > 0 && sizeBytes + row.value.length > limits.claimBytesMax)) continue
+      counts[i] = turn + 1
+      total++
+      sizeBytes += row.value.length
+    }
+  }
+  return candidates.map(({ rows }, i) => rows.slice(0, counts[i]))
+}
+
+/** Resolves early at the deadline or when the signal aborts. The next request then throws. */
+function pause(runtime: ClaimRuntime, delayMs: number, { signal, timeoutMs }: CallOptions): Promise<void> {
+  if (signal?.aborted) return Promise.resolve()
+  return new Promise((resolve) => {
+    const finish = (): void => {
+      timer.cancel()
+      signal?.removeEventListener('abort', finish)
+      resolve()
+    }
+    const timer = runtime.timer(Math.min(delayMs, timeoutMs ?? delayMs), finish)
+    signal?.addEventListener('abort', finish)
+  })
 }
 
 export function rangeOfSource({ prefix, from, to }: ClaimSource): KeyRange {
   return {
-    from: Buffer.concat([prefix, from]),
-    to: to === undefined ? prefixEnd(prefix) : Buffer.concat([prefix, to]),
+    from: concatBytes([prefix, from]),
+    to: to === undefined ? prefixEnd(prefix) : concatBytes([prefix, to]),
   }
+}
+
+/** False if the row has the skip marker, or if its new key or value would exceed the limits. */
+export function isClaimable(
+  { key, value }: StoredRow,
+  { prefix, into }: ClaimSource,
+  { label, skipMarker }: ClaimRequest,
+): boolean {
+  if (into.length + key.length - prefix.length > limits.keyBytesMax) return false
+  if (label.length + value.length > limits.valueBytesMax) return false
+  return skipMarker === undefined || !hasMarker(value, skipMarker)
+}
+
+export function operationsOfMove(
+  { key, value }: StoredRow,
+  { prefix, into }: ClaimSource,
+  label: Uint8Array,
+): Exclude<Operation, Append>[] {
+  return [
+    { kind: 'delete', key },
+    {
+      kind: 'put',
+      key: concatBytes([into, key.subarray(prefix.length)]),
+      value: concatBytes([label, value]),
+    },
+  ]
 }
 
 /** Whether the value contains the marker before its first newline. */

@@ -1,4 +1,4 @@
-import type { Comparison } from './key-value-store.ts'
+import type { Comparison } from './comparison.ts'
 import type { Version } from './version.ts'
 
 /** The argument of `KeyValueStore.claim`. */

@@ -1,5 +1,6 @@
 import type { CallOptions } from './call-options.ts'
 import type { ClaimRequest, ClaimResult } from './claim.ts'
+import type { Comparison } from './comparison.ts'
 import type { Cursor } from './cursor.ts'
 import type { Guarantees } from './guarantees.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
@@ -7,7 +8,7 @@ import type { ReadSession } from './read-session.ts'
 import type { Version } from './version.ts'
 import type { Watch } from './watch.ts'
 
-export type { CallOptions }
+export type { CallOptions, Comparison }
 
 /**
  * An ordered map from byte keys to byte values. Every storage engine implements this interface, and keyspaces and the
@@ -123,6 +124,7 @@ export interface KeyValueStore extends AsyncDisposable {
    * applied at most once. If its response is lost, it may throw with the outcome `unknown`, and the caller finds the rows
    * by their label. It stops once the moved values have `limits.claimBytesMax` bytes, and skips a row whose new key or
    * value would exceed the limits. A store may omit this method; the blocks then use `range` and `commit`.
+   * A row that another client writes while the call is in flight may be left for the next claim.
    */
   claim?(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult>
 
@@ -290,12 +292,6 @@ export interface Transaction {
   readonly ranges?: readonly RangeComparison[]
   readonly operations: readonly Operation[]
   readonly idempotencyKey?: string | undefined
-}
-
-/** Holds if the key has this version. The version `absent` means that the key must not exist. */
-export interface Comparison {
-  readonly key: Uint8Array
-  readonly version: Version
 }
 
 /** Holds if the range contains exactly these rows at these versions: no row was inserted, updated or deleted. */

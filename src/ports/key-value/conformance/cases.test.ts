@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { utf8 } from '../../../foundation/bytes.ts'
+import type { ClaimRequest, Selection } from '../claim.ts'
+import { claimOptimistically } from '../claim-rows.ts'
 import type { Cursor } from '../cursor.ts'
 import type { Guarantees } from '../guarantees.ts'
 import type {
@@ -18,6 +20,7 @@ import { ReferenceStore } from '../reference/reference-store.ts'
 import type { Version } from '../version.ts'
 import type { Change, Watch } from '../watch.ts'
 import { cases } from './cases.ts'
+import { claimCases } from './claim-cases.ts'
 import type { ConformanceContext, ObservedOperation } from './conformance-case.ts'
 import { runCases } from './run-cases.ts'
 
@@ -56,6 +59,15 @@ describe('the reference model', () => {
 
   it('has cases with different names', () => {
     expect(new Set(cases.map(({ name }) => name)).size).toBe(cases.length)
+  })
+})
+
+describe.each([
+  ['claim', { claim: undefined }],
+  ['claim and getMany', { claim: undefined, getMany: undefined }],
+])('a store without %s', (_, missing) => {
+  it.each(claimCases.map((each) => [each.name, each] as const))('%s', async (_, { run }) => {
+    await run(await contextOver((model) => Object.assign(new ReferenceStore(model), missing as object)))
   })
 })
 
@@ -202,6 +214,39 @@ class KeepsForTheDead extends ReferenceStore {
   override abandon() {}
 }
 
+const changesClaims = (change: (request: ClaimRequest) => ClaimRequest) =>
+  class extends ReferenceStore {
+    override claim(request: ClaimRequest, options?: CallOptions) {
+      return super.claim(change(request), options)
+    }
+  }
+const changesSelections = (change: (selection: Selection) => Selection) =>
+  changesClaims((request) => ({ ...request, selections: request.selections.map(change) }))
+class ClaimsTwice extends ReferenceStore {
+  override async claim(request: ClaimRequest) {
+    await super.claim(request)
+    return super.claim(request)
+  }
+}
+class ClaimsWithoutComparing extends ReferenceStore {
+  override claim(request: ClaimRequest) {
+    const commit: KeyValueStore['commit'] = ({ operations }) => this.commit({ operations })
+    return claimOptimistically({ range: this.range.bind(this), commit }, request)
+  }
+}
+class HidesRemainingRows extends ReferenceStore {
+  override async claim(request: ClaimRequest) {
+    const result = await super.claim(request)
+    if (!result.committed) return result
+    return { ...result, selected: result.selected.map(({ rows }) => ({ rows, mayHaveMore: false })) }
+  }
+}
+class TruncatesTooMuch extends ReferenceStore {
+  override range(...[range, options]: Parameters<ReferenceStore['range']>) {
+    return super.range(range, options?.valueBytesMax === 3 ? { ...options, valueBytesMax: 2 } : options)
+  }
+}
+
 function changing(watch: Watch, change: (change: Change) => readonly Change[]): Watch {
   async function* changed() {
     for await (const each of watch) yield* change(each)
@@ -215,7 +260,45 @@ function changing(watch: Watch, change: (change: Change) => readonly Change[]): 
   })
 }
 
+const CLAIM_ORDER = 'a claim takes its sources in order, each in key order and within its bounds'
 const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, string][] = [
+  [
+    'claims from its sources in reverse',
+    changesSelections((each) => ({ ...each, sources: each.sources.toReversed() })),
+    CLAIM_ORDER,
+  ],
+  ['claims one row too many', changesSelections((each) => ({ ...each, limit: each.limit + 1 })), CLAIM_ORDER],
+  ['says that no rows are left to claim', HidesRemainingRows, CLAIM_ORDER],
+  [
+    'ignores skipMarker',
+    changesClaims((request) => ({ ...request, skipMarker: undefined })),
+    'a claim skips rows that have the marker in their first line',
+  ],
+  [
+    'ignores the comparisons of a claim',
+    changesClaims((request) => ({ ...request, comparisons: [] })),
+    'a claim moves nothing if a comparison fails, and checks comparisons even if there are no rows',
+  ],
+  [
+    'drops the label of a claim',
+    changesClaims((request) => ({ ...request, label: utf8('') })),
+    'a claim returns the first row, and moves it with its label to a new version',
+  ],
+  [
+    'gives a row to two claims',
+    ClaimsWithoutComparing,
+    'concurrent claims get different rows, in key order, and leave none behind',
+  ],
+  [
+    'applies a resent claim again',
+    ClaimsTwice,
+    'a claim is applied at most once and reports a true outcome, through a disturbance',
+  ],
+  [
+    'truncates values too much',
+    TruncatesTooMuch,
+    'a range with valueBytesMax returns every key and version, and at least that many bytes of each value',
+  ],
   ['reads an old value', StaleReads, 'ifVersion absent means that the key must not exist'],
   ['forgets ifVersion', ForgetsIfVersion, 'a put with ifVersion happens at that version only'],
   ['forgets ifVersion', ForgetsIfVersion, 'concurrent increments by compare-and-set lose nothing'],

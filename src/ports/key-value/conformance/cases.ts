@@ -1,5 +1,6 @@
 import { appendCases } from './append-cases.ts'
 import { callCases } from './call-cases.ts'
+import { claimCases } from './claim-cases.ts'
 import { commitCases } from './commit-cases.ts'
 import { comparedRangeCases } from './compared-range-cases.ts'
 import { concurrencyCases } from './concurrency-cases.ts'
@@ -34,6 +35,7 @@ export const cases: readonly ConformanceCase[] = [
   ...commitCases,
   ...comparedRangeCases.map(ofSeveralKeys),
   ...appendCases.map(ofSeveralKeys),
+  ...claimCases.map(ofSeveralKeys),
   ...rangeCases,
   ...reverseRangeCases,
   ...callCases,

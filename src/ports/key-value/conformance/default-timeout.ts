@@ -12,6 +12,7 @@ const OPTIONS_AT = {
   update: 2,
   range: 1,
   commit: 1,
+  claim: 1,
   cursor: 0,
   lease: 0,
 }

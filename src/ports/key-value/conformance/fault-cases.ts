@@ -1,7 +1,17 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { claimRows } from '../claim-rows.ts'
 import type { KeyValueStore } from '../key-value-store.ts'
-import { type ConformanceCase, type ConformanceContext, expectEqual, withStore } from './conformance-case.ts'
+import { prefixRange } from '../prefix-range.ts'
+import { sourceOf } from './claim-cases.ts'
+import {
+  type ConformanceCase,
+  type ConformanceContext,
+  collect,
+  expectEqual,
+  expectTrue,
+  withStore,
+} from './conformance-case.ts'
 import { eventually, expectLived, retryWithLongerTtl, Watcher } from './waiting.ts'
 
 const CALL_MS = 20_000
@@ -29,6 +39,42 @@ export const faultCases: readonly ConformanceCase[] = [
           }),
         )
         expectEqual(Number(text((await store.get(counter)).value!)), writes, 'the counter')
+      }),
+  },
+  {
+    name: 'a claim is applied at most once and reports a true outcome, through a disturbance',
+    guarantee: 'claim: applied at most once, even if its response is lost',
+    needs: ['faults', 'idempotentRetries', 'severalKeys'],
+    run: (context) =>
+      withStore(context, async (store, key) => {
+        const selections = [{ sources: [sourceOf(context, 'a')], limit: 1 }]
+        /** The values that each claim returned, or undefined if its outcome is unknown. */
+        const returned: (string[] | undefined)[] = []
+        // With a spare row, a claim that is applied twice moves two rows.
+        await put(store, context, key('a/spare'), 'spare')
+        const { writes } = await during(context, async (i) => {
+          await put(store, context, key(`a/${i}`), `${i}`)
+          try {
+            const result = await claimRows(
+              store,
+              { selections, label: utf8(`${i}:`) },
+              { timeoutMs: CALL_MS },
+            )
+            returned[i] = result.committed ? result.selected[0]!.rows.map(({ value }) => text(value)) : []
+          } catch (error) {
+            if (!(error instanceof DureError && (error.retryable || error.outcome === 'unknown'))) throw error
+            returned[i] = error.outcome === 'failed' ? [] : undefined
+          }
+        })
+        const values = (await collect(store.range(prefixRange(key(''))))).map(({ value }) => text(value))
+        expectEqual(values.length, writes + 1, 'the number of rows')
+        for (const [i, expected] of returned.entries()) {
+          const moved = values
+            .filter((value) => value.startsWith(`${i}:`))
+            .map((value) => value.split(':')[1])
+          expectTrue(moved.length <= 1, `claim ${i} moved at most one row; it moved ${moved}`)
+          if (expected !== undefined) expectEqual(moved, expected, `the rows with the label of claim ${i}`)
+        }
       }),
   },
   {

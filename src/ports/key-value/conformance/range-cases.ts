@@ -16,6 +16,31 @@ const snapshot = 'range: all pages are of one snapshot'
 
 export const rangeCases: readonly ConformanceCase[] = [
   {
+    name: 'a range with valueBytesMax returns every key and version, and at least that many bytes of each value',
+    guarantee: 'range: valueBytesMax only truncates values',
+    run: (context) =>
+      withStore(context, async (store, key) => {
+        await fill(store, context, ['a', 'bcd', 'efghij'])
+        const range = prefixRange(key(''))
+        const whole = await collect(store.range(range))
+        for (const valueBytesMax of [0, 3]) {
+          const rows = await collect(store.range(range, { valueBytesMax, pageSize: 2 }))
+          const leading = (all: typeof rows) =>
+            all.map(({ key, value, version }) => [
+              key.join(),
+              value.subarray(0, valueBytesMax).join(),
+              version,
+            ])
+          expectEqual(leading(rows), leading(whole), `the rows with valueBytesMax ${valueBytesMax}`)
+        }
+        await expectError(() => collect(store.range(range, { valueBytesMax: -1 })), {
+          code: 'invalid',
+          outcome: 'failed',
+          says: 'valueBytesMax',
+        })
+      }),
+  },
+  {
     name: 'a range gives rows in the order of their bytes, with values and versions',
     guarantee: ordered,
     run: (context) =>

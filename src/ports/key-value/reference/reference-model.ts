@@ -1,5 +1,7 @@
 import { compareBytes, equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import type { ClaimedRow, ClaimRequest, ClaimResult } from '../claim.ts'
+import { isClaimable, operationsOfMove, rangeOfSource } from '../claim-rows.ts'
 import { type Cursor, cursorFromText } from '../cursor.ts'
 import type {
   Append,
@@ -13,6 +15,7 @@ import type {
   Transaction,
 } from '../key-value-store.ts'
 import type { FencingToken } from '../lease.ts'
+import { limits } from '../limits.ts'
 import { numberedKey } from '../numbered-key.ts'
 import { refuseCursor } from '../validation.ts'
 import { absent, type Version, versionFromNumber } from '../version.ts'
@@ -101,6 +104,30 @@ export class ReferenceModel {
     const result = this.#apply(transaction)
     this.#answers.set(idempotencyKey, [...answers, { transaction: copyOf(transaction), result }])
     return result
+  }
+
+  claim(request: ClaimRequest): ClaimResult {
+    this.#expireDue()
+    const { comparisons = [], selections, label } = request
+    const found = comparisons.map(({ key }) => this.#find(key)?.version ?? absent)
+    if (comparisons.some(({ version }, i) => version !== found[i])) return { committed: false, found }
+    const operations: Exclude<Operation, Append>[] = []
+    let sizeBytes = 0
+    const selected = selections.map(({ sources, limit }) => {
+      const rows: ClaimedRow[] = []
+      for (const source of sources) {
+        const range = rangeOfSource(source)
+        for (const row of this.#rows) {
+          if (!isInside(row.key, range) || !isClaimable(row, source, request)) continue
+          if (rows.length === limit || sizeBytes >= limits.claimBytesMax) return { rows, mayHaveMore: true }
+          rows.push({ key: row.key.slice(), value: row.value.slice() })
+          operations.push(...operationsOfMove(row, source, label))
+          sizeBytes += row.value.length
+        }
+      }
+      return { rows, mayHaveMore: false }
+    })
+    return { committed: true, version: operations.length === 0 ? absent : this.#change(operations), selected }
   }
 
   grant(ttlMs: number): ModelLease {

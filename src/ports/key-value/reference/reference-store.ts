@@ -1,4 +1,5 @@
 import { DureError } from '../../../foundation/errors.ts'
+import type { ClaimRequest, ClaimResult } from '../claim.ts'
 import type { Cursor } from '../cursor.ts'
 import type { Guarantees } from '../guarantees.ts'
 import type {
@@ -20,6 +21,7 @@ import type {
 import type { Lease, LeaseOptions } from '../lease.ts'
 import {
   validateCallOptions,
+  validateClaim,
   validateCommitOptions,
   validateKey,
   validateKeys,
@@ -101,9 +103,11 @@ export class ReferenceStore implements KeyValueStore {
     validateRange(range, options)
     const rows = await this.#call(options, () => this.#model.rows(range))
     if (options?.reverse) rows.reverse()
+    const valueBytesMax = options?.valueBytesMax
     for (const row of rows.slice(0, options?.limit)) {
       this.#checkOpen(options)
-      yield row
+      // Always truncates, so that tests detect a caller that reads more than it asked for.
+      yield valueBytesMax === undefined ? row : { ...row, value: row.value.slice(0, valueBytesMax) }
     }
   }
 
@@ -111,6 +115,11 @@ export class ReferenceStore implements KeyValueStore {
     validateTransaction(transaction, this.#isOwn)
     validateCommitOptions(options)
     return this.#commit(transaction, options)
+  }
+
+  async claim(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult> {
+    validateClaim(request, options)
+    return this.#call(options, () => this.#model.claim(request))
   }
 
   watch(range: KeyRange, options: WatchOptions = {}): Watch {

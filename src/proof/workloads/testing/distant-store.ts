@@ -1,4 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
+import type { ClaimRequest, ClaimResult } from '../../../ports/key-value/claim.ts'
+import { claimRows } from '../../../ports/key-value/claim-rows.ts'
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type {
@@ -61,6 +63,10 @@ export class DistantStore implements KeyValueStore {
 
   commit(transaction: Transaction, options: { readonly timeoutMs?: number } = {}): Promise<CommitResult> {
     return this.#call(options.timeoutMs, () => this.#store.commit(transaction, options))
+  }
+
+  claim(request: ClaimRequest, options: { readonly timeoutMs?: number } = {}): Promise<ClaimResult> {
+    return this.#call(options.timeoutMs, () => claimRows(this.#store, request, options, this.#runtime))
   }
 
   async *range(range: KeyRange, options: RangeOptions = {}): AsyncIterable<StoredRow> {
