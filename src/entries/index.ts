@@ -64,6 +64,7 @@ export type { View } from '../blocks/projection/store-target.ts'
 export type { DeadLetter } from '../blocks/queue/dead-letters.ts'
 export type { JobCounts } from '../blocks/queue/job-counts.ts'
 export type { Job, WorkOptions } from '../blocks/queue/job-handler.ts'
+export type { KeyOptions, PerKey } from '../blocks/queue/keys/key-limits.ts'
 export type { JobOptions } from '../blocks/queue/new-jobs.ts'
 export {
   type AddedJob,

@@ -4,9 +4,15 @@ import { limits } from '../../ports/key-value/limits.ts'
 /** Counts values only, and is low enough to leave room for the keys. */
 const COMMIT_BYTES_MAX = 1_500_000
 
-/** Returns how many of the leading jobs fit into one commit. The first job always counts. */
-export function countThatFits(jobs: readonly { readonly operations: readonly Operation[] }[]): number {
-  let count = 0
+/**
+ * Returns how many of the leading jobs fit into one commit. The first job always counts. A job may have as many
+ * comparisons as operations, and the commit may have `extraComparisons` more.
+ */
+export function countThatFits(
+  jobs: readonly { readonly operations: readonly Operation[] }[],
+  extraComparisons = 0,
+): number {
+  let count = extraComparisons
   let sizeBytes = 0
   const end = jobs.findIndex(({ operations }, at) => {
     count += operations.length

@@ -4,13 +4,13 @@ import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/ke
 import type { BlockContext } from '../core/block-context.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
-import { completionOperations, failureOf } from './job-outcome.ts'
+import { nextMoment } from './job-id.ts'
+import { enqueue, putLocator } from './job-moves.ts'
+import { completionOperations, failureOf, type Outcomes } from './job-outcome.ts'
 import {
   DATA_BYTES_MAX,
   decodeMetadata,
-  encodeJob,
   type JobMetadata,
-  jobKey,
   partRange,
   rowKey,
   type StoredJob,
@@ -20,6 +20,7 @@ import {
 export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
   /** When the job was enqueued, in milliseconds since 1970. */
   readonly addedAtMs: number
+  readonly key?: string
 }
 
 interface DeadLetterMetadata extends JobMetadata {
@@ -36,26 +37,32 @@ export function deadLetterOf(
   failedAt: number,
   details: ErrorDetails,
 ): Operation {
-  const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority } = job
-  const metadata: DeadLetterMetadata = { id, addedAt, begun, isOnce, errors, failedAt, priority, details }
+  const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority, group } = job
+  const metadata: DeadLetterMetadata = {
+    id,
+    addedAt,
+    begun,
+    isOnce,
+    errors,
+    failedAt,
+    priority,
+    details,
+    group,
+  }
   const value = Buffer.concat([utf8(`${JSON.stringify(metadata)}\n`), job.data])
   return { kind: 'put', key: rowKey(queue, 'dead', id), value }
 }
 
 /** Moves a row that cannot be decoded as a job to the dead letters, with the whole row as its data. */
-export function deadLetterOfMalformed(
-  queue: string,
-  row: StoredRow,
-  error: unknown,
-  nowMs: number,
-): Operation[] {
+export function deadLetterOfMalformed(outcomes: Outcomes, row: StoredRow, error: unknown): Operation[] {
+  const nowMs = Math.ceil(outcomes.runtime.clock.wallMs())
   const id = text(row.key).split('\0').at(-1)!
   const [message, details] = [errorText(error), errorDetails(error, { omitsStacks: true })]
   const data = row.value.subarray(0, DATA_BYTES_MAX)
   const job = { id, addedAt: nowMs, begun: 0, errors: [message, message] as const, priority: 0, data }
   return [
-    ...completionOperations(queue, { key: row.key, id }, failureOf(message, details)),
-    deadLetterOf(queue, job, nowMs, details),
+    ...completionOperations(outcomes, { key: row.key, id, priority: 0 }, failureOf(message, details)),
+    deadLetterOf(outcomes.queue, job, nowMs, details),
   ]
 }
 
@@ -90,7 +97,7 @@ function letterOf<Data>(
   { key, version }: StoredRow,
   { metadata, data, decoded }: ReturnType<typeof decodeLetter> & { readonly decoded: Data },
 ): DeadLetter<Data> {
-  const { id, errors = ['', ''], begun, priority, isOnce, details } = metadata
+  const { id, errors = ['', ''], begun, priority, isOnce, details, group } = metadata
   const commit = async (operations: readonly Operation[], options?: CallOptions): Promise<boolean> => {
     const remove: Operation = { kind: 'delete', key }
     const comparisons = [{ key, version }]
@@ -99,6 +106,7 @@ function letterOf<Data>(
   return {
     id,
     data: decoded,
+    ...(group !== undefined && { key: group }),
     attempts: begun,
     firstError: errors[0],
     error: errors[1],
@@ -107,13 +115,10 @@ function letterOf<Data>(
     failedAtMs: metadata.failedAt,
     discard: (options) => commit([], options),
     replay(options) {
-      const value = encodeJob({ id, addedAt: metadata.addedAt, begun: 0, isOnce, errors }, data)
-      const operations: Operation[] = [
-        { kind: 'put', key: jobKey(queue, { id, priority, dueAt: runtime.clock.wallMs() }), value },
-        { kind: 'delete', key: rowKey(queue, 'end', id) },
-      ]
-      if (isOnce) operations.push({ kind: 'put', key: rowKey(queue, 'used', id), value: utf8('{}') })
-      return commit(operations, options)
+      const { atMs, order } = nextMoment(runtime)
+      const job = { id, addedAt: atMs, dueAt: atMs, order, priority, begun: 0, isOnce, errors, group, data }
+      const removeOutcome: Operation = { kind: 'delete', key: rowKey(queue, 'end', id) }
+      return commit([...enqueue(queue, job), putLocator(queue, job), removeOutcome], options)
     },
   }
 }

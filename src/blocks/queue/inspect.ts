@@ -3,8 +3,8 @@ import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value
 import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
-import { countJobs, type JobCounts, JobTally } from './job-counts.ts'
-import { partRange, type RowKind } from './job-rows.ts'
+import { COUNTED_KINDS, countJobs, type JobCounts, JobTally } from './job-counts.ts'
+import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 
 export interface QueueSummary extends JobCounts {
   readonly name: string
@@ -50,7 +50,10 @@ export async function* countQueues(
   let rows = 0
   while (from !== undefined) {
     let next: Uint8Array | undefined
-    for await (const row of store.range({ from, to: QUEUES.to }, { ...readOptions, pageSize })) {
+    for await (const row of store.range(
+      { from, to: QUEUES.to },
+      { ...readOptions, pageSize, valueBytesMax: LABEL_BYTES_MAX },
+    )) {
       const [, name = '', kind = ''] = text(row.key).split('\0')
       if (name !== queue?.name) {
         if (queue !== undefined) yield counted(queue)
@@ -64,14 +67,13 @@ export async function* countQueues(
       }
       if (kind !== previousKind) rows = 0
       previousKind = kind
-      const isCounted = kind === 'job' || kind === 'dead'
+      const isCounted = COUNTED_KINDS.some((each) => each === kind)
       if (rows++ === (isCounted ? limit : SEEK_AFTER_ROWS)) {
         if (isCounted) queue.isPart = true
         next = partRange(name, kind as RowKind).to
         break
       }
-      if (kind === 'job') await queue.tally.addJob(row)
-      if (kind === 'dead') queue.tally.addDead()
+      if (isCounted) await queue.tally.add(row)
       if (kind === 'halt') queue.isPaused = true
     }
     from = next
@@ -92,7 +94,7 @@ interface SampleLimits {
   readonly perQueue: { readonly limit: number; readonly bytesMax: number }
 }
 
-/** Counts the head of each queue. It needs four reads per queue, but unlike `countQueues` its total cost is bounded. */
+/** Counts the head of each queue. It needs six reads per queue, but unlike `countQueues` its total cost is bounded. */
 export async function sampleQueues(
   context: BlockContext,
   { queuesMax, rowsMax, perQueue }: SampleLimits,

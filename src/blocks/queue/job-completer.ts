@@ -4,7 +4,10 @@ import type { Lease } from '../../ports/key-value/lease.ts'
 import { BackgroundTask, type TaskOptions } from '../core/background-task.ts'
 import { type BlockContext, pause } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
+import { afterMicrotasks } from '../core/scheduling.ts'
 import { countThatFits } from './commit-size.ts'
+
+const COMMITS_IN_FLIGHT_MAX = 16
 
 /** `refused`: the job's row has changed. `unknown`: a commit got no response, and may have written it. */
 type WriteOutcome = 'written' | 'refused' | 'unknown'
@@ -18,7 +21,10 @@ interface Completion {
   mayBeWritten: boolean
 }
 
-/** Stores the outcomes of jobs. Outcomes that arrive while a commit is in flight are batched into the next one. */
+/**
+ * Stores the outcomes of jobs in batches. Those of one tick are sent together, just before the worker's next claim, so
+ * that the store makes both durable in one write.
+ */
 export class JobCompleter {
   readonly #context: BlockContext
   readonly #task: BackgroundTask
@@ -51,17 +57,22 @@ export class JobCompleter {
 
   async #writeAll(): Promise<void> {
     this.#isWriting = true
+    await afterMicrotasks(this.#context.runtime)
     while (this.#pending.length > 0) {
-      const toRetry = await this.#commit(this.#nextBatch())
-      this.#pending.unshift(...toRetry)
+      const commits: Promise<readonly Completion[]>[] = []
+      const written = new Set<string>()
+      for (let batch = this.#nextBatch(written); batch.length > 0; batch = this.#nextBatch(written)) {
+        if (commits.push(this.#commit(batch)) === COMMITS_IN_FLIGHT_MAX) break
+      }
+      this.#pending.unshift(...(await Promise.all(commits)).flat())
     }
     this.#task.reset()
     this.#isWriting = false
   }
 
-  #nextBatch(): Completion[] {
+  /** `written` has the keys of the batches that are sent at the same time. */
+  #nextBatch(written: Set<string>): Completion[] {
     const fitting = this.#pending.slice(0, countThatFits(this.#pending))
-    const written = new Set<string>()
     // A commit may write each key only once. A job can be pending twice: its claim was lost and it was claimed again,
     // or its first outcome was stored by a commit that got no response.
     const firstRepeat = fitting.findIndex(({ operations }) =>

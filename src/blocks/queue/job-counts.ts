@@ -2,14 +2,15 @@ import { utf8 } from '../../foundation/bytes.ts'
 import type {
   KeyRange,
   KeyValueStore,
+  RangeOptions,
   ReadOptions,
   StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { decodeJobOrError, partRange, rowKey } from './job-rows.ts'
+import { kindOf, LABEL_BYTES_MAX, partRange, positionOf, rowKey, withoutLabel } from './job-rows.ts'
 
 export interface JobCounts {
-  /** Jobs that are due and not claimed. */
+  /** Jobs that are due and not claimed, including those that wait for the limits of their key. */
   readonly waiting: number
   /** Jobs that are not due yet, including those that wait for a retry. */
   readonly delayed: number
@@ -21,7 +22,10 @@ export interface JobCounts {
   readonly isPaused: boolean
 }
 
-/** Limits that apply separately to the scan of the jobs and to that of the dead letters. */
+/** The kinds of rows that are counted. */
+export const COUNTED_KINDS = ['dead', 'group', 'job', 'run'] as const
+
+/** Limits that apply separately to the scan of each kind. */
 interface ScanLimits {
   readonly limit?: number
   readonly bytesMax?: number
@@ -35,8 +39,11 @@ export async function countJobs(
   limits: ScanLimits = {},
 ): Promise<JobCounts> {
   const tally = new JobTally(store, runtime.clock.wallMs(), options)
-  for await (const row of scanWithin(store, partRange(queue, 'job'), options, limits)) await tally.addJob(row)
-  for await (const _ of scanWithin(store, partRange(queue, 'dead'), options, limits)) tally.addDead()
+  for (const kind of COUNTED_KINDS) {
+    const valueBytesMax = kind === 'run' ? LABEL_BYTES_MAX : 0
+    for await (const row of scanWithin(store, partRange(queue, kind), { ...options, valueBytesMax }, limits))
+      await tally.add(row)
+  }
   return { ...tally.counts, isPaused: (await store.get(rowKey(queue, 'halt'), options)).exists }
 }
 
@@ -55,21 +62,21 @@ export class JobTally {
     this.#options = options
   }
 
-  async addJob(row: StoredRow): Promise<void> {
+  /** `row` is of a counted kind. Of its value, only the label is needed. */
+  async add(row: StoredRow): Promise<void> {
     const { counts } = this
-    const job = decodeJobOrError(row)
-    // A malformed row waits for a worker, which dead-letters it.
-    const { by, dueAt } = job instanceof Error ? { by: undefined, dueAt: this.#nowMs } : job
-    if (by !== undefined && (await this.#isAlive(by.session))) counts.running++
+    const kind = kindOf(row.key)
+    if (kind === 'dead') return void counts.failed++
+    const position = positionOf(row.key)
+    // The state and the slots of a key are not jobs. Any other malformed row waits for a worker, which dead-letters it.
+    if (position === undefined && kind === 'group') return
+    const dueAt = position?.dueAt ?? this.#nowMs
+    if (kind === 'run' && (await this.#isAlive(withoutLabel(row).holder.session))) counts.running++
     else if (dueAt > this.#nowMs) counts.delayed++
     else {
       counts.waiting++
       counts.oldestWaitMs = Math.max(counts.oldestWaitMs, this.#nowMs - dueAt)
     }
-  }
-
-  addDead(): void {
-    this.counts.failed++
   }
 
   async #isAlive(session: string): Promise<boolean> {
@@ -84,7 +91,7 @@ export class JobTally {
 async function* scanWithin(
   store: KeyValueStore,
   range: KeyRange,
-  options: ReadOptions | undefined,
+  options: RangeOptions,
   { limit, bytesMax = Number.POSITIVE_INFINITY }: ScanLimits,
 ): AsyncGenerator<StoredRow> {
   let sizeBytes = 0

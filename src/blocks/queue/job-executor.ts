@@ -9,10 +9,11 @@ import { UNRESPONSIVE_CAUSES } from '../core/claim/event-loop-watch.ts'
 import { errorText } from '../core/error-text.ts'
 import { type FailureAction, FailurePolicy } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
+import type { ClaimedJob } from './claim/claim-writer.ts'
 import { deadLetterOf } from './dead-letters.ts'
-import type { ClaimedJob } from './job-claimer.ts'
 import { JobCompleter } from './job-completer.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
+import { dequeue, enqueue, putLocator } from './job-moves.ts'
 import {
   completionOperations,
   confirmation,
@@ -20,10 +21,10 @@ import {
   failureOf,
   isPending,
   lostResult,
+  type Outcomes,
   resultOf,
   resultRow,
 } from './job-outcome.ts'
-import { encodeJob, jobKey } from './job-rows.ts'
 
 interface Dependencies<Data, Result> {
   readonly task: Task<Data, Result>
@@ -33,6 +34,8 @@ interface Dependencies<Data, Result> {
   readonly breaker: CircuitBreaker
   /** Called when the breaker has opened, with the error that opened it, or has closed. */
   readonly onBreakerChange: (error?: unknown) => void
+  /** Called with the operations that end the attempt of a job with a key, once they are stored. */
+  readonly onKeyReleased: (operations: readonly Operation[]) => void
 }
 
 /** How the handler ended. */
@@ -43,12 +46,14 @@ export class JobExecutor<Data, Result> {
   readonly #context: BlockContext
   readonly #dependencies: Dependencies<Data, Result>
   readonly #completer: JobCompleter
+  readonly #outcomes: Outcomes
   readonly #policy: FailurePolicy<Job<Data>>
 
   constructor(context: BlockContext, dependencies: Dependencies<Data, Result>) {
     this.#context = context
     this.#dependencies = dependencies
-    const { where, background, options } = dependencies
+    const { task, where, background, options } = dependencies
+    this.#outcomes = { runtime: context.runtime, queue: task.queue, keepMs: task.keepMs }
     this.#completer = new JobCompleter(context, { where, parent: background, onTrouble: options.onTrouble })
     this.#policy = new FailurePolicy(context, { kind: 'job', where }, options)
   }
@@ -57,14 +62,22 @@ export class JobExecutor<Data, Result> {
   async execute(claimed: ClaimedJob, freeSlot: () => void): Promise<void> {
     const { task } = this.#dependencies
     const { key, version, lease } = claimed
+    const outcomes = this.#outcomes
     let isConfirmed = false
     const claim = claimOf(this.#context.store, [{ key, version }], lease.signal, {
       get operations() {
-        return confirmation(task.queue, claimed)
+        return task.keepsResults
+          ? confirmation(outcomes, claimed)
+          : dequeue(outcomes.runtime, task.queue, claimed)
       },
       confirmed: () => (isConfirmed = true),
     })
-    const job = Object.assign(claim, { id: claimed.id, attempt: claimed.begun, data: undefined as Data })
+    const job = Object.assign(claim, {
+      id: claimed.id,
+      key: claimed.group,
+      attempt: claimed.begun,
+      data: undefined as Data,
+    })
     let outcome: Outcome
     try {
       this.#refuseIfExhausted(claimed)
@@ -77,7 +90,7 @@ export class JobExecutor<Data, Result> {
     if ('value' in outcome)
       completion = isConfirmed
         ? undefined
-        : { operations: completionOperations(task.queue, claimed, outcome.value) }
+        : { operations: completionOperations(this.#outcomes, claimed, outcome.value) }
     else {
       const requested = await this.#policy.requestedAction(outcome.error, job)
       if (!isConfirmed) completion = this.#failed(claimed, outcome.error, requested)
@@ -87,11 +100,11 @@ export class JobExecutor<Data, Result> {
     if (task.keepsResults) await this.#completeConfirmed(claimed, outcome)
   }
 
-  #refuseIfExhausted({ begun, by, errors }: ClaimedJob): void {
+  #refuseIfExhausted({ begun, isLost, errors }: ClaimedJob): void {
     if (begun <= this.#policy.attempts) return
     const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
-    // Without a previous holder, `attempts` was lowered while the job waited for its retry.
-    if (by === undefined) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
+    // Unless a claim was lost, `attempts` was lowered while the job waited for its retry.
+    if (!isLost) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
     throw new Error(`${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}`)
   }
 
@@ -126,16 +139,22 @@ export class JobExecutor<Data, Result> {
         `${where}: attempt ${claimed.begun} of job ${claimed.id} failed, ${then}: ${last}`,
       )
     if (decision.action === 'retry') {
-      const { by, ...metadata } = job
-      const key = jobKey(task.queue, { ...job, dueAt: clock.wallMs() + decision.delayMs })
+      const retry = {
+        ...job,
+        errors,
+        isLost: false,
+        order: 0,
+        dueAt: Math.ceil(clock.wallMs() + decision.delayMs),
+      }
       const operations: Operation[] = [
         { kind: 'delete', key: job.key },
-        { kind: 'put', key, value: encodeJob({ ...metadata, errors }, job.data) },
+        ...enqueue(task.queue, retry),
+        putLocator(task.queue, retry),
       ]
       return { operations, report: warn('and will be retried') }
     }
     const details = errorDetails(error, this.#context.runtime)
-    const operations = completionOperations(task.queue, claimed, failureOf(last, details))
+    const operations = completionOperations(this.#outcomes, claimed, failureOf(last, details))
     if (decision.action === 'skip') return { operations, report: warn('and onError skipped the job') }
     operations.push(deadLetterOf(task.queue, { ...job, errors }, clock.wallMs(), details))
     return { operations, report: () => this.#report('dead-letter', claimed, error, 'was dead-lettered') }
@@ -158,6 +177,7 @@ export class JobExecutor<Data, Result> {
     const { task, where } = this.#dependencies
     const { key, version, lease, id } = claimed
     const stored = await this.#completer.write({ claimed: { key, version }, lease, operations })
+    if (claimed.slot !== undefined && stored === 'written') this.#dependencies.onKeyReleased(operations)
     if (
       stored !== 'written' &&
       (await this.#completer.read(lease, () => isPending(this.#context, task.queue, claimed)))
@@ -191,7 +211,7 @@ export class JobExecutor<Data, Result> {
           )
     await this.#completer.write({
       lease: claimed.lease,
-      operations: [resultRow(this.#dependencies.task.queue, claimed, value)],
+      operations: [resultRow(this.#outcomes, claimed, value)],
     })
   }
 

@@ -2,12 +2,15 @@ import type { Claim } from '../core/claim/claim.ts'
 import type { AfterError } from '../core/failure-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
+import type { PerKey } from './keys/key-limits.ts'
 
 /** The job that a handler receives. This process holds a claim on it. */
 export interface Job<Data> extends Claim {
   /** The same in every attempt, so it can serve as an idempotency key for external effects. */
   readonly id: string
   readonly data: Data
+  /** The key that the job was added with, if any. */
+  readonly key?: string | undefined
   /** The number of this attempt, starting at 1. An attempt whose worker died counts too. */
   readonly attempt: number
 }
@@ -45,6 +48,8 @@ export interface Task<Data, Result> {
   readonly block?: Pick<WorkerHealth, 'kind' | 'name'>
   /** True for an application queue, which stores results and dead letters. A saga stores its own outcome. */
   readonly keepsResults?: boolean
+  readonly keepMs?: number | undefined
+  readonly perKey?: PerKey | undefined
   readonly read: (bytes: Uint8Array) => Data | Promise<Data>
   /** Calls the handler. `trace` is the `traceparent` of the span that added the job. */
   readonly run: (job: Job<Data>, trace: string | undefined) => Result | Promise<Result>

@@ -2,15 +2,16 @@ import { utf8 } from '../../foundation/bytes.ts'
 import { type ErrorDetails, errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Operation, ReadOptions } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
-import type { BlockContext } from '../core/block-context.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
 import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-row.ts'
 import type { SharedWatch } from '../core/rows/shared-watch.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
-import type { ClaimedJob } from './job-claimer.ts'
+import type { ClaimedJob } from './claim/claim-writer.ts'
+import { dequeue } from './job-moves.ts'
 import { DATA_BYTES_MAX, rowKey, type StoredJob } from './job-rows.ts'
 
-/** How long the outcome of a job is kept, without and with an idempotency key. */
+/** How long the outcome of a job is kept by default, without and with an idempotency key. */
 const OUTCOME_TTL_MS = 60 * 60_000
 const IDEMPOTENT_TTL_MS = 24 * 60 * 60_000
 /** No row changes when the worker of a pending result dies, so its session is polled. */
@@ -31,7 +32,14 @@ interface JobOutcome {
 /** An encoded `JobOutcome`. */
 export type EncodedOutcome = Uint8Array
 
-type CompletedJob = Pick<StoredJob, 'key' | 'id' | 'isOnce'>
+type CompletedJob = Pick<StoredJob, 'key' | 'id' | 'priority' | 'isOnce' | 'errors' | 'group' | 'slot'>
+
+/** Where the outcomes of a queue are stored, and for how long. */
+export interface Outcomes {
+  readonly runtime: BlockRuntime
+  readonly queue: string
+  readonly keepMs?: number | undefined
+}
 
 const outcomeCodec = jsonCodec<JobOutcome>()
 
@@ -48,28 +56,46 @@ export const lostResult = (lost: string, details?: ErrorDetails): EncodedOutcome
 export const failureOf = (error: string, details: ErrorDetails): EncodedOutcome =>
   encodeJson({ error, details })
 
-export function resultRow(queue: string, { id, isOnce }: CompletedJob, value: EncodedOutcome): Operation {
-  return {
-    kind: 'put',
-    key: rowKey(queue, 'end', id),
-    value,
-    ttlMs: isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS,
-  }
+/** Stores the outcome of a job, or removes the pending mark if outcomes are not kept. */
+export function resultRow(
+  { queue, keepMs }: Outcomes,
+  { id, isOnce }: CompletedJob,
+  value: EncodedOutcome,
+): Operation {
+  const key = rowKey(queue, 'end', id)
+  if (keepMs === 0) return { kind: 'delete', key }
+  const ttlMs = keepMs ?? (isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS)
+  return { kind: 'put', key, value, ttlMs: Math.max(Math.ceil(ttlMs), limits.ttlMsMin) }
 }
 
 /** The operations that delete the job and store its outcome. They also start the expiry of its idempotency key. */
-export function completionOperations(queue: string, job: CompletedJob, value: EncodedOutcome): Operation[] {
-  const operations: Operation[] = [{ kind: 'delete', key: job.key }, resultRow(queue, job, value)]
-  if (!job.isOnce) return operations
-  return [
-    ...operations,
-    { kind: 'put', key: rowKey(queue, 'used', job.id), value: utf8('{}'), ttlMs: IDEMPOTENT_TTL_MS },
-  ]
+export function completionOperations(
+  outcomes: Outcomes,
+  job: CompletedJob,
+  value: EncodedOutcome,
+): Operation[] {
+  const { runtime, queue, keepMs } = outcomes
+  const operations = dequeue(runtime, queue, job)
+  if (keepMs !== 0) operations.push(resultRow(outcomes, job, value))
+  if (job.isOnce)
+    operations.push({
+      kind: 'put',
+      key: rowKey(queue, 'used', job.id),
+      value: utf8('{}'),
+      ttlMs: IDEMPOTENT_TTL_MS,
+    })
+  // A job that has failed before has a locator.
+  else if (job.errors !== undefined) operations.push({ kind: 'delete', key: rowKey(queue, 'used', job.id) })
+  return operations
 }
 
 /** What `tx.confirm` writes. The worker replaces the pending mark when the handler has returned. */
-export const confirmation = (queue: string, job: ClaimedJob): Operation[] =>
-  completionOperations(queue, job, encodeJson({ pending: { session: job.session, token: job.version } }))
+export const confirmation = (outcomes: Outcomes, job: ClaimedJob): Operation[] =>
+  completionOperations(
+    { ...outcomes, keepMs: outcomes.keepMs || undefined },
+    job,
+    encodeJson({ pending: { session: job.session, token: job.version } }),
+  )
 
 /** Whether this attempt has confirmed the job, and not yet stored a result. */
 export async function isPending(context: BlockContext, queue: string, job: ClaimedJob): Promise<boolean> {

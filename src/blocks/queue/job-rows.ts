@@ -1,60 +1,87 @@
-import { prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
+import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 
-/**
- * The key part that gives the kind of a row:
- * - `dead`: a dead letter.
- * - `end`: the outcome of a job.
- * - `gate`: the rate limiter, which stores the earliest time of the next claim.
- * - `halt`: exists while the queue is paused.
- * - `job`: a job that is waiting, delayed or running.
- * - `used`: an idempotency key.
- */
-export type RowKind = 'dead' | 'end' | 'gate' | 'halt' | 'job' | 'used'
+/** The key part that gives the kind of a row. `DESIGN.md` describes each kind. */
+export type RowKind =
+  | 'dead'
+  | 'end'
+  | 'gate'
+  | 'group'
+  | 'halt'
+  | 'job'
+  | 'limits'
+  | 'new'
+  | 'next'
+  | 'run'
+  | 'taken'
+  | 'used'
 
 /** Hexadecimal digits of the due time in a key, enough until the year 10889. */
 const TIME_DIGITS = 12
 const ORDER_DIGITS = 4
+const POSITION = /\0(\d\d)\0([\da-f]{12})([\da-f]{4})\0([^\0]*)$/
+/** The due time of a saga that waits until a message or an operator wakes it. */
+export const NEVER = 16 ** TIME_DIGITS - 1
 export const PRIORITY_MAX = 9
 /** Leaves room for the metadata within the store's limit on the size of a value. */
 export const DATA_BYTES_MAX = 1_000_000
+/** No label is longer. */
+export const LABEL_BYTES_MAX = 96
+/** Workers of earlier releases claim a job in place, by writing `by` into its metadata. */
+export const CLAIMED_IN_PLACE: Uint8Array = utf8('"by":{')
 
-/**
- * Identifies the worker that has claimed a job. `session` is the key of a row that exists while its process is alive.
- */
+/** Identifies a claim. `session` is the key of a row that exists while the claiming process is alive. */
 export interface Holder {
   readonly session: string
+  /** Unique for each commit that claims jobs. */
   readonly worker: string
+}
+
+/** A job's place in the queue order: the highest priority first, then by due time. */
+export interface Position {
+  readonly id: string
+  readonly priority: number
+  readonly dueAt: number
+  /** Sorts the jobs of one millisecond. */
+  readonly order?: number | undefined
 }
 
 /** The metadata of a job. It is stored as JSON, so the field names are fixed. */
 export interface JobMetadata {
   readonly id: string
   readonly addedAt: number
-  /** The number of attempts that were started and count toward the limit. */
+  /** The number of attempts that count toward the limit. A `run` row does not include the current attempt. */
   readonly begun: number
   /** The number of further attempts, which failed while the circuit breaker was open. */
-  readonly spared?: number
+  readonly spared?: number | undefined
   /** The time of the first failure, in milliseconds since 1970. */
-  readonly failedAt?: number
+  readonly failedAt?: number | undefined
   /** Whether it has an idempotency key. */
-  readonly isOnce?: boolean
-  readonly by?: Holder
+  readonly isOnce?: boolean | undefined
+  readonly by?: Holder | undefined
+  /** Whether the worker of the latest attempt lost its claim. */
+  readonly isLost?: boolean | undefined
   /** The errors of the first and the latest failed attempt. */
-  readonly errors?: readonly [first: string, last: string]
+  readonly errors?: readonly [first: string, last: string] | undefined
   /** The span that added it, as `traceparent`. */
-  readonly trace?: string
+  readonly trace?: string | undefined
+  /** What the API calls the job's `key`. */
+  readonly group?: string | undefined
+  /** The concurrency slot of its key that the job occupies, from its first attempt until it ends. */
+  readonly slot?: number | undefined
 }
 
-export interface StoredJob extends JobMetadata {
+/** A job that has yet to be written to a row. */
+export interface JobContent extends JobMetadata, Position {
+  readonly data: Uint8Array
+}
+
+export interface StoredJob extends JobContent {
   readonly key: Uint8Array
   readonly version: Version
-  readonly priority: number
-  readonly dueAt: number
-  readonly data: Uint8Array
 }
 
 export const rowKey = (queue: string, kind: RowKind, name = ''): Uint8Array =>
@@ -62,64 +89,65 @@ export const rowKey = (queue: string, kind: RowKind, name = ''): Uint8Array =>
 
 export const partRange = (queue: string, kind: RowKind): KeyRange => prefixRange(rowKey(queue, kind))
 
-/** The rows that an idle worker watches: the pause flag and the jobs. */
+/** The rows that an idle worker watches: everything that can be claimed, the claims, and the pause flag. */
 export const watchedRange = (queue: string): KeyRange => ({
   from: rowKey(queue, 'halt'),
-  to: partRange(queue, 'job').to,
+  to: partRange(queue, 'taken').to,
 })
 
-/** Keys sort by priority, the highest first, and then by due time. `order` sorts the jobs of one millisecond. */
-export function jobKey(
-  queue: string,
-  job: { readonly id: string; readonly priority: number; readonly dueAt: number; readonly order?: number },
-): Uint8Array {
-  const { id, priority, dueAt, order = 0 } = job
+export const kindOf = (key: Uint8Array): RowKind => text(key).split('\0', 3)[2] as RowKind
+
+export const rankOf = (priority: number): string => String(PRIORITY_MAX - priority).padStart(2, '0')
+
+/** The end of a row's key, which sorts in queue order. */
+export function encodePosition({ id, priority, dueAt, order = 0 }: Position): string {
   const due = Math.ceil(dueAt).toString(16).padStart(TIME_DIGITS, '0')
-  const last = (order % 16 ** ORDER_DIGITS).toString(16).padStart(ORDER_DIGITS, '0')
-  return rowKey(queue, 'job', `${rankOf(priority)}\0${due}${last}\0${id}`)
+  return `${rankOf(priority)}\0${due}${order.toString(16).padStart(ORDER_DIGITS, '0')}\0${id}`
 }
 
-/** The first key after all jobs of this priority. */
-export const afterPriority = (queue: string, priority: number): Uint8Array =>
-  prefixEnd(rowKey(queue, 'job', rankOf(priority)))!
+/** Returns undefined if the key does not end with a position. */
+export function positionOf(key: Uint8Array): Position | undefined {
+  const found = POSITION.exec(text(key))
+  if (found === null) return undefined
+  const priority = PRIORITY_MAX - Number(found[1])
+  if (priority < -PRIORITY_MAX) return undefined
+  return {
+    id: found[4]!,
+    priority,
+    dueAt: Number.parseInt(found[2]!, 16),
+    order: Number.parseInt(found[3]!, 16),
+  }
+}
 
-const rankOf = (priority: number): string => String(PRIORITY_MAX - priority).padStart(2, '0')
+/** The row of a waiting or delayed job that has no key. */
+export const jobKey = (queue: string, position: Position): Uint8Array =>
+  rowKey(queue, 'job', encodePosition(position))
+
+export const runKey = (queue: string, position: Position): Uint8Array =>
+  rowKey(queue, 'run', encodePosition(position))
+
+/** A job without a delay is always due, even if the clock of the process that added it is ahead. */
+export const isDue = ({ dueAt, addedAt }: Pick<JobContent, 'dueAt' | 'addedAt'>, nowMs: number): boolean =>
+  dueAt <= Math.max(nowMs, addedAt)
 
 /** The value of a job row: the metadata as JSON, a newline, and the encoded data. */
-export function encodeJob(
-  { id, addedAt, begun, spared, failedAt, isOnce, by, errors, trace }: JobMetadata,
-  data: Uint8Array,
-): Uint8Array {
+export function encodeJob(job: JobMetadata, data: Uint8Array): Uint8Array {
+  const { id, addedAt, begun, failedAt, by, errors, trace, group, slot } = job
+  const [spared, isOnce, isLost] = [job.spared || undefined, job.isOnce || undefined, job.isLost || undefined]
   const metadata: JobMetadata = {
-    id,
-    addedAt,
-    begun,
-    ...(spared && { spared }),
-    ...(failedAt && { failedAt }),
-    ...(isOnce && { isOnce }),
-    ...(by && { by }),
-    ...(errors && { errors }),
-    ...(trace && { trace }),
+    ...{ id, addedAt, begun, spared, failedAt, isOnce },
+    ...{ by, isLost, errors, trace, group, slot },
   }
-  const head = utf8(`${JSON.stringify(metadata)}\n`)
-  const bytes = new Uint8Array(head.length + data.length)
-  bytes.set(head)
-  bytes.set(data, head.length)
-  return bytes
+  return concatBytes([utf8(`${JSON.stringify(metadata)}\n`), data])
 }
 
-/** Returns undefined if the key is not that of a job. */
-export function priorityOf(key: Uint8Array): number | undefined {
-  const [, , kind, rank] = text(key).split('\0')
-  return kind === 'job' ? PRIORITY_MAX - Number(rank) : undefined
-}
-
+/** Throws `corrupt` for a row that is not a job. */
 export function decodeJob(row: StoredRow): StoredJob {
   const { key, version } = row
-  const [, , , rank = '', due = ''] = text(key).split('\0')
+  const position = positionOf(key)
+  if (position === undefined) throw notAJob(key)
   const { metadata, data } = decodeMetadata<JobMetadata>(row)
-  const dueAt = Number.parseInt(due.slice(0, TIME_DIGITS), 16)
-  return { ...metadata, key, version, priority: PRIORITY_MAX - Number(rank), dueAt, data }
+  return { ...position, ...metadata, key, version, data }
 }
 
 /** Throws `corrupt` for a row that is not a job. */
@@ -137,8 +165,7 @@ export function decodeMetadata<Metadata extends JobMetadata>({
       throw new Error('it has no id or attempt count')
     return { metadata, data: value.subarray(end + 1) }
   } catch (cause) {
-    const message = `the row ${JSON.stringify(text(key))} is not a job: something other than Dure wrote it`
-    throw new DureError('corrupt', message, { cause })
+    throw notAJob(key, cause)
   }
 }
 
@@ -151,3 +178,22 @@ export function decodeJobOrError(row: StoredRow): StoredJob | DureError {
     throw error
   }
 }
+
+/** The line that a claim writes in front of the value of a row. */
+export const labelOf = ({ session, worker }: Holder): Uint8Array => utf8(`${worker} ${session}\n`)
+
+/** Splits a `run` or `taken` row into its holder and the row that was claimed. The value may be truncated after the label. */
+export function withoutLabel(row: StoredRow): { readonly holder: Holder; readonly row: StoredRow } {
+  const end = row.value.subarray(0, LABEL_BYTES_MAX).indexOf(0x0a)
+  const [worker = '', session] = end === -1 ? [] : text(row.value.subarray(0, end)).split(' ')
+  // Something other than Dure wrote the row. It counts as a claim of a session that does not exist.
+  if (!session?.startsWith('+session\0')) return { holder: { worker, session: '+session\0none' }, row }
+  return { holder: { worker, session }, row: { ...row, value: row.value.subarray(end + 1) } }
+}
+
+const notAJob = (key: Uint8Array, cause?: unknown): DureError =>
+  new DureError(
+    'corrupt',
+    `the row ${JSON.stringify(text(key))} is not a job: something other than Dure wrote it`,
+    { cause },
+  )

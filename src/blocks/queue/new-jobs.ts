@@ -1,4 +1,3 @@
-import { utf8 } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
@@ -9,15 +8,10 @@ import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
 import { commitOf } from '../transaction/creations.ts'
 import { countThatFits } from './commit-size.ts'
-import {
-  DATA_BYTES_MAX,
-  encodeJob,
-  type Holder,
-  jobKey,
-  PRIORITY_MAX,
-  rowKey,
-  type StoredJob,
-} from './job-rows.ts'
+import { type Moment, newJobId } from './job-id.ts'
+import { enqueue, putLocator, withoutRepeats } from './job-moves.ts'
+import { DATA_BYTES_MAX, type JobContent, PRIORITY_MAX, rowKey } from './job-rows.ts'
+import { hashOf } from './keys/group-rows.ts'
 
 export interface JobOptions {
   /** Delays the first attempt by this many milliseconds. */
@@ -26,27 +20,35 @@ export interface JobOptions {
   readonly priority?: number
   /** Deduplicates jobs: adding a job with the same key has no effect until a day after the first one has finished. */
   readonly idempotencyKey?: string
+  /** The key for round-robin and for the `perKey` limits. It replaces the result of the queue's `key` function. */
+  readonly key?: string
 }
 
-export const jobNames: Names<JobOptions> = { delayMs: true, priority: true, idempotencyKey: true }
+export const jobNames: Names<JobOptions> = { delayMs: true, priority: true, idempotencyKey: true, key: true }
 
 /** The operations and the precondition of a commit that adds a job. */
 export interface NewJob {
   readonly id: string
+  /** The first one writes the job's row. */
   readonly operations: readonly Operation[]
   /** Holds if no other job has the same idempotency key. */
   readonly unused: Comparison | undefined
   /** The job as it will be stored. */
-  readonly stored: Omit<StoredJob, 'version'>
+  readonly stored: JobContent
 }
 
-/**
- * Validates the options and builds the rows of a job. With `by`, the job is added as already claimed by that worker.
- */
+/** What `add` captures before its first `await`. */
+export interface Captured {
+  readonly data: Uint8Array
+  readonly moment: Moment
+  readonly group: string | undefined
+}
+
+/** Validates the options and builds the rows of a job. */
 export function newJob(
   runtime: BlockRuntime,
   queue: string,
-  { data, order, by }: { readonly data: Uint8Array; readonly order: number; readonly by?: Holder },
+  { data, moment, group }: Captured,
   options: JobOptions,
 ): NewJob {
   const { delayMs = 0, priority = 0, idempotencyKey } = options
@@ -70,27 +72,16 @@ export function newJob(
     )
   }
   const isOnce = idempotencyKey !== undefined
-  const id = isOnce ? checkKey(idempotencyKey) : runtime.random.id().toString(36)
-  const addedAt = Math.ceil(runtime.clock.wallMs())
-  const dueAt = addedAt + delayMs
-  const key = jobKey(queue, { id, priority, dueAt, order })
-  const trace = currentTraceParent()
-  const metadata = {
-    ...{ id, addedAt, begun: by === undefined ? 0 : 1 },
-    ...(isOnce && { isOnce }),
-    ...(by && { by }),
-    ...(trace && { trace }),
-  }
-  const stored = { ...metadata, key, priority, dueAt, data }
-  const put: Operation = { kind: 'put', key, value: encodeJob(metadata, data) }
-  if (!isOnce) return { id, operations: [put], unused: undefined, stored }
-  const used = rowKey(queue, 'used', id)
-  return {
-    id,
-    operations: [put, { kind: 'put', key: used, value: utf8('{}') }],
-    unused: { key: used, version: absent },
-    stored,
-  }
+  const addedAt = moment.atMs
+  // `addedAt` is rounded down, and a delay must not end early.
+  const dueAt = delayMs === 0 ? addedAt : Math.ceil(Math.max(runtime.clock.wallMs(), addedAt) + delayMs)
+  const position = { priority, dueAt, order: moment.order }
+  const id = isOnce ? checkKey(idempotencyKey) : newJobId(runtime, position, group && hashOf(group))
+  const stored = { id, ...position, addedAt, begun: 0, isOnce, group, trace: currentTraceParent(), data }
+  const operations = enqueue(queue, stored)
+  if (!isOnce) return { id, operations, unused: undefined, stored }
+  const unused = { key: rowKey(queue, 'used', id), version: absent }
+  return { id, operations: [...operations, putLocator(queue, stored)], unused, stored }
 }
 
 /** Adds the jobs in as few commits as possible, and returns those that were duplicates. */
@@ -105,20 +96,30 @@ export async function addJobs(
     if (ids.has(job.id)) duplicates.add(job)
     ids.add(job.id)
   }
-  let remaining = jobs.filter((job) => !duplicates.has(job))
-  while (remaining.length > 0) {
-    const batch = remaining.slice(0, countThatFits(remaining))
-    const keyed = batch.filter(({ unused }) => unused !== undefined)
-    const comparisons = keyed.map(({ unused }) => unused!)
-    const operations = batch.flatMap((job) => job.operations)
-    const result = await store.commit({ comparisons, operations }, options)
-    if (result.committed) remaining = remaining.slice(batch.length)
-    else {
+  for (const all of batchesOf(jobs.filter((job) => !duplicates.has(job)))) {
+    for (let batch = all; batch.length > 0; batch = batch.filter((job) => !duplicates.has(job))) {
+      const keyed = batch.filter(({ unused }) => unused !== undefined)
+      const comparisons = keyed.map(({ unused }) => unused!)
+      const result = await store.commit({ comparisons, operations: operationsOf(batch) }, options)
+      if (result.committed) break
       for (const [at, job] of keyed.entries()) if (result.found[at] !== absent) duplicates.add(job)
-      remaining = remaining.filter((job) => !duplicates.has(job))
     }
   }
   return duplicates
+}
+
+function batchesOf(jobs: readonly NewJob[]): (readonly NewJob[])[] {
+  const batches: (readonly NewJob[])[] = []
+  for (let at = 0; at < jobs.length; at += batches.at(-1)!.length) {
+    const next = jobs.slice(at, at + limits.commitOperationsMax)
+    batches.push(next.slice(0, countThatFits(next)))
+  }
+  return batches
+}
+
+function operationsOf(jobs: readonly NewJob[]): Operation[] {
+  const operations = jobs.flatMap((job) => job.operations)
+  return operations.length === jobs.length ? operations : withoutRepeats(operations)
 }
 
 /** Adds the jobs inside the application's SQL transaction. */
@@ -129,14 +130,12 @@ export async function addJobsInSql(
 ): Promise<void> {
   const staging = stagingOf(context.store)
   if (staging.stage === undefined) return void (await addJobs(context, jobs, options))
-  for (let remaining = jobs; remaining.length > 0; ) {
-    const batch = remaining.slice(0, countThatFits(remaining))
+  for (const batch of batchesOf(jobs)) {
     // A job with an idempotency key is a commit of its own, so that a duplicate skips only that job.
     const commits = batch.some(({ unused }) => unused !== undefined)
       ? batch.map(commitOf)
-      : [{ operations: batch.flatMap(({ operations }) => operations) }]
+      : [{ operations: operationsOf(batch) }]
     await staging.stage({ commits }, options)
-    remaining = remaining.slice(batch.length)
   }
 }
 

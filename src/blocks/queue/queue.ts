@@ -5,6 +5,7 @@ import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan, inSpanOf } from '../../tracing/in-span.ts'
@@ -25,15 +26,30 @@ import type { Participant } from '../transaction/participant.ts'
 import { type DeadLetter, readDeadLetters } from './dead-letters.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import type { Job, WorkOptions } from './job-handler.ts'
+import { nextMoment } from './job-id.ts'
 import { awaitResult } from './job-outcome.ts'
-import { type Holder, partRange, rowKey } from './job-rows.ts'
-import { addJobs, addJobsInSql, type JobOptions, jobNames, type NewJob, newJob } from './new-jobs.ts'
+import { partRange, rowKey } from './job-rows.ts'
+import { checkKeyOptions, type KeyOptions, keyOf, storeLimits, withKey } from './keys/key-limits.ts'
+import {
+  addJobs,
+  addJobsInSql,
+  type Captured,
+  type JobOptions,
+  jobNames,
+  type NewJob,
+  newJob,
+} from './new-jobs.ts'
 import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
-export interface QueueOptions<Data> {
+export interface QueueOptions<Data> extends KeyOptions<Data> {
   /** Validates the data of jobs. Any Standard Schema library works, such as Zod or Valibot. */
   readonly schema?: StandardSchema<Data>
+  /**
+   * How long the workers of this queue keep the result of a job (default an hour, or a day if the job has an idempotency
+   * key). With 0 they store none, which saves a write per job, and `result` is refused.
+   */
+  readonly keepMs?: number | undefined
 }
 
 export interface AddOptions extends JobOptions, CallOptions {}
@@ -56,15 +72,10 @@ export interface AddedJob<Result> {
   /** True if a job with this idempotency key already existed, so that none was added. */
   readonly isDuplicate: boolean
   /**
-   * Waits for the handler's return value, which is kept for an hour, or for a day if the job has an idempotency key.
+   * Waits for the handler's return value, which is kept for the queue's `keepMs`.
    * Rejects with `not-acquired` after `waitMs`, and with `job-failed` and the last error if the job failed permanently.
    */
   result(options?: AwaitOptions): Promise<Result>
-}
-
-interface Content {
-  readonly data: Uint8Array
-  readonly order: number
 }
 
 declare module '../transaction/tx.ts' {
@@ -96,8 +107,8 @@ export class Queue<Data, Result = void> {
   readonly #codec: ValueCodec<Data>
   /** The workers started through this object. Closed ones are removed lazily. */
   readonly #workers = new Set<Worker<Data, Result>>()
-  /** A sequence number that preserves the order of jobs added in the same millisecond. */
-  #order = 0
+  readonly #keys: KeyOptions<Data>
+  readonly #keepMs: number | undefined
   readonly #outcomeWatch: SharedWatch
   #resultWaiters = 0
 
@@ -105,10 +116,14 @@ export class Queue<Data, Result = void> {
     checkResourceName('queue', name)
     checkOptionNames(context, options, {
       call: 'dure.queue',
-      names: { schema: true },
+      names: { schema: true, key: true, perKey: true, keepMs: true },
       foreign: foreignQueueOptions,
     })
-    const { schema } = options
+    const { schema, keepMs } = options
+    if (keepMs !== undefined && !(Number.isFinite(keepMs) && keepMs >= 0 && keepMs <= limits.ttlMsMax))
+      refuseArgument(`keepMs is ${described(keepMs)}`, `use milliseconds from 0 to ${limits.ttlMsMax}`)
+    this.#keys = checkKeyOptions(options)
+    this.#keepMs = keepMs
     this.name = name
     this.#context = context
     this.#session = session
@@ -129,12 +144,11 @@ export class Queue<Data, Result = void> {
   async add(data: Data, options: AddOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     const { tx, call, rest } = this.#parseOptions('queue.add', options)
     if (tx !== undefined && isDureTx(tx)) return tx.add(this, data as never, rest)
-    const content = await this.#capture(data)
+    const content = await this.#capture(data, rest)
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
-      if (tx !== undefined) return createInSql(this.#context, this.#create(content, rest), { ...call, tx })
-      const claimed = await this.#addClaimed(content, rest, call)
-      if (claimed !== undefined) return this.#added(claimed, false)
       const job = this.#create(content, rest)
+      if (tx !== undefined) return createInSql(this.#context, job, { ...call, tx })
+      if (await this.#addClaimed(job, rest, call)) return this.#added(job, false)
       const duplicates = await addJobs(this.#context, [job], call)
       return this.#added(job, duplicates.has(job))
     })
@@ -177,7 +191,7 @@ export class Queue<Data, Result = void> {
       for (const data of all) tx.add(this, data as never, optionsOf(data))
       return
     }
-    const capture = async (data: Data) => [optionsOf(data), await this.#capture(data)] as const
+    const capture = async (data: Data) => [optionsOf(data), await this.#capture(data, rest)] as const
     const captured = await Promise.all(startAll(all, capture))
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
       const jobs = captured.map(([own, content]) => this.#create(content, own))
@@ -190,6 +204,11 @@ export class Queue<Data, Result = void> {
 
   /** Waits for the result of a job by its id. The job may have been added by another process. */
   async result(id: string, options?: AwaitOptions): Promise<Result> {
+    if (this.#keepMs === 0)
+      refuseArgument(
+        `the queue ${this.name} keeps no results`,
+        'raise its keepMs to wait for the result of a job',
+      )
     const shared = ++this.#resultWaiters > OWN_WATCHES_MAX ? this.#outcomeWatch : undefined
     try {
       return await awaitResult<Result>(this.#context, this.name, id, options, shared)
@@ -212,8 +231,13 @@ export class Queue<Data, Result = void> {
     checkWorkOptions(this.#context, options)
     const copied = { ...options }
     await checkWriteAccess(this.#context, [rowKey(this.name, 'end')])
+    const { perKey } = this.#keys
+    if (perKey !== undefined)
+      await storeLimits(this.#context, { queue: this.name, where: `queue ${this.name}` }, perKey)
     const task = {
       queue: this.name,
+      perKey,
+      keepMs: this.#keepMs,
       keepsResults: true,
       read: (bytes: Uint8Array) => this.#read(bytes),
       run: (job: Job<Data>, trace: string | undefined) =>
@@ -233,7 +257,7 @@ export class Queue<Data, Result = void> {
     await this.#context.store.delete(rowKey(this.name, 'halt'), options)
   }
 
-  /** Counts the jobs by state. It scans the whole queue, so use it for monitoring and not on every request. */
+  /** Counts the jobs by state. It reads the row key of every job, but no job data. */
   count(options?: CallOptions): Promise<JobCounts> {
     return countJobs(this.#context, this.name, options)
   }
@@ -255,18 +279,17 @@ export class Queue<Data, Result = void> {
   async #createInTx(data: Data, options: JobOptions = {}): Promise<NewJob> {
     checkOptionNames(this.#context, options, { call: 'tx.add', names: jobNames, foreign: foreignAddOptions })
     const copied = { ...options }
-    return this.#create(await this.#capture(data), copied)
+    return this.#create(await this.#capture(data, copied), copied)
   }
 
   /** Adds and claims the job in one commit, if a local worker has a free slot and no job is waiting. */
-  async #addClaimed(content: Content, options: JobOptions, call: CallOptions): Promise<NewJob | undefined> {
-    if (options.delayMs || options.idempotencyKey !== undefined) return undefined
+  async #addClaimed(job: NewJob, options: JobOptions, call: CallOptions): Promise<boolean> {
+    if (options.delayMs || options.idempotencyKey !== undefined) return false
     for (const worker of this.#workers) {
       if (worker.isClosed) this.#workers.delete(worker)
-      const job = await worker.add(async (by) => this.#create(content, options, by), call)
-      if (job !== undefined) return job
+      if (await worker.add(job, call)) return true
     }
-    return undefined
+    return false
   }
 
   #parseOptions<Key>(
@@ -274,19 +297,19 @@ export class Queue<Data, Result = void> {
     options: Omit<AddOptions, 'idempotencyKey'> & Partial<JoinOptions> & { readonly idempotencyKey?: Key },
   ) {
     checkOptionNames(this.#context, options, { call, names: addNames, foreign: foreignAddOptions })
-    const { tx, signal, timeoutMs, delayMs, priority, idempotencyKey } = options
+    const { tx, signal, timeoutMs, delayMs, priority, idempotencyKey, key } = options
     validateCallOptions({ signal, timeoutMs })
-    return { tx, call: { signal, timeoutMs }, rest: { delayMs, priority, idempotencyKey } }
+    return { tx, call: { signal, timeoutMs }, rest: { delayMs, priority, idempotencyKey, key } }
   }
 
-  /** Serializes the data and assigns the sequence number, both before the first `await`. */
-  async #capture(data: Data): Promise<Content> {
-    const order = this.#order++
-    return { order, data: await this.#codec.encode(data) }
+  /** Serializes the data, and determines the job's key and its order, all before the first `await`. */
+  async #capture(data: Data, { key }: Pick<JobOptions, 'key'>): Promise<Captured> {
+    const moment = nextMoment(this.#context.runtime)
+    return { moment, ...(await withKey(this.#codec.encode(data), () => keyOf(this.#keys, data, key))) }
   }
 
-  #create(content: Content, options: JobOptions, by?: Holder): NewJob {
-    return newJob(this.#context.runtime, this.name, { ...content, ...(by && { by }) }, options)
+  #create(captured: Captured, options: JobOptions): NewJob {
+    return newJob(this.#context.runtime, this.name, captured, options)
   }
 
   #added({ id }: NewJob, isDuplicate: boolean): AddedJob<Result> {

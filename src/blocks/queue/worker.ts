@@ -12,13 +12,13 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
+import type { ClaimedJob } from './claim/claim-writer.ts'
+import { type AddOutcome, JobClaimer } from './claim/job-claimer.ts'
+import type { MalformedRow } from './claim/job-scanner.ts'
 import { ConcurrencySlots } from './concurrency-slots.ts'
 import { deadLetterOfMalformed } from './dead-letters.ts'
-import { type AddOutcome, type ClaimedJob, JobClaimer } from './job-claimer.ts'
 import { JobExecutor } from './job-executor.ts'
 import type { Task, WorkOptions } from './job-handler.ts'
-import type { Holder } from './job-rows.ts'
-import type { ScanResult } from './job-scanner.ts'
 import type { NewJob } from './new-jobs.ts'
 import { foreignWorkOptions } from './option-advice.ts'
 
@@ -76,8 +76,10 @@ export class Worker<Data, Result> implements AsyncDisposable {
     this.#where = where
     this.#breaker = breaker
     this.#background = new BackgroundTask(context, { where, action: 'claim work', worker: block, onTrouble })
+    this.#slots = new ConcurrencySlots(concurrency)
     this.#claimer = new JobClaimer(context, session, {
-      ...{ queue, where, perSecond, breaker },
+      ...{ queue, where, perSecond, breaker, perKey: task.perKey, slots: this.#slots },
+      start: (job) => this.#track(this.#work(job)),
       mayProbe: () => !this.#isProbing && breaker.probeInMs === 0,
       onMalformed: (rows) => this.#handleMalformed(rows),
     })
@@ -89,8 +91,11 @@ export class Worker<Data, Result> implements AsyncDisposable {
       background: this.#background,
       breaker,
       onBreakerChange,
+      onKeyReleased: (operations) => {
+        for (const { kind, key } of operations) if (kind === 'put') this.#claimer.noticeWritten(key)
+        this.#waiting.abort()
+      },
     })
-    this.#slots = new ConcurrencySlots(concurrency)
     this.#claimLoop = this.#background.loop(this.#closing.signal, () => this.#claim())
   }
 
@@ -100,6 +105,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
     this.#waiting.abort()
     this.#slots.wake()
     await this.#claimLoop
+    await this.#claimer.close()
     await Promise.all(this.#inFlight)
   }
 
@@ -108,10 +114,10 @@ export class Worker<Data, Result> implements AsyncDisposable {
   }
 
   /**
-   * Adds a job and claims it in one commit. Returns undefined if nothing was added, and the caller must enqueue the
-   * job.
+   * Adds a job and claims it in one commit. Returns false if nothing was added, and the caller must enqueue the job.
    */
-  async add(create: (by: Holder) => Promise<NewJob>, options: CallOptions): Promise<NewJob | undefined> {
+  async add(job: NewJob, options: CallOptions): Promise<boolean> {
+    if (job.stored.group !== undefined) return false
     if (this.#slots.free === 0 && this.#canClaimDirectly) {
       // The last action of a handler often causes the next `add`, shortly before its slot is released. Wait for that
       // release, but not for a handler that is waiting for I/O or a timer.
@@ -123,13 +129,13 @@ export class Worker<Data, Result> implements AsyncDisposable {
       })
       while (this.#slots.free === 0 && !isDrained) await this.#slots.changed()
     }
-    if (this.#slots.free === 0 || !this.#canClaimDirectly) return undefined
+    if (this.#slots.free === 0 || !this.#canClaimDirectly) return false
     this.#slots.acquire(1)
-    const adding = this.#claimer.add(create, options)
+    const adding = this.#claimer.add(job, options)
     this.#track(this.#runAdded(adding))
-    const { job, error } = await adding
+    const { isAdded = false, error } = await adding
     if (error !== undefined) throw error
-    return job
+    return isAdded
   }
 
   /** Whether a new job may be claimed directly, without overtaking a waiting job or bypassing the rate limiter. */
@@ -148,14 +154,12 @@ export class Worker<Data, Result> implements AsyncDisposable {
   }
 
   async #claim(): Promise<void> {
-    if (this.#slots.free === 0) return this.#slots.changed()
+    if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#slots.changed()
+    // Handlers that end in the same tick free their slots for one claim, which follows their outcomes.
+    await afterMicrotasks(this.#context.runtime)
+    if (this.isClosed) return
     if (this.#waiting.signal.aborted) this.#waiting = new AbortController()
-    for (const job of await this.#claimer.claim(
-      this.#slots,
-      this.#waiting.signal,
-      this.#background.isFailing,
-    ))
-      this.#track(this.#work(job))
+    await this.#claimer.claim(this.#waiting.signal, this.#background.isFailing)
   }
 
   /** Registers work that disposal must wait for. */
@@ -193,12 +197,12 @@ export class Worker<Data, Result> implements AsyncDisposable {
   }
 
   /** Dead-letters rows that are not jobs. In the queue of a saga, such a row is reported once and skipped. */
-  async #handleMalformed(rows: ScanResult['malformed']): Promise<void> {
+  async #handleMalformed(rows: readonly MalformedRow[]): Promise<void> {
     const { store, runtime } = this.#context
-    const { queue, keepsResults } = this.#task
+    const { queue, keepsResults, keepMs } = this.#task
     for (const { row, error } of rows) {
       if (keepsResults) {
-        const operations = deadLetterOfMalformed(queue, row, error, Math.ceil(runtime.clock.wallMs()))
+        const operations = deadLetterOfMalformed({ runtime, queue, keepMs }, row, error)
         const comparisons = [{ key: row.key, version: row.version }]
         if (!(await store.commit({ comparisons, operations })).committed) continue
       } else if (this.#reported.size === this.#reported.add(text(row.key)).size) continue

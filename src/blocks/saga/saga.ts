@@ -17,13 +17,14 @@ import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import type { Job, WorkOptions } from '../queue/job-handler.ts'
 import { rowKey as queueKey } from '../queue/job-rows.ts'
+import { checkKeyOptions, type KeyOptions, storeLimits } from '../queue/keys/key-limits.ts'
 import { Worker } from '../queue/worker.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx } from '../transaction/open-transaction.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './option-advice.ts'
 import { SagaRun } from './saga-run.ts'
-import { newSaga, type SagaHandle, type SagaType, startSaga } from './start.ts'
+import { newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
 import { checkSagaId, endedQueueOf, queueOf, rowKey } from './storage/saga-rows.ts'
 import { SagaRunner } from './worker/saga-runner.ts'
@@ -33,7 +34,7 @@ const CONCURRENCY = 10
 /** The job worker's attempt limit is set out of reach, because the runner decides whether a saga is retried. */
 const NO_LIMIT = 10_000
 
-export interface SagaOptions<Input = unknown> {
+export interface SagaOptions<Input = unknown> extends KeyOptions<Input> {
   /**
    * The version of the saga function (default 1). Running sagas pick up new code of the same version. For an
    * incompatible rewrite, use a new version, and keep the old function deployed until no saga has its version.
@@ -48,15 +49,24 @@ export interface SagaOptions<Input = unknown> {
   readonly keepMs?: number
 }
 
-const sagaOptionNames: Names<SagaOptions> = { version: true, schema: true, keepMs: true }
+const sagaOptionNames: Names<SagaOptions> = {
+  version: true,
+  schema: true,
+  keepMs: true,
+  key: true,
+  perKey: true,
+}
 
 export interface StartOptions extends CallOptions {
   /** The idempotency key of the saga: starting it again with the same id does not create a second one. */
   readonly id: string
+  /** The key for round-robin and for the `perKey` limits. It replaces the result of the saga's `key` function. */
+  readonly key?: string
 }
 
 const startOptionNames: Names<StartOptions & Partial<JoinOptions>> = {
   tx: true,
+  key: true,
   id: 'use a string that stays the same when you retry the start',
   ...callNames,
 }
@@ -85,7 +95,7 @@ declare module '../transaction/tx.ts' {
     start<Input, Result>(
       saga: Saga<Input, Result>,
       input: NotInferred<Input>,
-      options: { readonly id: string },
+      options: Pick<StartOptions, 'id' | 'key'>,
     ): void
   }
 }
@@ -145,7 +155,7 @@ export class Saga<Input = unknown, Result = unknown> {
         'pass a function that takes `steps` and the input',
       )
     }
-    checkOptionNames(context, options, {
+    checkOptionNames<SagaOptions<Input>>(context, options, {
       call: 'dure.saga',
       names: sagaOptionNames,
       foreign: foreignSagaOptions,
@@ -164,7 +174,7 @@ export class Saga<Input = unknown, Result = unknown> {
     this.#version = version
     this.#keepMs = keepMs
     this.#schema = schema
-    this.#type = { context, name, version, schema }
+    this.#type = { context, name, version, schema, keys: checkKeyOptions(options) }
   }
 
   /**
@@ -185,22 +195,22 @@ export class Saga<Input = unknown, Result = unknown> {
       names: startOptionNames,
       foreign: foreignStartOptions,
     })
-    const { id, tx, signal, timeoutMs } = options
+    const { id, key, tx, signal, timeoutMs } = options
     const call = { signal, timeoutMs }
     validateCallOptions(call)
-    if (tx !== undefined && isDureTx(tx)) return tx.start(this, input as never, { id })
+    if (tx !== undefined && isDureTx(tx)) return tx.start(this, input as never, { id, key })
     const span = {
       name: `start ${this.name}`,
       attributes: { 'dure.saga.name': this.name, 'dure.saga.id': id },
     }
     return inSpan(this.#context, span, async () => {
-      if (tx === undefined) return this.#start(id, input, call)
-      return createInSql(this.#context, await newSaga(this.#type, { id, input }), { ...call, tx })
+      const start = await newSaga(this.#type, { id, key, input })
+      return tx === undefined ? this.#start(start, call) : createInSql(this.#context, start, { ...call, tx })
     })
   }
 
-  async #start(id: string, input: Input, call: Omit<StartOptions, 'id'>): Promise<SagaRun<Result>> {
-    const start = await newSaga(this.#type, { id, input })
+  async #start(start: SagaStart, call: CallOptions): Promise<SagaRun<Result>> {
+    const { id } = start
     for (const [runner, worker] of this.#workers) {
       if (await runner.start(worker, start, call)) {
         return new SagaRun<Result>(this.#context, this.name, id, false, () => runner.released(id))
@@ -235,6 +245,9 @@ export class Saga<Input = unknown, Result = unknown> {
       rowKey(this.name, 'run'),
       ...queues.map((queue) => queueKey(queue, 'end')),
     ])
+    const { perKey } = this.#type.keys
+    if (perKey !== undefined)
+      await storeLimits(this.#context, { queue: queues[0]!, where: `saga ${this.name}` }, perKey)
     return this.#startWorker(options)
   }
 
@@ -244,7 +257,7 @@ export class Saga<Input = unknown, Result = unknown> {
       kind: 'saga',
       store: this.#context.store,
       stage: (attempt, input, options) =>
-        attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id })),
+        attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id, key: options?.key })),
       workInBackground: () => this.#startWorker({}),
     }
   }
@@ -257,6 +270,7 @@ export class Saga<Input = unknown, Result = unknown> {
     const task = {
       queue: queueOf(this.name, this.#version),
       block: { kind: 'saga', name: this.name } as const,
+      perKey: this.#type.keys.perKey,
       read: (ticket: Uint8Array) => ticket,
       run: (job: Job<unknown>) => runner.run(job),
     }

@@ -6,15 +6,16 @@ import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec } from '../keyspace/value-codec.ts'
-import { encodeJob, type Holder } from '../queue/job-rows.ts'
+import { nextMoment } from '../queue/job-id.ts'
+import { type KeyOptions, keyOf, withKey } from '../queue/keys/key-limits.ts'
 import type { NewJob } from '../queue/new-jobs.ts'
 import type { Participant } from '../transaction/participant.ts'
 import { checkDataSize } from './storage/journal.ts'
 import {
   checkSagaId,
   enqueueSaga,
+  jobOfSaga,
   type Parent,
-  queueKeyOf,
   type RunRecord,
   rowKey,
 } from './storage/saga-rows.ts'
@@ -25,10 +26,13 @@ export interface SagaType {
   readonly name: string
   readonly version: number
   readonly schema: StandardSchema<unknown> | undefined
+  readonly keys: KeyOptions<never>
 }
 
 /** The internal interface through which transactions, reservations and parent sagas use a saga. */
-export interface SagaHandle<Input = unknown> extends SagaType, Participant<Input, { readonly id: string }> {
+export interface SagaHandle<Input = unknown>
+  extends SagaType,
+    Participant<Input, Pick<NewSaga, 'id' | 'key'>> {
   /**
    * Starts a worker that the application did not ask for. It does not check access first: it reports a missing role,
    * and keeps retrying.
@@ -39,6 +43,7 @@ export interface SagaHandle<Input = unknown> extends SagaType, Participant<Input
 interface NewSaga {
   readonly id: string
   readonly input: unknown
+  readonly key?: string | undefined
   readonly parent?: Parent
 }
 
@@ -50,43 +55,41 @@ export interface SagaStart {
   readonly input: Uint8Array
   /** A comparison that succeeds only if no saga has this id. */
   readonly unused: Comparison
-  /** The last operation enqueues the saga. */
+  /** The first operation writes the saga's queue row. */
   readonly operations: readonly Operation[]
 }
 
 export async function newSaga(
-  { context, name, version, schema }: SagaType,
-  { id, input, parent }: NewSaga,
+  { context, name, version, schema, keys }: SagaType,
+  { id, input, key: explicitKey, parent }: NewSaga,
 ): Promise<SagaStart> {
   checkSagaId(id)
-  const value =
-    input === undefined && schema === undefined ? undefined : text(await jsonCodec(schema).encode(input))
-  const json = toJson(value === undefined ? {} : { input: JSON.parse(value) })
+  const moment = nextMoment(context.runtime)
+  const encoding = input === undefined && schema === undefined ? undefined : jsonCodec(schema).encode(input)
+  const { data, group } = await withKey(encoding, () => keyOf(keys, input as never, explicitKey))
+  const json = toJson(data === undefined ? {} : { input: JSON.parse(text(data)) })
   checkDataSize(json, `the input of the saga ${name}`)
   const startedAt = Math.ceil(context.runtime.clock.wallMs())
   const trace = currentTraceParent()
   const run: RunRecord = {
     ...{ version, phase: 'running', startedAt, dueAt: startedAt },
+    ...(group !== undefined && { group, dueAt: moment.atMs, order: moment.order }),
     ...(parent && { parent }),
     ...(trace && { trace }),
   }
   const key = rowKey(name, 'run', id)
   const encoded = utf8(json)
   const operations: Operation[] = [
+    ...enqueueSaga(name, id, run, Math.max(startedAt, run.dueAt)),
     { kind: 'put', key, value: utf8(JSON.stringify(run)) },
     { kind: 'put', key: rowKey(name, 'log', id, ''), value: encoded },
-    enqueueSaga(name, id, run, startedAt),
   ]
   return { id, run, input: encoded, unused: { key, version: absent }, operations }
 }
 
-/** Converts a start into a job that the worker `by` claims in the same commit. */
-export function asClaimedJob(saga: string, start: SagaStart, by: Holder, data: Uint8Array): NewJob {
-  const { id, run, unused, operations } = start
-  const key = queueKeyOf(saga, id, run)
-  const stored = { id, addedAt: run.startedAt, begun: 1, by, key, priority: 0, dueAt: run.dueAt, data }
-  const claimedRow: Operation = { kind: 'put', key, value: encodeJob(stored, data) }
-  return { id, unused, stored, operations: operations.with(-1, claimedRow) }
+/** Converts a start into a job that a worker can add and claim in one commit. `data` is empty. */
+export function asJob(saga: string, { id, run, unused, operations }: SagaStart, data: Uint8Array): NewJob {
+  return { id, unused, operations, stored: { ...jobOfSaga(saga, id, run, run.startedAt).job, data } }
 }
 
 /**

@@ -55,7 +55,12 @@ export class Creations implements WriteSet {
         if (commit.comparisons.some(({ key }) => equalBytes(key, comparison.key))) continue
         commit.comparisons.push(comparison)
       }
-      commit.operations.push(...operations)
+      for (const operation of operations) {
+        // Creations may share a row that only announces them, and a commit may write it only once.
+        const isRepeat =
+          operation.kind === 'put' && commit.operations.some(({ key }) => equalBytes(key, operation.key))
+        if (!isRepeat) commit.operations.push(operation)
+      }
     }
   }
 

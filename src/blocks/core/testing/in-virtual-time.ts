@@ -17,7 +17,7 @@ export interface Processes {
    * Starts a process. `kill` simulates a crash: its functions may keep running, but none of their requests reach the
    * store.
    */
-  start(options?: ConstructorParameters<typeof Dure>[2]): { readonly dure: Dure; kill(): void }
+  start(options?: ConstructorParameters<typeof Dure>[2]): { readonly dure: Dure; readonly store: ReferenceStore; kill(): void }
   sleep(delayMs: number): Promise<void>
   /** Polls until `read` returns the expected value. Throws with the last value after a minute of virtual time. */
   eventually<Value>(read: () => Promise<Value>, expected: Value): Promise<void>
@@ -55,7 +55,7 @@ export async function inVirtualTime(
       advanceClock: (ms) => (aheadMs += ms),
       start(options) {
         const store = new ReferenceStore(model)
-        return { dure: new Dure(store, runtime, options), kill: () => store.abandon() }
+        return { dure: new Dure(store, runtime, options), store, kill: () => store.abandon() }
       },
       async eventually(read, expected) {
         const untilMs = clock.monotonicMs() + EVENTUALLY_MS

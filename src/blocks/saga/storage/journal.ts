@@ -23,7 +23,6 @@ import {
   DATA_BYTES_MAX,
   enqueueSaga,
   logRange,
-  moveQueueRow,
   type RunRecord,
   readRun,
   readStep,
@@ -37,6 +36,8 @@ export interface ClaimedSaga {
   readonly saga: string
   readonly id: string
   readonly claim: Comparison
+  /** Returns the operations that end the claim, and free the slot of the saga's key. */
+  readonly leave: () => readonly Operation[]
   /** Aborts when the claim may have been lost. */
   readonly signal: AbortSignal
   /** Reports failures of the store, for all sagas of the worker. */
@@ -162,10 +163,10 @@ export class Journal {
    */
   async release(record: RunRecord, more: readonly Operation[] = []): Promise<boolean> {
     const own = this.#runRow()
-    const { saga, id, claim } = this.claimed
+    const { saga, id, leave } = this.claimed
     const queueRow = enqueueSaga(saga, id, record, this.#context.runtime.clock.wallMs())
     const put: Operation = { kind: 'put', key: own.key, value: encode(record) }
-    const operations = [...moveQueueRow(claim.key, queueRow), put, ...more]
+    const operations = [...leave(), ...queueRow, put, ...more]
     return (await this.#commit(own, operations, this.#inbox)) !== undefined
   }
 

@@ -4,7 +4,7 @@ import type { Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import type { ClaimedSaga } from './journal.ts'
-import { enqueueSaga, moveQueueRow, NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
+import { enqueueSaga, NEVER, type RunRecord, readRun, rowKey } from './saga-rows.ts'
 
 /**
  * Marks a saga as stuck without relying on its journal, which may be malformed. `run.retry()` resumes it once its rows
@@ -12,16 +12,13 @@ import { enqueueSaga, moveQueueRow, NEVER, type RunRecord, readRun, rowKey } fro
  */
 export async function markStuck(
   { store, runtime }: BlockContext,
-  { saga, id, claim }: ClaimedSaga,
+  { saga, id, claim, leave }: ClaimedSaga,
   error: unknown,
 ): Promise<void> {
   const key = rowKey(saga, 'run', id)
   const stored = await store.get(key)
   const position = { version: 0, phase: 'stuck', dueAt: NEVER } as const
-  const operations: Operation[] = moveQueueRow(
-    claim.key,
-    enqueueSaga(saga, id, position, runtime.clock.wallMs()),
-  )
+  const operations: Operation[] = [...leave(), ...enqueueSaga(saga, id, position, runtime.clock.wallMs())]
   const run = stored.exists ? readableRun(stored) : undefined
   if (run !== undefined) {
     const phase = run.phase === 'undoing' ? 'undoing' : 'running'

@@ -6,7 +6,8 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { KeyRange, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { encodeJob, jobKey } from '../../queue/job-rows.ts'
+import { enqueue } from '../../queue/job-moves.ts'
+import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 
 /** `run`: the state of a saga; `log`: its input and its steps; `in`: its inbox; `end`: its result. */
 type Part = 'end' | 'in' | 'log' | 'run'
@@ -18,8 +19,7 @@ const STEP_BYTES_MAX = 384
 const KEY_CHARACTERS_MAX = 128
 /** Maximum size of an input, a result or a message, as JSON. */
 export const DATA_BYTES_MAX = 1_000_000
-/** A due time in the year 10889, for a saga that waits until a message or an operator wakes it. */
-export const NEVER = 16 ** 12 - 1
+export { NEVER }
 
 /**
  * `running`: the function has not ended; `undoing`: the steps are being compensated in reverse order; `stuck`: an
@@ -34,6 +34,10 @@ export interface RunRecord {
   readonly startedAt: number
   /** When a worker may claim the saga. It is part of the key of the queue row. */
   readonly dueAt: number
+  /** The key for round-robin and the `perKey` limits. */
+  readonly group?: string | undefined
+  /** Orders the sagas of a key that started in the same millisecond. */
+  readonly order?: number | undefined
   /** The steps that the saga waits for until `dueAt`. */
   readonly waitsFor?: readonly string[]
   /** Why the saga is compensated. */
@@ -192,27 +196,25 @@ export function parseQueueName(
   return what === undefined || what === 'ended' ? undefined : { saga: saga!, isStuck: what === STUCK }
 }
 
-type QueuePosition = Pick<RunRecord, 'dueAt' | 'phase' | 'version'>
+type QueuePosition = Pick<RunRecord, 'dueAt' | 'phase' | 'version' | 'group' | 'order'>
 
-/** The key of a saga's queue row. A worker claims the saga by claiming this row. */
-export function queueKeyOf(saga: string, id: string, { phase, version, dueAt }: QueuePosition): Uint8Array {
-  const hasEnded = phase === 'done' || phase === 'undone'
-  const queue = hasEnded
-    ? endedQueueOf(saga)
-    : phase === 'stuck'
-      ? `+${saga}:${STUCK}`
-      : queueOf(saga, version)
-  return jobKey(queue, { id, priority: 0, dueAt })
+/** The job that stands for a saga, and its queue. A worker claims the saga by claiming this job. */
+export function jobOfSaga(
+  saga: string,
+  id: string,
+  { phase, version, dueAt, group, order }: QueuePosition,
+  nowMs: number,
+): { readonly queue: string; readonly job: JobContent } {
+  const job = { id, addedAt: Math.ceil(nowMs), begun: 0, priority: 0, dueAt, data: new Uint8Array() }
+  if (phase === 'done' || phase === 'undone') return { queue: endedQueueOf(saga), job }
+  if (phase === 'stuck') return { queue: `+${saga}:${STUCK}`, job }
+  return { queue: queueOf(saga, version), job: { ...job, group, order } }
 }
 
-export function enqueueSaga(saga: string, id: string, position: QueuePosition, nowMs: number): Operation {
-  const value = encodeJob({ id, addedAt: Math.ceil(nowMs), begun: 0 }, utf8(''))
-  return { kind: 'put', key: queueKeyOf(saga, id, position), value }
-}
-
-/** Returns the operations that replace the queue row `from` by `to`, which may have the same key. */
-export function moveQueueRow(from: Uint8Array, to: Operation): Operation[] {
-  return text(from) === text(to.key) ? [to] : [{ kind: 'delete', key: from }, to]
+/** The first operation writes the saga's queue row. */
+export function enqueueSaga(saga: string, id: string, position: QueuePosition, nowMs: number): Operation[] {
+  const { queue, job } = jobOfSaga(saga, id, position, nowMs)
+  return enqueue(queue, job)
 }
 
 type Row = { readonly value: Uint8Array }

@@ -4,12 +4,13 @@ import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
-import { decodeJob } from '../../queue/job-rows.ts'
+import { possibleKeys, withdraw, withoutRepeats } from '../../queue/job-moves.ts'
+import { decodeJob, kindOf } from '../../queue/job-rows.ts'
+import { hashOf } from '../../queue/keys/group-rows.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import {
   enqueueSaga,
-  moveQueueRow,
-  queueKeyOf,
+  jobOfSaga,
   type RunRecord,
   readRun,
   readStep,
@@ -30,7 +31,7 @@ interface Snapshot {
 
 interface Update {
   readonly inbox?: Inbox
-  /** The new state. The saga becomes due immediately. */
+  /** The new state of a saga that is not claimed. It becomes due immediately. */
   readonly run?: RunRecord
   readonly more?: readonly Operation[]
 }
@@ -53,12 +54,16 @@ async function updateSaga<Value>(
     const stored = await store.get(runKey, options)
     if (!stored.exists) return undefined
     const run = readRun(stored, `the saga ${saga}/${id}`)
-    const queueKey = queueKeyOf(saga, id, run)
-    const [queueRow, storedInbox] = await getMany(store, [queueKey, rowKey(saga, 'in', id)], options)
+    const { queue, job } = jobOfSaga(saga, id, run, 0)
+    const keys = possibleKeys(queue, job, job.group && hashOf(job.group))
+    const [storedInbox, ...rows] = await getMany(store, [rowKey(saga, 'in', id), ...keys], options)
+    const at = rows.findIndex(({ exists }) => exists)
     // The queue row has moved since the state was read.
-    if (!queueRow!.exists) continue
+    if (at === -1) continue
+    const queueRow = { key: keys[at]!, value: rows[at]!.value!, version: rows[at]!.version }
     const inbox = readInbox(saga, id, storedInbox!)
-    const isClaimed = decodeJob({ key: queueKey, ...queueRow! }).by !== undefined
+    const waiting = kindOf(queueRow.key) === 'run' ? undefined : decodeJob(queueRow)
+    const isClaimed = waiting === undefined || waiting.by !== undefined || waiting.isLost === true
     const [update, value] = await decide({ run, inbox: inbox.inbox, isClaimed })
     if (update === undefined) return value
     const operations: Operation[] = [...(update.more ?? [])]
@@ -66,13 +71,19 @@ async function updateSaga<Value>(
     if (update.run !== undefined) {
       const nowMs = Math.ceil(runtime.clock.wallMs())
       const { waitsFor: _, ...rest } = update.run
-      const next: RunRecord = { ...rest, dueAt: nowMs }
+      // A saga that is due already keeps its place in the queue.
+      const next: RunRecord = {
+        ...rest,
+        dueAt: run.phase === rest.phase ? Math.min(run.dueAt, nowMs) : nowMs,
+      }
       operations.push({ kind: 'put', key: runKey, value: utf8(JSON.stringify(next)) })
-      operations.push(...moveQueueRow(queueKey, enqueueSaga(saga, id, next, nowMs)))
+      operations.push(
+        ...withoutRepeats([...withdraw(runtime, queue, waiting!), ...enqueueSaga(saga, id, next, nowMs)]),
+      )
     }
     const comparisons = [
       { key: runKey, version: stored.version },
-      { key: queueKey, version: queueRow!.version },
+      { key: queueRow.key, version: queueRow.version },
       { key: inbox.key, version: inbox.version },
     ]
     if ((await store.commit({ comparisons, operations }, options)).committed) return value

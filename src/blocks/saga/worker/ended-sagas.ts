@@ -6,6 +6,7 @@ import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
+import { withoutRepeats } from '../../queue/job-moves.ts'
 import { decodeJob, encodeJob, partRange } from '../../queue/job-rows.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
 import {
@@ -13,7 +14,6 @@ import {
   enqueueSaga,
   fitKey,
   logRange,
-  moveQueueRow,
   type Parent,
   type RunRecord,
   readEnd,
@@ -127,7 +127,7 @@ export class EndedSagas {
       ],
       operations: [
         { kind: 'put', key: rowKey(saga, 'run', id), value: utf8(JSON.stringify(next)) },
-        ...moveQueueRow(key, enqueueSaga(saga, id, next, runtime.clock.wallMs())),
+        ...withoutRepeats([{ kind: 'delete', key }, ...enqueueSaga(saga, id, next, runtime.clock.wallMs())]),
       ],
     })
   }

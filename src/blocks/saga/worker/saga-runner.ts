@@ -13,7 +13,6 @@ import { logOf, reportTrouble } from '../../core/monitor.ts'
 import { retry } from '../../core/retry.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { Job } from '../../queue/job-handler.ts'
-import type { NewJob } from '../../queue/new-jobs.ts'
 import type { Worker } from '../../queue/worker.ts'
 import { Execution } from '../execution/execution.ts'
 import type { Outcome } from '../execution/in-flight.ts'
@@ -24,7 +23,7 @@ import {
   type ReplayFailure,
   retryReplay,
 } from '../execution/replay-failure.ts'
-import { asClaimedJob, type SagaStart } from '../start.ts'
+import { asJob, type SagaStart } from '../start.ts'
 import { compensateSteps, missingCompensation, stepsToCompensate } from '../step/compensation.ts'
 import { whenReturned } from '../step/step-attempt.ts'
 import { warnIfTypeChanges } from '../step/step-result.ts'
@@ -112,12 +111,12 @@ export class SagaRunner {
     if (this.#eagerStarts.has(id)) return false
     const eager = new EagerStart(run, input)
     this.#eagerStarts.set(id, eager)
-    let job: NewJob | undefined
+    let isAdded = false
     try {
-      job = await worker.add(async (by) => asClaimedJob(this.#definition.name, start, by, eager.ticket), call)
-      return job !== undefined
+      isAdded = await worker.add(asJob(this.#definition.name, start, eager.ticket), call)
+      return isAdded
     } finally {
-      if (job === undefined) this.#forget(id, eager)
+      if (!isAdded) this.#forget(id, eager)
     }
   }
 
@@ -165,6 +164,7 @@ export class SagaRunner {
       saga: this.#definition.name,
       id: job.id,
       claim: claim!,
+      leave: () => confirmationOf(job, store).operations,
       signal: job.signal,
       task: this.#writing,
     }

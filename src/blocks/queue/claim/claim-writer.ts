@@ -1,0 +1,97 @@
+import { text } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { Comparison, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { Lease } from '../../../ports/key-value/lease.ts'
+import { absent, type Version } from '../../../ports/key-value/version.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
+import {
+  type Holder,
+  type JobContent,
+  partRange,
+  rowKey,
+  runKey,
+  type StoredJob,
+  withoutLabel,
+} from '../job-rows.ts'
+
+/** A job that this process has claimed. Its `run` row keeps this version for as long as the claim holds. */
+export interface ClaimedJob extends StoredJob {
+  readonly lease: Lease
+  /** The key of this process's session. */
+  readonly session: string
+}
+
+/** One commit that claims something. */
+export interface ClaimAttempt {
+  readonly session: Session
+  readonly holder: Holder
+  /** The session is not fenced, and the queue is not paused. */
+  readonly preconditions: readonly [fencingRow: Comparison, notPaused: Comparison]
+}
+
+export const hasFailed = (error: unknown): boolean => error instanceof DureError && error.outcome === 'failed'
+
+/** What all claims of one worker share: their labels, their preconditions, and the handling of lost responses. */
+export class ClaimWriter {
+  /** Whether the last claim found the queue paused. */
+  isPaused = false
+  readonly #context: BlockContext
+  readonly #claimSession: ClaimSession
+  readonly #queue: string
+  readonly #worker: string
+  readonly #resolving: BackgroundTask
+  #attempts = 0
+
+  constructor(
+    context: BlockContext,
+    session: ClaimSession,
+    { queue, where }: { readonly queue: string; readonly where: string },
+  ) {
+    this.#context = context
+    this.#claimSession = session
+    this.#queue = queue
+    this.#worker = context.runtime.random.id().toString(36)
+    this.#resolving = new BackgroundTask(context, { where, action: 'check the outcome of a claim' })
+  }
+
+  begin(session: Session): ClaimAttempt {
+    const worker = `${this.#worker}.${(this.#attempts++).toString(36)}`
+    return {
+      session,
+      holder: { session: text(session.fencingRow.key), worker },
+      preconditions: [session.fencingRow, { key: rowKey(this.#queue, 'halt'), version: absent }],
+    }
+  }
+
+  /** Call this with the versions that a refused commit found, which begin with those of the preconditions. */
+  refused({ session }: ClaimAttempt, [fencingRow, halt = absent]: readonly Version[]): Promise<void> {
+    this.isPaused ||= halt !== absent
+    return this.#claimSession.recoverFromMismatch(session, fencingRow)
+  }
+
+  /** The job as its handler sees it, with the current attempt counted. */
+  claimed({ session, holder }: ClaimAttempt, job: JobContent, version: Version): ClaimedJob {
+    const key = runKey(this.#queue, job)
+    return { ...job, key, version, begun: job.begun + 1, lease: session.lease, session: holder.session }
+  }
+
+  /**
+   * Resolves a commit that got no response. Fences the session, so that the commit cannot be applied later, and returns
+   * the rows that it wrote, without their labels. If the session ends first, other workers recover these rows.
+   */
+  async findWritten({ session, holder }: ClaimAttempt): Promise<StoredRow[]> {
+    const range = { from: rowKey(this.#queue, 'run'), to: partRange(this.#queue, 'taken').to }
+    const written = await this.#resolving.retryUntilAborted(session.lease.signal, async () => {
+      await this.#claimSession.fence(session)
+      const rows: StoredRow[] = []
+      for await (const labelled of this.#context.store.range(range)) {
+        const found = withoutLabel(labelled)
+        if (found.holder.worker === holder.worker) rows.push(found.row)
+      }
+      return rows
+    })
+    return written ?? []
+  }
+}

@@ -1,0 +1,285 @@
+import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
+import type { ClaimRequest, Selected } from '../../../ports/key-value/claim.ts'
+import { claimRows } from '../../../ports/key-value/claim-rows.ts'
+import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
+import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
+import type { ConcurrencySlots } from '../concurrency-slots.ts'
+import { putRunning } from '../job-moves.ts'
+import {
+  CLAIMED_IN_PLACE,
+  decodeJobOrError,
+  isDue,
+  kindOf,
+  labelOf,
+  positionOf,
+  rowKey,
+  type StoredJob,
+} from '../job-rows.ts'
+import type { PerKey } from '../keys/key-limits.ts'
+import { KeyScheduler } from '../keys/key-scheduler.ts'
+import type { NewJob } from '../new-jobs.ts'
+import { type ClaimAttempt, type ClaimedJob, ClaimWriter, hasFailed } from './claim-writer.ts'
+import { requeue, requeueUnchanged } from './job-recovery.ts'
+import type { MalformedRow } from './job-scanner.ts'
+import { reserveStarts } from './rate-gate.ts'
+import { WorkFinder } from './work-finder.ts'
+
+const NOTICES_PER_CLAIM = 64
+const ROWS_PER_CLAIM = limits.claimRowsMax - NOTICES_PER_CLAIM
+/** Turns that start no job cost no slot, so a claim that follows such turns asks for up to this many rows. */
+const SURPLUS_TURNS_MAX = 64
+
+interface ClaimerOptions {
+  readonly queue: string
+  readonly where: string
+  readonly perSecond: number | undefined
+  readonly perKey: PerKey | undefined
+  readonly breaker: CircuitBreaker
+  readonly slots: ConcurrencySlots
+  /** Whether a retry that the breaker holds back may start now. */
+  readonly mayProbe: () => boolean
+  /** Receives the rows that are not jobs. They are skipped. */
+  readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
+  /** Runs a claimed job in a slot that was acquired for it. */
+  readonly start: (job: ClaimedJob) => void
+}
+
+/** The outcome of `JobClaimer.add`. If it has neither `isAdded` nor `error`, nothing was added. */
+export interface AddOutcome {
+  readonly isAdded?: true
+  readonly error?: unknown
+  /** The claimed job. After a commit with an unknown outcome, a promise that resolves once the outcome is known. */
+  readonly claimed?: ClaimedJob | Promise<ClaimedJob | undefined>
+}
+
+/** The slots that one pass has acquired and not used yet. */
+interface Budget {
+  free: number
+  readonly start: (job: ClaimedJob) => void
+}
+
+/**
+ * Claims the jobs of a queue for one worker. The store moves the first due jobs to `run` rows that are labelled with the
+ * worker's session. A claim is valid while that session exists.
+ */
+export class JobClaimer {
+  readonly #context: BlockContext
+  readonly #session: ClaimSession
+  readonly #options: ClaimerOptions
+  readonly #writer: ClaimWriter
+  readonly #finder: WorkFinder
+  readonly #keys: KeyScheduler
+  readonly #returning: BackgroundTask
+  /** Jobs with and without a key take turns. */
+  #turnsFirst = false
+  /** Whether the last claim has left notices. */
+  #hasNotices = false
+  /** Consecutive claims whose turns started no job. */
+  #wastedClaims = 0
+
+  constructor(context: BlockContext, session: ClaimSession, options: ClaimerOptions) {
+    const { where, breaker, mayProbe } = options
+    const writer = new ClaimWriter(context, session, options)
+    this.#context = context
+    this.#session = session
+    this.#options = options
+    this.#writer = writer
+    this.#finder = new WorkFinder(context, { ...options, writer })
+    this.#returning = new BackgroundTask(context, { where, action: 'return jobs that were claimed early' })
+    this.#keys = new KeyScheduler(context, {
+      ...{ ...options, session, writer },
+      holdsBack: (job) => breaker.holdsBack({ ...job, counted: job.begun }) && !mayProbe(),
+      onWritten: (key) => this.noticeWritten(key),
+    })
+  }
+
+  /** Whether the queue is known to have no waiting jobs, so that a new job would overtake none. */
+  get isEmpty(): boolean {
+    return this.#finder.isEmpty && !this.#keys.hasTurns
+  }
+
+  /** Whether `claim` has something to do even without a free slot: keys are waiting for their place in the order. */
+  get hasKeysToQueue(): boolean {
+    return this.#keys.hasTurns || (this.#hasNotices && !this.#writer.isPaused)
+  }
+
+  /** Call this for a row that this worker puts, so that it need not wait for its watch. */
+  noticeWritten(key: Uint8Array): void {
+    this.#finder.noticeWritten(key)
+    if (kindOf(key) === 'next') this.#finder.expectWork()
+  }
+
+  /** Adds a job that is already claimed by this worker, which saves a commit. */
+  async add({ operations, stored, unused }: NewJob, options: CallOptions): Promise<AddOutcome> {
+    const session = this.#session.current
+    if (session === undefined) return {}
+    const writer = this.#writer
+    const attempt = writer.begin(session)
+    const comparisons = [...attempt.preconditions, ...(unused === undefined ? [] : [unused])]
+    const running = putRunning(this.#options.queue, stored, attempt.holder)
+    try {
+      const result = await this.#context.store.commit(
+        { comparisons, operations: operations.with(0, running) },
+        options,
+      )
+      if (result.committed) return { isAdded: true, claimed: writer.claimed(attempt, stored, result.version) }
+      // The next claim finds the same mismatch, and reports an error in repairing it.
+      void writer.refused(attempt, result.found).catch(() => undefined)
+      return {}
+    } catch (error) {
+      if (hasFailed(error)) return { error }
+      const written = writer.findWritten(attempt)
+      return { error, claimed: written.then(([row]) => row && writer.claimed(attempt, stored, row.version)) }
+    }
+  }
+
+  /**
+   * Claims jobs for the free slots and starts them. If there are none to claim, it waits for a change. It may return
+   * without having started any; the caller then calls again.
+   */
+  async claim(signal: AbortSignal, isRetry: boolean): Promise<void> {
+    const { queue, slots, perSecond } = this.#options
+    if (!this.hasKeysToQueue) {
+      const hasWork = await this.#finder.find(await this.#session.open(), slots.free, signal, isRetry)
+      if (!hasWork || slots.free === 0) return
+    }
+    const isLimited = perSecond !== undefined && slots.free > 0
+    const reserved = isLimited
+      ? await reserveStarts(this.#context, { queue, perSecond }, slots.free, signal)
+      : undefined
+    if (isLimited && reserved === undefined) return
+    const count = Math.min(
+      slots.free,
+      reserved?.count ?? (perSecond === undefined ? ROWS_PER_CLAIM : 0),
+      ROWS_PER_CLAIM,
+    )
+    const budget: Budget = {
+      free: count,
+      start: (job) => {
+        budget.free--
+        this.#options.start(job)
+      },
+    }
+    slots.acquire(count)
+    try {
+      if (!this.#keys.hasTurns) await this.#claimRows(await this.#session.open(), budget)
+      if (this.#keys.hasTurns) {
+        const before = budget.free
+        await this.#keys.serve(budget.free, budget.start)
+        this.#wastedClaims = budget.free === before && before > 0 ? this.#wastedClaims + 1 : 0
+      }
+    } finally {
+      if (budget.free > 0) slots.release(budget.free)
+    }
+    await reserved?.settle(count - budget.free)
+  }
+
+  /** Returns the claimed turns. If the store cannot be reached, that is retried for as long as the session lasts. */
+  async close(): Promise<void> {
+    if (this.#keys.hasTurns) await this.#session.removeLeasedRows(() => this.#keys.release())
+  }
+
+  async #claimRows(session: Session, budget: Budget): Promise<void> {
+    const attempt = this.#writer.begin(session)
+    const request = this.#request(attempt, budget.free)
+    if (request.selections.length === 0) return this.#finder.claimed([], false)
+    let rows: StoredRow[]
+    let frontier: ReturnType<typeof positionOf>
+    try {
+      const result = await claimRows(this.#context.store, request)
+      if (!result.committed) return await this.#writer.refused(attempt, result.found)
+      rows = result.selected.flatMap((selection) =>
+        selection.rows.map(({ key, value }) => ({
+          key: this.#movedKey(attempt, key),
+          value,
+          version: result.version,
+        })),
+      )
+      frontier = this.#record(request, result.selected)
+    } catch (error) {
+      if (hasFailed(error)) throw error
+      rows = await this.#writer.findWritten(attempt)
+      // The error is reported unless the claim turns out to have succeeded.
+      if (rows.length === 0) throw error
+    }
+    const taken = rows.filter(({ key }) => kindOf(key) === 'taken').map(({ key }) => key)
+    this.#keys.hold(taken, session.lease, frontier)
+    await this.#startJobs(
+      attempt,
+      rows.filter(({ key }) => kindOf(key) === 'run'),
+      budget,
+    )
+  }
+
+  /** The notices come first, then the jobs and turns in queue order. */
+  #request(attempt: ClaimAttempt, free: number): ClaimRequest {
+    const { queue } = this.#options
+    const into = (kind: 'job' | 'next' | 'new'): Uint8Array => this.#into(attempt, kind)
+    const notices = { prefix: rowKey(queue, 'new'), from: utf8(''), into: into('new') }
+    this.#turnsFirst = !this.#turnsFirst
+    const sources = this.#finder
+      .sources(this.#turnsFirst)
+      .map(({ kind, ...source }) => ({ ...source, into: into(kind) }))
+    const limit = Math.max(free, Math.min(2 ** this.#wastedClaims, SURPLUS_TURNS_MAX))
+    return {
+      comparisons: attempt.preconditions,
+      selections: [
+        ...(this.#finder.hasKeys ? [{ sources: [notices], limit: NOTICES_PER_CLAIM }] : []),
+        ...(free > 0 && sources.length > 0 ? [{ sources, limit }] : []),
+      ],
+      label: labelOf(attempt.holder),
+      skipMarker: CLAIMED_IN_PLACE,
+    }
+  }
+
+  #into({ holder }: ClaimAttempt, kind: string): Uint8Array {
+    const { queue } = this.#options
+    return kind === 'job' ? rowKey(queue, 'run') : rowKey(queue, 'taken', `${holder.worker}\0${kind}\0`)
+  }
+
+  #movedKey(attempt: ClaimAttempt, key: Uint8Array): Uint8Array {
+    const kind = kindOf(key)
+    return concatBytes([this.#into(attempt, kind), key.subarray(rowKey(this.#options.queue, kind).length)])
+  }
+
+  /** Tells the finder what was claimed. If more is waiting, returns the position up to which the claim has taken all. */
+  #record({ selections }: ClaimRequest, selected: readonly Selected[]): ReturnType<typeof positionOf> {
+    const hasKeys = kindOf(selections[0]!.sources[0]!.prefix) === 'new'
+    const [notices, work] = hasKeys ? selected : [undefined, selected[0]]
+    this.#hasNotices = notices?.mayHaveMore === true
+    if (notices?.rows.length) this.#finder.foundWork()
+    if (work === undefined) return undefined
+    this.#finder.claimed(
+      work.rows.map(({ key }) => key),
+      work.mayHaveMore,
+    )
+    const last = work.rows.at(-1)?.key
+    const position = work.mayHaveMore && last !== undefined ? positionOf(last) : undefined
+    // The turns of the same priority as a claimed job are not ordered against it.
+    return position && kindOf(last!) === 'job' ? { ...position, dueAt: Number.POSITIVE_INFINITY } : position
+  }
+
+  /** Starts the claimed jobs, and returns those that are not due or have no slot. */
+  async #startJobs(attempt: ClaimAttempt, rows: readonly StoredRow[], budget: Budget): Promise<void> {
+    const nowMs = this.#context.runtime.clock.wallMs()
+    const [returned, malformed]: [StoredRow[], MalformedRow[]] = [[], []]
+    for (const row of rows) {
+      const job: StoredJob | Error = decodeJobOrError(row)
+      if (job instanceof Error) malformed.push({ row, error: job })
+      else if (budget.free > 0 && isDue(job, nowMs))
+        budget.start(this.#writer.claimed(attempt, job, row.version))
+      else returned.push(row)
+    }
+    if (returned.length + malformed.length === 0) return
+    const requeues = returned.map((row) => requeueUnchanged(this.#options.queue, row))
+    await this.#returning.retryUntilAborted(attempt.session.lease.signal, async () => {
+      await requeue(this.#context, requeues)
+      await this.#options.onMalformed(malformed)
+    })
+    for (const { operations } of requeues.reverse()) this.#finder.noticeWritten(operations.at(-1)!.key)
+  }
+}

@@ -1,0 +1,124 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { Comparison, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { countThatFits } from '../commit-size.ts'
+import { enqueue, withoutRepeats } from '../job-moves.ts'
+import {
+  decodeJobOrError,
+  kindOf,
+  LABEL_BYTES_MAX,
+  partRange,
+  rowKey,
+  type StoredJob,
+  withoutLabel,
+} from '../job-rows.ts'
+import { putNotice } from '../keys/group-rows.ts'
+import { FULL_SCAN_COST_FACTOR, HOLDER_POLL_MS } from './job-scanner.ts'
+
+/** Bounds the memory for the data of the jobs that are read at once. */
+const ROWS_PER_READ = 32
+const SWEEP_INTERVAL_MS_MAX = 10_000
+
+/** Operations that apply only if `row` is unchanged. */
+export interface Requeue {
+  readonly row: Comparison
+  readonly operations: readonly Operation[]
+}
+
+/** Returns the claims of dead workers to the queue. It reads only the labels of the claims, and never the waiting jobs. */
+export class JobRecovery {
+  readonly #context: BlockContext
+  readonly #queue: string
+  #sweepAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(context: BlockContext, queue: string) {
+    this.#context = context
+    this.#queue = queue
+  }
+
+  /** The time until the next sweep; 0 if it is due. */
+  get sweepInMs(): number {
+    return Math.max(0, this.#sweepAtMs - this.#context.runtime.clock.monotonicMs())
+  }
+
+  /** Requeues the claims whose session has ended. `session` is that of this process. */
+  async sweep(
+    session: string,
+  ): Promise<{ readonly hasOtherHolders: boolean; readonly hasRequeued: boolean }> {
+    const { store, runtime } = this.#context
+    const startMs = runtime.clock.monotonicMs()
+    const range = { from: rowKey(this.#queue, 'run'), to: partRange(this.#queue, 'taken').to }
+    const claims = new Map<string, Comparison[]>()
+    for await (const row of store.range(range, { valueBytesMax: LABEL_BYTES_MAX })) {
+      const holder = withoutLabel(row).holder.session
+      if (holder === session) continue
+      if (!claims.has(holder)) claims.set(holder, [])
+      claims.get(holder)!.push({ key: row.key, version: row.version })
+    }
+    const endMs = runtime.clock.monotonicMs()
+    const sessions = await Promise.all([...claims.keys()].map((holder) => store.get(utf8(holder))))
+    const abandoned = [...claims.values()].filter((_, at) => !sessions[at]!.exists).flat()
+    for (let at = 0; at < abandoned.length; at += ROWS_PER_READ) {
+      const rows = abandoned.slice(at, at + ROWS_PER_READ)
+      const found = await getMany(
+        store,
+        rows.map(({ key }) => key),
+      )
+      const requeues = rows.flatMap((row, i) => {
+        const { value, version } = found[i]!
+        return version === row.version ? [this.#requeueOf({ ...row, value: value! })] : []
+      })
+      await requeue(this.#context, requeues)
+    }
+    const intervalMs = Math.max(HOLDER_POLL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
+    this.#sweepAtMs = endMs + Math.min(intervalMs, SWEEP_INTERVAL_MS_MAX)
+    return { hasOtherHolders: claims.size > 0, hasRequeued: abandoned.length > 0 }
+  }
+
+  /** Releases jobs that a dead worker of an earlier release claimed in place. Their rows already count the lost attempt. */
+  releaseInPlace(jobs: readonly StoredJob[]): Promise<void> {
+    const requeues = jobs.map((job) => ({
+      row: job,
+      operations: enqueue(this.#queue, { ...job, by: undefined, isLost: true }),
+    }))
+    return requeue(this.#context, requeues)
+  }
+
+  #requeueOf(labelled: StoredRow): Requeue {
+    const queue = this.#queue
+    const { row } = withoutLabel(labelled)
+    const remove: Operation = { kind: 'delete', key: row.key }
+    if (kindOf(row.key) === 'taken')
+      return { row, operations: [remove, putNotice(queue, text(row.key).split('\0').at(-1)!)] }
+    const job = decodeJobOrError(row)
+    if (job instanceof Error) return requeueUnchanged(queue, row)
+    // The lost attempt counts, so a job that crashes its workers is eventually dead-lettered.
+    return { row, operations: [remove, ...enqueue(queue, { ...job, begun: job.begun + 1, isLost: true })] }
+  }
+}
+
+/** Undoes the claim of a job without a key. `row` is its `run` row without the label. */
+export function requeueUnchanged(queue: string, row: StoredRow): Requeue {
+  const key = Buffer.concat([rowKey(queue, 'job'), row.key.subarray(rowKey(queue, 'run').length)])
+  return {
+    row,
+    operations: [
+      { kind: 'delete', key: row.key },
+      { kind: 'put', key, value: row.value },
+    ],
+  }
+}
+
+/** Commits the requeues in batches, and skips those whose row has changed: another worker was faster. */
+export async function requeue({ store }: BlockContext, requeues: readonly Requeue[]): Promise<void> {
+  for (let remaining = requeues; remaining.length > 0; ) {
+    const batch = remaining.slice(0, countThatFits(remaining))
+    const result = await store.commit({
+      comparisons: batch.map(({ row: { key, version } }) => ({ key, version })),
+      operations: withoutRepeats(batch.flatMap(({ operations }) => operations)),
+    })
+    const unchanged = result.committed ? [] : batch.filter(({ row }, at) => result.found[at] === row.version)
+    remaining = [...unchanged, ...remaining.slice(batch.length)]
+  }
+}

@@ -1,0 +1,219 @@
+import { compareBytes, prefixEnd, utf8 } from '../../../foundation/bytes.ts'
+import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
+import {
+  decodeJobOrError,
+  encodePosition,
+  isDue,
+  kindOf,
+  partRange,
+  positionOf,
+  rankOf,
+  rowKey,
+  type StoredJob,
+} from '../job-rows.ts'
+
+const PAGE_ROWS = { min: 16, max: 256 } as const
+const READ_BYTES_MAX = 4 << 20
+/** No row changes when a worker dies, so the holders of claims are polled at this interval. */
+export const HOLDER_POLL_MS = 1_000
+/** Full scans are at least this far apart, and take at most about a twentieth of the time. */
+const FULL_SCAN_INTERVAL_MS = 1_000
+export const FULL_SCAN_COST_FACTOR = 20
+/** Incremental scans start at least this far in the past, to find jobs added by a machine whose clock is behind. */
+const CLOCK_SKEW_MS = 200
+
+export interface MalformedRow {
+  readonly row: StoredRow
+  readonly error: Error
+}
+
+export interface ScanResult {
+  /** Rows that are due and not claimed, in queue order. */
+  readonly claimable: StoredJob[]
+  /** Whether the scan stopped at its limit, so that more may be waiting. */
+  isFull: boolean
+  /** The delay after which to scan again, even if nothing has changed. */
+  rescanInMs: number
+  /** The best candidate for a probe among the retries that the circuit breaker holds back. Only a full scan sets it. */
+  probe?: StoredJob
+  /** Jobs that a worker of an earlier release claimed in place before it died. */
+  readonly abandoned: StoredJob[]
+  readonly malformed: MalformedRow[]
+}
+
+interface Scan {
+  readonly result: ScanResult
+  readonly limit: number
+  sizeBytes: number
+  readonly isAlive: (session: string) => Promise<boolean>
+}
+
+/**
+ * Reads the head of the waiting jobs, or of the turns, without claiming anything. The store has to read past the
+ * tombstones of deleted rows, so the scanner remembers where each priority starts. Most scans and all claims begin there;
+ * a periodic full scan finds rows that were inserted further ahead.
+ */
+export class JobScanner {
+  readonly #context: BlockContext
+  readonly #queue: string
+  readonly #kind: 'job' | 'next'
+  readonly #breaker: CircuitBreaker | undefined
+  /** The key at which each known priority starts. */
+  readonly #heads = new Map<number, Uint8Array>()
+  #fullScanAtMs = Number.NEGATIVE_INFINITY
+
+  /** With a breaker it skips the retries that are held back, and later scans begin after them. */
+  constructor(context: BlockContext, queue: string, kind: 'job' | 'next', breaker?: CircuitBreaker) {
+    this.#context = context
+    this.#queue = queue
+    this.#kind = kind
+    this.#breaker = breaker
+  }
+
+  get priorities(): Iterable<number> {
+    return this.#heads.keys()
+  }
+
+  get isFullScanDue(): boolean {
+    return this.#context.runtime.clock.monotonicMs() >= this.#fullScanAtMs
+  }
+
+  /** Makes the next scan or claim start at or before a row that was written. */
+  noticeWritten(key: Uint8Array): void {
+    const priority = kindOf(key) === this.#kind ? positionOf(key)?.priority : undefined
+    if (priority === undefined) return
+    const head = this.#heads.get(priority)
+    if (head === undefined || compareBytes(key, head) < 0) this.#heads.set(priority, key)
+  }
+
+  /** The rows before one that a claim has moved are gone. */
+  noticeClaimed(key: Uint8Array): void {
+    const priority = positionOf(key)?.priority
+    if (priority !== undefined) this.#heads.set(priority, key)
+  }
+
+  requestFullScan(): void {
+    this.#fullScanAtMs = Number.NEGATIVE_INFINITY
+  }
+
+  /** The key at which the rows of a priority start, as far as is known. */
+  headOf(priority: number): Uint8Array {
+    const head = this.#heads.get(priority)
+    if (head === undefined) return rowKey(this.#queue, this.#kind, rankOf(priority))
+    const recent = this.#recentKey(priority)
+    return compareBytes(head, recent) < 0 ? head : recent
+  }
+
+  /** Finds up to `limit` claimable rows. `session` is the key of this process's session, which is known to be alive. */
+  async scan(session: string, limit: number): Promise<ScanResult> {
+    const { store, runtime } = this.#context
+    const result: ScanResult = {
+      ...{ claimable: [], abandoned: [], malformed: [] },
+      ...{ isFull: false, rescanInMs: Number.POSITIVE_INFINITY },
+    }
+    const isAliveBySession = new Map([[session, Promise.resolve(true)]])
+    const isAlive = (holder: string): Promise<boolean> => {
+      const known = isAliveBySession.get(holder) ?? store.get(utf8(holder)).then(({ exists }) => exists)
+      isAliveBySession.set(holder, known)
+      return known
+    }
+    const scan: Scan = { result, limit, sizeBytes: 0, isAlive }
+    const startMs = runtime.clock.monotonicMs()
+    // Without a known priority, an incremental scan would read nothing.
+    if (this.isFullScanDue || this.#heads.size === 0) {
+      const { from: first, to } = partRange(this.#queue, this.#kind)
+      for (let from: Uint8Array | undefined = first; from !== undefined; )
+        from = await this.#scanRange(from, to, scan)
+      const endMs = runtime.clock.monotonicMs()
+      this.#fullScanAtMs = endMs + Math.max(FULL_SCAN_INTERVAL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
+      if (this.#breaker !== undefined)
+        result.rescanInMs = Math.min(result.rescanInMs, this.#fullScanAtMs - endMs)
+      return result
+    }
+    for (const priority of [...this.#heads.keys()].sort((left, right) => right - left)) {
+      if (result.isFull) break
+      const from = this.headOf(priority)
+      this.#heads.set(priority, this.#recentKey(priority))
+      await this.#scanRange(from, this.#afterPriority(priority), scan)
+    }
+    result.rescanInMs = Math.min(result.rescanInMs, this.#fullScanAtMs - startMs)
+    return { ...result, probe: undefined }
+  }
+
+  /**
+   * Scans up to the first row that is not due, and returns the key at which the next priority starts. Returns undefined
+   * at the end of the range, or at the limit.
+   */
+  async #scanRange(
+    from: Uint8Array,
+    to: Uint8Array | undefined,
+    scan: Scan,
+  ): Promise<Uint8Array | undefined> {
+    const { result } = scan
+    const nowMs = this.#context.runtime.clock.wallMs()
+    let priority: number | undefined
+    let heldBackPriority: number | undefined
+    for await (const row of this.#rows(from, to, scan.limit)) {
+      const job = decodeJobOrError(row)
+      if (job instanceof Error) {
+        if (result.malformed.length < PAGE_ROWS.max) result.malformed.push({ row, error: job })
+        continue
+      }
+      if (
+        job.dueAt <= nowMs &&
+        job.by === undefined &&
+        this.#breaker?.holdsBack({ ...job, counted: job.begun })
+      ) {
+        if (result.probe === undefined || this.#probeRank(job) < this.#probeRank(result.probe))
+          result.probe = job
+        if (job.priority !== priority && job.priority !== heldBackPriority)
+          this.#heads.set(job.priority, this.#recentKey(job.priority))
+        heldBackPriority = job.priority
+        continue
+      }
+      if (job.priority !== priority) this.#heads.set(job.priority, job.key)
+      priority = job.priority
+      if (!isDue(job, nowMs)) {
+        result.rescanInMs = Math.min(result.rescanInMs, job.dueAt - nowMs)
+        return this.#afterPriority(priority)
+      }
+      if (job.by === undefined) result.claimable.push(job)
+      else if (await scan.isAlive(job.by.session))
+        result.rescanInMs = Math.min(result.rescanInMs, HOLDER_POLL_MS)
+      else result.abandoned.push(job)
+      scan.sizeBytes += job.data.length
+      const count = result.claimable.length + result.abandoned.length
+      result.isFull = count >= scan.limit || (count > 0 && scan.sizeBytes > READ_BYTES_MAX)
+      if (result.isFull) return undefined
+    }
+    return undefined
+  }
+
+  /** Reads pages of growing size. They need not share a snapshot, and most scans end in the first one. */
+  async *#rows(first: Uint8Array, to: Uint8Array | undefined, wanted: number): AsyncGenerator<StoredRow> {
+    let limit = Math.min(wanted + 1, PAGE_ROWS.max)
+    for (let from = first; ; limit = Math.min(Math.max(4 * limit, PAGE_ROWS.min), PAGE_ROWS.max)) {
+      let count = 0
+      for await (const row of this.#context.store.range({ from, to }, { limit, pageSize: limit })) {
+        yield row
+        if (++count === limit) from = Buffer.concat([row.key, Buffer.of(0)])
+      }
+      if (count < limit) return
+    }
+  }
+
+  #probeRank(job: StoredJob): number {
+    return this.#breaker!.probeRank(job.id, job.begun + (job.spared ?? 0))
+  }
+
+  #afterPriority(priority: number): Uint8Array {
+    return prefixEnd(rowKey(this.#queue, this.#kind, rankOf(priority)))!
+  }
+
+  #recentKey(priority: number): Uint8Array {
+    const dueAt = Math.max(0, this.#context.runtime.clock.wallMs() - CLOCK_SKEW_MS)
+    return rowKey(this.#queue, this.#kind, encodePosition({ id: '', priority, dueAt }))
+  }
+}

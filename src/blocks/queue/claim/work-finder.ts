@@ -1,0 +1,287 @@
+import { backoffMs, type JitteredBackoff } from '../../../foundation/backoff.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import type { ClaimSource } from '../../../ports/key-value/claim.ts'
+import type { Cursor } from '../../../ports/key-value/cursor.ts'
+import type { Change } from '../../../ports/key-value/watch.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
+import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
+import type { Session } from '../../core/claim/claim-session.ts'
+import { waitForChange } from '../../core/rows/wait-for-change.ts'
+import {
+  encodePosition,
+  kindOf,
+  PRIORITY_MAX,
+  partRange,
+  rankOf,
+  rowKey,
+  type StoredJob,
+  watchedRange,
+} from '../job-rows.ts'
+import type { ClaimWriter } from './claim-writer.ts'
+import { JobRecovery } from './job-recovery.ts'
+import { HOLDER_POLL_MS, JobScanner, type MalformedRow, type ScanResult } from './job-scanner.ts'
+
+/** Maximum wait between scans. A watch alone is not enough, because it may end without a change and clocks differ. */
+const POLL_INTERVAL_MS = 5_000
+/** The same for a queue without any job, where only a change can make a job claimable. */
+const EMPTY_QUEUE_POLL_INTERVAL_MS = 300_000
+const EMPTY_SCANS_MAX = 3
+const EMPTY_WAKE_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, factor: 4, jitter: 'full' }
+/** A scan only has to tell a few jobs from a backlog. */
+const SCAN_ROWS_MAX = 16
+/** While the breaker is open, a claim names each job, and a request has at most 128 sources. */
+const NAMED_JOBS_MAX = 48
+
+interface Dependencies {
+  readonly queue: string
+  readonly writer: ClaimWriter
+  readonly breaker: CircuitBreaker
+  /** Whether a retry that the breaker holds back may start now. */
+  readonly mayProbe: () => boolean
+  readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
+}
+
+/** A source of a claim, whose `into` the claim supplies. */
+export type Source = Omit<ClaimSource, 'into'> & { readonly kind: 'job' | 'next' }
+
+/** What a scan has found, and no claim has taken yet. */
+interface Found {
+  readonly jobs: readonly StoredJob[]
+  readonly turns: readonly StoredJob[]
+  readonly isFull: boolean
+}
+
+/**
+ * Decides when and where a worker claims. During a backlog it claims without reading first. Otherwise it scans, and waits
+ * for a change while there is nothing to claim, so that idle workers write nothing.
+ */
+export class WorkFinder {
+  /** Whether the queue has had a job with a key. Until then, claims leave out the turns and notices. */
+  hasKeys = false
+  readonly #context: BlockContext
+  readonly #dependencies: Dependencies
+  readonly #recovery: JobRecovery
+  readonly #jobs: JobScanner
+  /** Used while the breaker is open. It starts after the retries that are held back. */
+  readonly #firstAttempts: JobScanner
+  readonly #turns: JobScanner
+  #hasBacklog = false
+  #found: Found | undefined
+  #isKnownEmpty = false
+  /** Consecutive scans that found nothing, since the last claim. */
+  #emptyScans = 0
+  #isWoken = false
+  /** Wake-ups since the last claim that found nothing, because other workers were faster. */
+  #emptyWakeUps = 0
+
+  constructor(context: BlockContext, dependencies: Dependencies) {
+    const { queue, breaker } = dependencies
+    this.#context = context
+    this.#dependencies = dependencies
+    this.#recovery = new JobRecovery(context, queue)
+    this.#jobs = new JobScanner(context, queue, 'job')
+    this.#firstAttempts = new JobScanner(context, queue, 'job', breaker)
+    this.#turns = new JobScanner(context, queue, 'next')
+  }
+
+  /** Whether the queue is known to have no waiting jobs, so that a new job would overtake none. */
+  get isEmpty(): boolean {
+    return this.#isKnownEmpty && !this.#dependencies.writer.isPaused
+  }
+
+  /**
+   * Returns whether there is something to claim. If not, it may first wait for a change; the caller then calls again.
+   * `isRetry` keeps the wait short, because the worker counts as recovered only when this call has returned.
+   */
+  async find(session: Session, free: number, signal: AbortSignal, isRetry: boolean): Promise<boolean> {
+    const { store } = this.#context
+    const { queue, writer, breaker } = this.#dependencies
+    this.#found = undefined
+    if (this.#hasBacklog && !writer.isPaused && !breaker.isOpen && !this.#jobs.isFullScanDue) return true
+    // The watch would miss a change between the scan and the cursor, so the cursor is read first if the scan is likely
+    // to be empty. After a wake-up the scan usually finds a job, so the cursor is left to the next scan.
+    const wasWoken = this.#isWoken
+    this.#isWoken = false
+    const expectsWork = wasWoken ? this.#emptyScans <= EMPTY_SCANS_MAX : this.#emptyScans === 0
+    const from = expectsWork ? undefined : await store.cursor()
+    if (writer.isPaused) {
+      writer.isPaused = (await store.get(rowKey(queue, 'halt'))).exists
+      if (!writer.isPaused) this.#requestFullScans()
+    }
+    const ownSession = text(session.fencingRow.key)
+    const swept = this.#recovery.sweepInMs === 0 ? await this.#recovery.sweep(ownSession) : undefined
+    if (swept?.hasRequeued) this.#requestFullScans()
+    const rescanInMs = await this.#scan(ownSession, free)
+    if (this.#found !== undefined && !writer.isPaused) return true
+    this.#emptyScans++
+    if (wasWoken) this.#emptyWakeUps++
+    if (from === undefined || rescanInMs === 0) return false
+    const mayHaveHolders = swept?.hasOtherHolders !== false
+    await this.#wait(session, from, { signal, isRetry, mayHaveHolders, rescanInMs })
+    return false
+  }
+
+  /** The ranges that the next claim takes its rows from, in queue order. `turnsFirst` decides within a priority. */
+  sources(turnsFirst: boolean): Source[] {
+    const { queue, breaker } = this.#dependencies
+    const nowMs = Math.floor(this.#context.runtime.clock.wallMs())
+    const kinds = !this.hasKeys
+      ? (['job'] as const)
+      : turnsFirst
+        ? (['next', 'job'] as const)
+        : (['job', 'next'] as const)
+    const found = { job: this.#found?.jobs ?? [], next: this.#found?.turns ?? [] }
+    const known = new Set([
+      ...this.#jobs.priorities,
+      ...this.#turns.priorities,
+      ...found.job.map((job) => job.priority),
+    ])
+    const sources: Source[] = []
+    const add = (kind: Source['kind'], from: Uint8Array, to: string): void =>
+      void sources.push({ kind, prefix: rowKey(queue, kind), from, to: utf8(to) })
+    // A priority that was never seen is claimed without regard to the due time. The claimer returns what is not due.
+    const addUnknown = (highest: number, above: number): void => {
+      if (highest <= above || !this.#hasBacklog) return
+      for (const kind of kinds)
+        if (kind === 'next' || !breaker.isOpen) add(kind, utf8(rankOf(highest)), rankOf(above))
+    }
+    let highest = PRIORITY_MAX
+    for (const priority of [...known].sort((left, right) => right - left)) {
+      if (known.size <= SCAN_ROWS_MAX / 2) addUnknown(highest, priority)
+      highest = priority - 1
+      for (const kind of kinds) {
+        const isNamed = kind === 'job' && breaker.isOpen
+        const head = (kind === 'job' ? this.#jobs : this.#turns).headOf(priority)
+        const end = encodePosition({ id: '', priority, dueAt: nowMs + 1 })
+        if (!isNamed) add(kind, head.subarray(rowKey(queue, kind).length), end)
+        // These rows are due although their time is ahead of this clock.
+        for (const row of found[kind]) {
+          if (row.priority !== priority || !(isNamed || row.dueAt > nowMs)) continue
+          const suffix = row.key.subarray(rowKey(queue, kind).length)
+          add(kind, suffix, `${text(suffix)}\0`)
+        }
+      }
+    }
+    return sources
+  }
+
+  /** Records the keys of the jobs and turns that a claim has taken. */
+  claimed(keys: readonly Uint8Array[], mayHaveMore: boolean): void {
+    const count = keys.length
+    const found = this.#found
+    const hasTakenAll =
+      found !== undefined && !found.isFull && count >= found.jobs.length + found.turns.length
+    this.#hasBacklog = mayHaveMore && !hasTakenAll
+    this.#isKnownEmpty = !this.#hasBacklog
+    if (count > 0) this.foundWork()
+    // Without a backlog the next scan is probably empty.
+    if (!this.#hasBacklog) this.#emptyScans++
+    if (count === 0 && found !== undefined && found.jobs.length + found.turns.length > 0) this.#emptyWakeUps++
+    for (const key of keys) {
+      if (kindOf(key) === 'next') this.#turns.noticeClaimed(key)
+      else if (!this.#dependencies.breaker.isOpen) this.#jobs.noticeClaimed(key)
+    }
+  }
+
+  /** Ends the backoff of a worker that others kept beating to the work. */
+  foundWork(): void {
+    this.#emptyScans = 0
+    this.#emptyWakeUps = 0
+  }
+
+  /** Call this for a row that this worker has written, or that a watch has reported. */
+  noticeWritten(key: Uint8Array): void {
+    const kind = kindOf(key)
+    if (kind !== 'job' && kind !== 'next' && kind !== 'new') return
+    this.hasKeys ||= kind !== 'job'
+    this.#isKnownEmpty = false
+    for (const scanner of [this.#jobs, this.#firstAttempts, this.#turns]) scanner.noticeWritten(key)
+  }
+
+  /** Makes the next call of `find` claim without a scan. */
+  expectWork(): void {
+    this.#hasBacklog = true
+  }
+
+  /** Sets `#found`, and returns the delay after which to scan again. */
+  async #scan(session: string, free: number): Promise<number> {
+    const { breaker, mayProbe, onMalformed } = this.#dependencies
+    const limit = Math.min(free + 1, SCAN_ROWS_MAX)
+    const [jobs, [turns, hasNotices]] = await Promise.all([
+      breaker.isOpen
+        ? this.#firstAttempts.scan(session, Math.min(free, NAMED_JOBS_MAX))
+        : this.#jobs.scan(session, limit),
+      this.#scanKeys(session, limit),
+    ])
+    if (jobs.probe !== undefined && mayProbe()) jobs.claimable.push(jobs.probe)
+    const malformed = [...jobs.malformed, ...(turns?.malformed ?? [])]
+    if (malformed.length > 0) await onMalformed(malformed)
+    const found = {
+      jobs: jobs.claimable,
+      turns: turns?.claimable ?? [],
+      isFull: jobs.isFull || turns?.isFull === true,
+    }
+    const hasWork = found.jobs.length + found.turns.length > 0 || hasNotices
+    if (hasWork) this.#found = found
+    this.#hasBacklog = found.isFull
+    this.#isKnownEmpty = !hasWork && jobs.abandoned.length === 0
+    if (jobs.abandoned.length === 0)
+      return Math.max(1, Math.min(jobs.rescanInMs, turns?.rescanInMs ?? Number.POSITIVE_INFINITY))
+    await this.#recovery.releaseInPlace(jobs.abandoned)
+    return 0
+  }
+
+  async #scanKeys(
+    session: string,
+    limit: number,
+  ): Promise<readonly [ScanResult | undefined, hasNotices: boolean]> {
+    const { queue } = this.#dependencies
+    const hasRow = async (to: Uint8Array | undefined): Promise<boolean> => {
+      const options = { limit: 1, pageSize: 1, valueBytesMax: 0 }
+      for await (const _ of this.#context.store.range({ from: rowKey(queue, 'new'), to }, options))
+        return true
+      return false
+    }
+    this.hasKeys ||= await hasRow(partRange(queue, 'next').to)
+    if (!this.hasKeys) return [undefined, false]
+    return Promise.all([this.#turns.scan(session, limit), hasRow(partRange(queue, 'new').to)])
+  }
+
+  async #wait(
+    { lease }: Session,
+    from: Cursor,
+    options: { signal: AbortSignal; isRetry: boolean; mayHaveHolders: boolean; rescanInMs: number },
+  ): Promise<void> {
+    const { runtime } = this.#context
+    const { queue, writer } = this.#dependencies
+    const { signal, isRetry, mayHaveHolders, rescanInMs } = options
+    const pollMs = writer.isPaused ? POLL_INTERVAL_MS : Math.min(rescanInMs, POLL_INTERVAL_MS)
+    // Once another process may hold a claim, its death has to be noticed.
+    const waitMs = writer.isPaused ? pollMs : Math.min(pollMs, this.#recovery.sweepInMs || HOLDER_POLL_MS)
+    const isEmpty = !writer.isPaused && rescanInMs === Number.POSITIVE_INFINITY
+    const quietMs = mayHaveHolders ? waitMs : isEmpty && !isRetry ? EMPTY_QUEUE_POLL_INTERVAL_MS : pollMs
+    const changed = await waitForChange(this.#context, watchedRange(queue), {
+      ...{ from, waitMs, quietMs, signal, isRelevant: requiresScan },
+      // A lost lease ends the long wait, so that the worker reports an outage and opens a new session.
+      leaseSignal: quietMs > POLL_INTERVAL_MS ? lease.signal : undefined,
+    })
+    if (changed === undefined) return
+    this.#isWoken = true
+    this.noticeWritten(changed)
+    // A change wakes all idle workers, but one is enough. Workers that often found nothing back off.
+    const afterMs = backoffMs(EMPTY_WAKE_BACKOFF, this.#emptyWakeUps, runtime.random.next())
+    if (this.#emptyWakeUps > 1) await pause(runtime, afterMs, signal)
+  }
+
+  #requestFullScans(): void {
+    for (const scanner of [this.#jobs, this.#firstAttempts, this.#turns]) scanner.requestFullScan()
+  }
+}
+
+/** Pausing, resuming and new work require a scan. Claims and completions do not. */
+function requiresScan({ kind, key }: Change): boolean {
+  const rowKind = kindOf(key)
+  return (
+    rowKind === 'halt' || (kind === 'put' && (rowKind === 'job' || rowKind === 'next' || rowKind === 'new'))
+  )
+}

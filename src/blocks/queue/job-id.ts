@@ -1,0 +1,42 @@
+import type { BlockRuntime } from '../core/block-context.ts'
+import { type Position, PRIORITY_MAX } from './job-rows.ts'
+
+const ORDER_MAX = 36 ** 3 - 1
+/** A smaller step back of the clock does not reorder jobs. */
+const CLOCK_STEP_MS_MAX = 1_000
+
+/** A time in whole milliseconds, and a sequence number within it. */
+export interface Moment {
+  readonly atMs: number
+  readonly order: number
+}
+
+const latestMoments = new WeakMap<BlockRuntime, Moment>()
+
+/** Returns the current time. Successive results increase, also within one millisecond. `order` is never 0. */
+export function nextMoment(runtime: BlockRuntime): Moment {
+  const nowMs = Math.floor(runtime.clock.wallMs())
+  const latest = latestMoments.get(runtime)
+  let moment: Moment
+  if (latest === undefined || nowMs > latest.atMs || nowMs < latest.atMs - CLOCK_STEP_MS_MAX)
+    moment = { atMs: nowMs, order: 1 }
+  else if (latest.order === ORDER_MAX) moment = { atMs: latest.atMs + 1, order: 1 }
+  else moment = { atMs: latest.atMs, order: latest.order + 1 }
+  latestMoments.set(runtime, moment)
+  return moment
+}
+
+const digits = (value: number, length: number): string => value.toString(36).padStart(length, '0')
+
+/**
+ * Generates an id that contains the job's first position, and the hash of its key if it has one. A job can so be found
+ * by its id without an index row.
+ */
+export function newJobId(
+  { random }: BlockRuntime,
+  { priority, dueAt, order = 0 }: Omit<Position, 'id'>,
+  hash = '',
+): string {
+  const position = `${digits(dueAt, 9)}${digits(order, 3)}${digits(priority + PRIORITY_MAX, 1)}`
+  return `${position}${digits(random.id() % 36 ** 8, 8)}${hash}`
+}

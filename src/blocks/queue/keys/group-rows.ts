@@ -1,0 +1,53 @@
+import { createHash } from 'node:crypto'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import { encodeJob, encodePosition, type Position, rowKey } from '../job-rows.ts'
+
+const NO_BYTES = new Uint8Array()
+const HASH_HALF = 36 ** 6
+
+/**
+ * The sections of the rows of one key, in key order, so that one short scan reads all that is needed to start its next
+ * job.
+ */
+export const Section = { state: 'a', slots: 'b', retries: 'c', waiting: 'd' } as const
+
+/** Stands for a key in rows and ids. It has 12 characters (62 bits), however long the key is. */
+export function hashOf(group: string): string {
+  const digest = createHash('sha256').update(group).digest()
+  const half = (at: number): string => (digest.readUIntBE(at, 6) % HASH_HALF).toString(36).padStart(6, '0')
+  return half(0) + half(6)
+}
+
+/** With `rest` omitted, this is the prefix of all rows of the key. */
+export const groupKey = (queue: string, hash: string, rest = ''): Uint8Array =>
+  rowKey(queue, 'group', `${hash}\0${rest}`)
+
+export const groupJobKey = (queue: string, hash: string, isRetry: boolean, position: Position): Uint8Array =>
+  groupKey(queue, hash, `${isRetry ? Section.retries : Section.waiting}\0${encodePosition(position)}`)
+
+export const slotKey = (queue: string, hash: string, slot: number): Uint8Array =>
+  groupKey(queue, hash, `${Section.slots}\0${slot}`)
+
+/** Asks a worker to look at a key that has a new job. All adds of a key write the same row. */
+export const putNotice = (queue: string, hash: string): Operation => ({
+  kind: 'put',
+  key: rowKey(queue, 'new', hash),
+  value: NO_BYTES,
+})
+
+/** A turn is a key's place in the round-robin order. Its `id` is the hash of the key. */
+export const turnKey = (queue: string, turn: Position): Uint8Array =>
+  rowKey(queue, 'next', encodePosition(turn))
+
+/** A turn is encoded like a job without data, so that `JobScanner` can find both. */
+export function putTurn(queue: string, turn: Position, isDelayed: boolean): Operation {
+  const metadata = { id: turn.id, addedAt: isDelayed ? 0 : turn.dueAt, begun: 0 }
+  return { kind: 'put', key: turnKey(queue, turn), value: encodeJob(metadata, NO_BYTES) }
+}
+
+/** The turn at which a delayed job of the key becomes due. */
+export const turnFor = (hash: string, { priority, dueAt }: Position): Position => ({
+  id: hash,
+  priority,
+  dueAt,
+})

@@ -1,0 +1,135 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { checkNames, type Names } from '../../../foundation/check-names.ts'
+import { described } from '../../../foundation/described.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { logOf } from '../../core/monitor.ts'
+import { rowKey } from '../job-rows.ts'
+
+/** A worker reads the occupied slots of a key whenever it starts one of its jobs. */
+const CONCURRENCY_MAX = 1_000
+const KEY_CHARACTERS_MAX = 256
+
+/** Limits that apply to each key separately, across all workers. */
+export interface PerKey {
+  /**
+   * Maximum number of jobs of one key that run at a time, from 1 to 1,000. A job that waits for a retry still counts, so
+   * with 1 the jobs of a key run in order.
+   */
+  readonly concurrency?: number | undefined
+  /** Maximum number of attempts per second for one key. Further jobs wait; none is dropped. */
+  readonly perSecond?: number | undefined
+}
+
+/** The options of a queue or a saga that concern keys. */
+export interface KeyOptions<Data> {
+  /**
+   * Returns the key of a job, such as its tenant. Workers serve the keys in round-robin order, so the backlog of one key
+   * does not delay the others. A job without a key (`undefined`) is not limited.
+   */
+  readonly key?: ((data: Data) => string | undefined) | undefined
+  /** Stored when a worker starts, and then applied by all workers. `{}` removes the stored limits. */
+  readonly perKey?: PerKey | undefined
+}
+
+const perKeyNames: Names<PerKey> = { concurrency: true, perSecond: true }
+
+/** Validates the options, and returns a copy. */
+export function checkKeyOptions<Data>({ key, perKey }: KeyOptions<Data>): KeyOptions<Data> {
+  if (key !== undefined && typeof key !== 'function')
+    refuseArgument(
+      `key is ${described(key)}`,
+      'pass a function that returns the key, such as (data) => data.tenant',
+    )
+  if (perKey === undefined) return { key }
+  checkNames('perKey', perKey, perKeyNames)
+  const unknown = Object.keys(perKey).find((name) => !Object.hasOwn(perKeyNames, name))
+  if (unknown !== undefined)
+    refuseArgument(`perKey has no option ${JSON.stringify(unknown)}`, 'use "concurrency" and "perSecond"')
+  const { concurrency, perSecond } = perKey
+  if (
+    concurrency !== undefined &&
+    !(Number.isInteger(concurrency) && concurrency > 0 && concurrency <= CONCURRENCY_MAX)
+  )
+    refuseArgument(
+      `perKey.concurrency is ${described(concurrency)}`,
+      `use an integer from 1 to ${CONCURRENCY_MAX}`,
+    )
+  if (perSecond !== undefined && !(Number.isFinite(perSecond) && perSecond >= 1e-6))
+    refuseArgument(`perKey.perSecond is ${described(perSecond)}`, 'use a number above 0')
+  return { key, perKey: { concurrency, perSecond } }
+}
+
+/** Returns the key of a job: the explicit one, or else the result of the function. Throws `invalid` for a bad key. */
+export function keyOf<Data>(
+  { key: derive }: KeyOptions<Data>,
+  data: Data,
+  explicit: string | undefined,
+): string | undefined {
+  const key: unknown = explicit === undefined ? derive?.(data) : explicit
+  if (key === undefined) return undefined
+  if (typeof key === 'string' && key !== '' && key.length <= KEY_CHARACTERS_MAX && key.isWellFormed())
+    return key
+  return refuseArgument(
+    `${explicit === undefined ? 'the key function returned' : 'key is'} ${described(key)}`,
+    `use a string of 1 to ${KEY_CHARACTERS_MAX} characters (convert a number with String(…)), or undefined for no key`,
+  )
+}
+
+/**
+ * Calls `keyOfData` now, while the data is as the caller passed it. If both fail, the error of the encoding wins: a
+ * schema explains bad data better than a key function that stumbles over it.
+ */
+export async function withKey<Encoded>(
+  encoding: Encoded | Promise<Encoded>,
+  keyOfData: () => string | undefined,
+): Promise<{ readonly data: Encoded; readonly group: string | undefined }> {
+  let group: string | undefined
+  try {
+    group = keyOfData()
+  } catch (error) {
+    await encoding
+    throw error
+  }
+  return { data: await encoding, group }
+}
+
+/** The stored limits. A commit that starts keyed jobs compares `row`, so that no worker applies outdated limits. */
+export interface StoredLimits extends PerKey {
+  readonly row: Comparison
+}
+
+export async function readLimits({ store }: BlockContext, queue: string): Promise<StoredLimits> {
+  const key = rowKey(queue, 'limits')
+  const { value, version } = await store.get(key)
+  try {
+    const { perKey } = checkKeyOptions({ perKey: value === undefined ? {} : JSON.parse(text(value)) })
+    return { ...perKey, row: { key, version } }
+  } catch (cause) {
+    const message = `the stored perKey limits of ${queue} are malformed: start a worker with perKey to replace them`
+    throw new DureError('corrupt', message, { cause })
+  }
+}
+
+/** Stores the limits of a starting worker, and warns if they replace different ones. */
+export async function storeLimits(
+  context: BlockContext,
+  { queue, where }: { readonly queue: string; readonly where: string },
+  perKey: PerKey,
+): Promise<void> {
+  const key = rowKey(queue, 'limits')
+  const { value } = await context.store.get(key)
+  const [before, after] = [value && text(value), describeLimits(perKey)]
+  if (before === after) return
+  await context.store.put(key, utf8(after))
+  if (before === undefined) return
+  logOf(context).warn(
+    { event: 'limits-changed', where },
+    `${where}: perKey changed from ${before} to ${after} for all workers, because the worker that starts last decides`,
+  )
+}
+
+export const describeLimits = ({ concurrency, perSecond }: PerKey): string =>
+  JSON.stringify({ concurrency, perSecond })

@@ -1,0 +1,203 @@
+import { text } from '../../../foundation/bytes.ts'
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Lease } from '../../../ports/key-value/lease.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import type { ClaimSession } from '../../core/claim/claim-session.ts'
+import { logOf } from '../../core/monitor.ts'
+import { type ClaimAttempt, type ClaimedJob, type ClaimWriter, hasFailed } from '../claim/claim-writer.ts'
+import type { MalformedRow } from '../claim/job-scanner.ts'
+import { countThatFits } from '../commit-size.ts'
+import { nextMoment } from '../job-id.ts'
+import { putRunning, withoutRepeats } from '../job-moves.ts'
+import { positionOf, type StoredJob } from '../job-rows.ts'
+import { putNotice } from './group-rows.ts'
+import { describeLimits, type PerKey, readLimits, type StoredLimits } from './key-limits.ts'
+import { type PlanInput, planTurns, type Visit } from './plan-turns.ts'
+import { readGroup } from './read-group.ts'
+
+/** Keys that are read at the same time. */
+const KEYS_PER_PASS = 128
+
+interface Dependencies {
+  readonly queue: string
+  readonly where: string
+  readonly session: ClaimSession
+  readonly writer: ClaimWriter
+  /** The limits that this worker was started with. */
+  readonly perKey: PerKey | undefined
+  readonly holdsBack: (job: StoredJob) => boolean
+  readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
+  /** Called with the key of each row that a commit has put. */
+  readonly onWritten: (key: Uint8Array) => void
+}
+
+/** Part of a commit. It is applied as a whole, or not at all. */
+interface Unit {
+  readonly hash: string
+  /** The `taken` row that it deletes. */
+  readonly taken: Uint8Array
+  readonly started: readonly StoredJob[]
+  readonly comparisons: readonly Comparison[]
+  readonly operations: readonly Operation[]
+}
+
+/** Starts the jobs of the keys whose turns this worker has claimed, within their limits. */
+export class KeyScheduler {
+  readonly #context: BlockContext
+  readonly #dependencies: Dependencies
+  /** The keys of this worker's `taken` rows, by the hash of their key. */
+  readonly #taken = new Map<string, Set<Uint8Array>>()
+  #lease: Lease | undefined
+  #frontier: PlanInput['frontier']
+  #limits: StoredLimits | undefined
+
+  constructor(context: BlockContext, dependencies: Dependencies) {
+    this.#context = context
+    this.#dependencies = dependencies
+  }
+
+  /** Whether claimed turns wait for `serve`. Those of an ended session are left to `JobRecovery`. */
+  get hasTurns(): boolean {
+    if (this.#lease?.signal.aborted) this.#taken.clear()
+    return this.#taken.size > 0
+  }
+
+  /** Takes over the `taken` rows of a claim. */
+  hold(keys: readonly Uint8Array[], lease: Lease, frontier: PlanInput['frontier']): void {
+    this.#lease = lease
+    this.#frontier = frontier
+    for (const key of keys) {
+      const hash = text(key).split('\0').at(-1)!
+      this.#taken.set(hash, (this.#taken.get(hash) ?? new Set()).add(key))
+    }
+  }
+
+  /**
+   * Starts up to `free` jobs, passes them to `start`, and requeues the keys. Turns whose commit is refused or fails stay
+   * with this worker, for the next call.
+   */
+  async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
+    const { queue, writer, holdsBack, onMalformed } = this.#dependencies
+    const limits = this.#limits ?? (await this.#readLimits())
+    const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
+    const count = Math.max(1, Math.ceil(free / taken.length))
+    const { concurrency } = limits
+    const visits = await Promise.all(
+      taken.map(async ([hash, keys]): Promise<Visit> => {
+        const group = await readGroup(this.#context, { queue, hash, concurrency, count, holdsBack })
+        const turns = [...keys].flatMap((key) => positionOf(key) ?? [])
+        return { group, turns, hasNotice: turns.length < keys.size }
+      }),
+    )
+    const malformed = visits.flatMap(({ group }) => group.malformed)
+    if (malformed.length > 0) await onMalformed(malformed)
+    const session = await this.#dependencies.session.open()
+    if (!this.hasTurns) return
+    const plans = planTurns({
+      ...{ queue, visits, limits, frontier: this.#frontier },
+      free: writer.isPaused ? 0 : free,
+      nextMoment: () => nextMoment(this.#context.runtime),
+    })
+    // One claimed row of a key is deleted with its plan. That row covers the others, so they can go in any commit.
+    const units = plans.flatMap(({ hash, ...plan }): Unit[] =>
+      [...this.#taken.get(hash)!].map((key, at) => {
+        const { started, comparisons, operations } =
+          at === 0 ? plan : { started: [], comparisons: [], operations: [] }
+        return {
+          hash,
+          taken: key,
+          started,
+          comparisons,
+          operations: [{ kind: 'delete', key }, ...operations],
+        }
+      }),
+    )
+    const commits: Promise<void>[] = []
+    for (let rest = units; rest.length > 0; ) {
+      const attempt = writer.begin(session)
+      const batch = this.#fill(rest, attempt)
+      commits.push(this.#commit(attempt, batch, limits, start))
+      rest = rest.slice(batch.length)
+    }
+    for (const outcome of await Promise.allSettled(commits))
+      if (outcome.status === 'rejected') throw outcome.reason
+  }
+
+  /** Replaces the claimed turns by notices, for other workers. */
+  async release(): Promise<void> {
+    const { store } = this.#context
+    for (const [hash, keys] of this.#taken) {
+      for (const key of keys) {
+        if (!this.hasTurns) return
+        await store.commit({
+          operations: [{ kind: 'delete', key }, putNotice(this.#dependencies.queue, hash)],
+        })
+        this.#forget(hash, key)
+      }
+    }
+  }
+
+  /** Returns the leading units that fit into one commit, with the `run` rows of their jobs. */
+  #fill(units: readonly Unit[], { holder }: ClaimAttempt): Unit[] {
+    const { queue } = this.#dependencies
+    const sized = units.map(({ operations, started }) => ({
+      operations: [
+        ...operations,
+        ...started.map(({ key, data }) => ({ kind: 'put' as const, key, value: data })),
+      ],
+    }))
+    return units.slice(0, countThatFits(sized, 3)).map((unit) => ({
+      ...unit,
+      operations: [...unit.operations, ...unit.started.map((job) => putRunning(queue, job, holder))],
+    }))
+  }
+
+  async #commit(
+    attempt: ClaimAttempt,
+    units: readonly Unit[],
+    limits: StoredLimits,
+    start: (job: ClaimedJob) => void,
+  ): Promise<void> {
+    const { store } = this.#context
+    const { writer, onWritten } = this.#dependencies
+    const jobs = units.flatMap(({ started }) => started)
+    const preconditions = attempt.preconditions.slice(0, jobs.length > 0 ? 2 : 1)
+    const comparisons = [...preconditions, limits.row, ...units.flatMap((unit) => unit.comparisons)]
+    const operations = withoutRepeats(units.flatMap((unit) => unit.operations))
+    try {
+      const result = await store.commit({ comparisons, operations })
+      if (!result.committed) {
+        if (result.found[preconditions.length] !== limits.row.version) this.#limits = undefined
+        return void (await writer.refused(attempt, result.found.slice(0, preconditions.length)))
+      }
+      for (const job of jobs) start(writer.claimed(attempt, job, result.version))
+    } catch (error) {
+      if (hasFailed(error)) throw error
+      const [written] = await writer.findWritten(attempt)
+      // A commit that starts no job leaves no label. Planning its turns again is harmless.
+      if (written === undefined) return
+      for (const job of jobs) start(writer.claimed(attempt, job, written.version))
+    }
+    for (const { kind, key } of operations) if (kind === 'put') onWritten(key)
+    for (const { hash, taken } of units) this.#forget(hash, taken)
+  }
+
+  #forget(hash: string, key: Uint8Array): void {
+    const keys = this.#taken.get(hash)
+    keys?.delete(key)
+    if (keys?.size === 0) this.#taken.delete(hash)
+  }
+
+  async #readLimits(): Promise<StoredLimits> {
+    const { queue, where, perKey } = this.#dependencies
+    const limits = await readLimits(this.#context, queue)
+    if (perKey !== undefined && describeLimits(perKey) !== describeLimits(limits)) {
+      logOf(this.#context).warn(
+        { event: 'limits-changed', where },
+        `${where}: this worker was started with perKey ${describeLimits(perKey)}, and now applies ${describeLimits(limits)} from a worker that started later`,
+      )
+    }
+    this.#limits = limits
+    return limits
+  }
+}

@@ -1,0 +1,216 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { limits as storeLimits } from '../../../ports/key-value/limits.ts'
+import { absent } from '../../../ports/key-value/version.ts'
+import type { Moment } from '../job-id.ts'
+import { NEVER, type Position, type StoredJob } from '../job-rows.ts'
+import { putTurn, slotKey, turnFor } from './group-rows.ts'
+import type { PerKey } from './key-limits.ts'
+import type { Group, GroupState } from './read-group.ts'
+
+/**
+ * A key that was idle goes before the keys that were served within this time, as a new flow does in fair queueing. The
+ * head start is bounded, so that a stream of new keys cannot starve the others.
+ */
+const HEAD_START_MS = 60_000
+/** How often a key is checked whose next job has a higher priority than the turns that its running jobs will write. */
+const PRIORITY_POLL_MS = 1_000
+const HELD_BACK_POLL_MS = { min: 1_000, max: 60_000 } as const
+
+/** A key whose turns or notices this worker has claimed. */
+export interface Visit {
+  readonly group: Group
+  /** Empty if only a notice was claimed. */
+  readonly turns: readonly Position[]
+  readonly hasNotice: boolean
+}
+
+export interface PlanInput {
+  readonly queue: string
+  readonly visits: readonly Visit[]
+  readonly limits: PerKey
+  /** The worker's free slots. */
+  readonly free: number
+  /** If more work is waiting: the position up to which this worker has claimed. Later work must not be overtaken. */
+  readonly frontier: Pick<Position, 'priority' | 'dueAt' | 'order'> | undefined
+  readonly nextMoment: () => Moment
+}
+
+/** What one key does in a commit. The caller adds the `run` rows of the jobs, and deletes the claimed turns. */
+export interface GroupPlan {
+  readonly hash: string
+  readonly started: readonly StoredJob[]
+  readonly comparisons: readonly Comparison[]
+  readonly operations: readonly Operation[]
+}
+
+/** A key that could start a job now, at its place in the round-robin order. */
+interface Contender {
+  readonly place: Position
+  readonly jobs: readonly StoredJob[]
+  count: number
+}
+
+/**
+ * Decides which jobs start, and where each key queues next. Every plan keeps the invariant that a key with a startable
+ * job has a turn or a notice, or a running job that will write a turn.
+ */
+export function planTurns(input: PlanInput): GroupPlan[] {
+  const now = input.nextMoment()
+  const contenders = new Map<Visit, Contender>()
+  const plans: GroupPlan[] = []
+  const visits = input.visits.filter((visit) => {
+    const jobs = visit.group.startable.slice(0, burstOf(visit.group, input.limits, now.atMs))
+    if (jobs.length === 0) return true
+    const priority = Math.max(...jobs.map((job) => job.priority))
+    const queued = queuedTurn(visit)
+    if (queued === undefined || queued.dueAt > now.atMs || queued.priority < priority) {
+      contenders.set(visit, { place: placeOf(visit, priority, input.nextMoment), jobs, count: 0 })
+      return true
+    }
+    // The key is queued already. Its turn is written again, because another worker may have claimed it and missed this job.
+    plans.push({
+      hash: visit.group.hash,
+      started: [],
+      comparisons: [],
+      operations: [putTurn(input.queue, queued, false)],
+    })
+    return false
+  })
+  const inOrder = [...contenders].sort(([, left], [, right]) => comparePlaces(left.place, right.place))
+  shareSlots(
+    inOrder.map(([, contender]) => contender),
+    input,
+  )
+  // The served keys queue again in the order in which they were served.
+  for (const [visit, contender] of inOrder) plans.push(planOf(input, visit, contender))
+  for (const visit of visits) if (!contenders.has(visit)) plans.push(planOf(input, visit, undefined))
+  return plans
+}
+
+/** How many jobs the rate limit allows now: those of 100 ms, so that a high rate does not need a commit per job. */
+function burstOf({ state }: Group, { perSecond }: PerKey, nowMs: number): number {
+  if (perSecond === undefined) return Number.POSITIVE_INFINITY
+  return (state?.nextAt ?? 0) > nowMs ? 0 : Math.ceil(perSecond / 10)
+}
+
+/** The key's own turn, unless this worker has just claimed it. */
+function queuedTurn({ group, turns }: Visit): Position | undefined {
+  const turn = group.state?.turn
+  return turn !== undefined && turns.some((each) => comparePlaces(each, turn) === 0) ? undefined : turn
+}
+
+function placeOf({ group, turns }: Visit, priority: number, nextMoment: () => Moment): Position {
+  const id = group.hash
+  const [earliest] = turns.map((turn) => ({ ...turn, priority })).sort(comparePlaces)
+  const now = nextMoment()
+  if (earliest !== undefined && earliest.dueAt <= now.atMs) return earliest
+  const { dueAt, order } = group.startable[0]!
+  if (group.state !== undefined) return { id, priority, dueAt: now.atMs, order: now.order }
+  return { id, priority, dueAt: Math.max(0, Math.min(dueAt, now.atMs) - HEAD_START_MS), order }
+}
+
+type Place = NonNullable<PlanInput['frontier']>
+
+const comparePlaces = (left: Place, right: Place): number =>
+  right.priority - left.priority || left.dueAt - right.dueAt || (left.order ?? 0) - (right.order ?? 0)
+
+/** Deals out the free slots by priority, and within a priority one per key and round. */
+function shareSlots(contenders: readonly Contender[], { free, frontier }: PlanInput): void {
+  const mayStart = ({ place, jobs, count }: Contender): boolean => {
+    if (count === jobs.length) return false
+    if (frontier === undefined) return true
+    return count === 0 ? comparePlaces(place, frontier) <= 0 : jobs[count]!.priority > frontier.priority
+  }
+  const priorityOf = ({ place, jobs, count }: Contender): number =>
+    count === 0 ? place.priority : jobs[count]!.priority
+  let remaining = free
+  for (let round = contenders.filter(mayStart); round.length > 0; round = round.filter(mayStart)) {
+    const highest = Math.max(...round.map(priorityOf))
+    for (const contender of round) {
+      if (remaining === 0) return
+      if (priorityOf(contender) !== highest) continue
+      contender.count++
+      remaining--
+    }
+  }
+}
+
+function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined): GroupPlan {
+  const { queue, limits } = input
+  const { hash, state, stateRow, startable, delayed } = visit.group
+  const now = input.nextMoment()
+  const comparisons: Comparison[] = [stateRow]
+  const operations: Operation[] = []
+  const slots = new Set(visit.group.slots)
+  const started = startable.slice(0, contender?.count ?? 0).map((job): StoredJob => {
+    comparisons.push({ key: job.key, version: job.version })
+    operations.push({ kind: 'delete', key: job.key })
+    if (limits.concurrency === undefined || job.slot !== undefined) return job
+    let slot = 0
+    while (slots.has(slot)) slot++
+    slots.add(slot)
+    comparisons.push({ key: slotKey(queue, hash, slot), version: absent })
+    operations.push({ kind: 'put', key: slotKey(queue, hash, slot), value: utf8('') })
+    return { ...job, slot }
+  })
+  const nextAt = nextStartAt(state, limits, started.length, now.atMs)
+  const running = started.map((job) => job.priority)
+  if (visit.group.slots.size > 0 && state?.priority !== undefined) running.push(state.priority)
+  const priority = slots.size > 0 && running.length > 0 ? Math.min(...running) : undefined
+  const wasPassedOver = contender !== undefined && started.length === 0
+  const needed = wasPassedOver
+    ? contender.place
+    : nextTurn(visit.group, started.length, { nextAt, priority }, now)
+  // A queued turn is never deleted, because another worker may rely on it. It is reused if it comes early enough.
+  const queued = queuedTurn(visit)
+  const turn =
+    queued && needed && queued.priority >= needed.priority && queued.dueAt <= needed.dueAt ? queued : needed
+  if (turn !== undefined) operations.push(putTurn(queue, turn, turn.dueAt > now.atMs))
+  // A delayed job has a turn already, unless a worker with a faster clock claimed it, or a job that shared it was removed.
+  if (visit.hasNotice || turn === undefined || visit.turns.some(({ dueAt }) => dueAt > now.atMs)) {
+    for (const job of delayed)
+      if (job.dueAt !== NEVER) operations.push(putTurn(queue, turnFor(hash, job), true))
+  }
+
+  const value = JSON.stringify({ turn, nextAt, priority } satisfies GroupState)
+  const isIdle = turn === undefined && slots.size === 0
+  if (isIdle && nextAt === undefined) {
+    if (state !== undefined) operations.push({ kind: 'delete', key: stateRow.key })
+  } else if (isIdle) {
+    const ttlMs = Math.min(Math.ceil(nextAt! - now.atMs) + storeLimits.ttlMsMin, storeLimits.ttlMsMax)
+    operations.push({ kind: 'put', key: stateRow.key, value: utf8(value), ttlMs })
+  } else if (state === undefined || value !== JSON.stringify(state))
+    operations.push({ kind: 'put', key: stateRow.key, value: utf8(value) })
+  return { hash, started, comparisons, operations }
+}
+
+function nextStartAt(
+  state: GroupState | undefined,
+  { perSecond }: PerKey,
+  started: number,
+  nowMs: number,
+): number | undefined {
+  if (perSecond === undefined) return undefined
+  const nextAt = started > 0 ? nowMs + (started * 1_000) / perSecond : state?.nextAt
+  return nextAt !== undefined && nextAt > nowMs ? nextAt : undefined
+}
+
+/** The turn of a key after `started` of its jobs. It needs none if it is empty, or if a running job will write one. */
+function nextTurn(group: Group, started: number, state: GroupState, now: Moment): Position | undefined {
+  const { hash: id, startable, next, heldBack } = group
+  const at = ({ priority }: StoredJob, dueAt: number): Position => ({
+    id,
+    priority,
+    dueAt: Math.ceil(Math.max(dueAt, state.nextAt ?? 0)),
+    order: now.order,
+  })
+  const job = startable[started] ?? (next?.needsSlot === false ? next.job : undefined)
+  if (job !== undefined) return at(job, now.atMs)
+  if (heldBack !== undefined) {
+    const { min, max } = HELD_BACK_POLL_MS
+    return at(heldBack, now.atMs + Math.min(Math.max((now.atMs - heldBack.failedAt!) / 4, min), max))
+  }
+  const isOutranked = next !== undefined && next.job.priority > (state.priority ?? next.job.priority)
+  return isOutranked ? at(next.job, now.atMs + PRIORITY_POLL_MS) : undefined
+}

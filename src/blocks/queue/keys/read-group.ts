@@ -1,0 +1,124 @@
+import { prefixEnd, text } from '../../../foundation/bytes.ts'
+import type { Comparison, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { absent } from '../../../ports/key-value/version.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import type { MalformedRow } from '../claim/job-scanner.ts'
+import { decodeJobOrError, isDue, type Position, rankOf, type StoredJob } from '../job-rows.ts'
+import { groupKey, Section } from './group-rows.ts'
+
+/** Keeps the jobs that one key starts at once within one commit. */
+const JOBS_MAX = 24
+const BYTES_MAX = 400_000
+
+/** The row of a key that has work. It is stored as JSON, so the field names are fixed. */
+export interface GroupState {
+  /** The turn that represents the key in the round-robin order. Other turns of the key yield to it. */
+  readonly turn?: Position | undefined
+  /** The earliest time at which the rate limit allows another attempt. */
+  readonly nextAt?: number | undefined
+  /** The lowest priority of the jobs that occupy its slots. */
+  readonly priority?: number | undefined
+}
+
+/** The state of a key, and the head of its jobs. */
+export interface Group {
+  readonly hash: string
+  /** Undefined if the key was idle. */
+  state: GroupState | undefined
+  stateRow: Comparison
+  readonly slots: Set<number>
+  /** Due jobs that the concurrency limit allows to start, in order. */
+  readonly startable: StoredJob[]
+  /** The next due job after those, and whether it has to wait for a slot. */
+  next?: { readonly job: StoredJob; readonly needsSlot: boolean }
+  /** The first job that is not due, of each priority that was read. */
+  readonly delayed: StoredJob[]
+  /** A due retry that the circuit breaker holds back. */
+  heldBack?: StoredJob
+  readonly malformed: MalformedRow[]
+}
+
+interface GroupQuery {
+  readonly queue: string
+  readonly hash: string
+  readonly concurrency: number | undefined
+  /** How many startable jobs to read. */
+  readonly count: number
+  readonly holdsBack: (job: StoredJob) => boolean
+}
+
+/** Reads the head of a key. That takes one request, and one more for each priority that has only delayed jobs. */
+export async function readGroup({ store, runtime }: BlockContext, query: GroupQuery): Promise<Group> {
+  const { queue, hash, concurrency, holdsBack } = query
+  const count = Math.min(query.count, JOBS_MAX)
+  const prefix = groupKey(queue, hash)
+  const stateRow = { key: groupKey(queue, hash, Section.state), version: absent }
+  const group: Group = {
+    hash,
+    state: undefined,
+    stateRow,
+    slots: new Set(),
+    startable: [],
+    delayed: [],
+    malformed: [],
+  }
+  const nowMs = runtime.clock.wallMs()
+  const limit = 2 + (concurrency ?? 0) + count
+  let slotsNeeded = 0
+  let sizeBytes = 0
+  /** The section and priority whose remaining jobs cannot start. */
+  let skipped: string | undefined
+  for (let from = prefix; ; ) {
+    const rows: StoredRow[] = []
+    for await (const row of store.range({ from, to: prefixEnd(prefix) }, { limit, pageSize: limit }))
+      rows.push(row)
+    for (const row of rows) {
+      const rest = text(row.key.subarray(prefix.length))
+      if (skipped !== undefined && rest.startsWith(skipped)) continue
+      skipped = undefined
+      if (rest === Section.state) {
+        group.state = decodeState(row)
+        group.stateRow = { key: row.key, version: row.version }
+        continue
+      }
+      if (rest[0] === Section.slots) {
+        group.slots.add(Number(rest.slice(2)))
+        continue
+      }
+      const job = decodeJobOrError(row)
+      if (job instanceof Error) {
+        group.malformed.push({ row, error: job })
+        continue
+      }
+      if (!isDue(job, nowMs) || holdsBack(job)) {
+        if (isDue(job, nowMs)) group.heldBack ??= job
+        else group.delayed.push(job)
+        skipped = `${rest[0]}\0${rankOf(job.priority)}\0`
+        continue
+      }
+      const isLimited = concurrency !== undefined && job.slot === undefined
+      const needsSlot = isLimited && group.slots.size + slotsNeeded >= concurrency
+      if (needsSlot || group.startable.length >= count || sizeBytes > BYTES_MAX) {
+        group.next = { job, needsSlot }
+        return group
+      }
+      if (isLimited) slotsNeeded++
+      sizeBytes += job.data.length
+      group.startable.push(job)
+    }
+    if (rows.length < limit) return group
+    from =
+      skipped === undefined
+        ? Buffer.concat([rows.at(-1)!.key, Buffer.of(0)])
+        : prefixEnd(groupKey(queue, hash, skipped))!
+  }
+}
+
+function decodeState({ value }: StoredRow): GroupState {
+  try {
+    return { ...(JSON.parse(text(value)) as GroupState) }
+  } catch {
+    // The state only paces the key. Its jobs and slots have rows of their own, and the next write replaces it.
+    return {}
+  }
+}
