@@ -12,14 +12,17 @@ const TIMEOUT_MS = 5_000
 const ROWS_MAX = limits.commitOperationsMax / 2 - 1
 /** Lower bound on the page size, so that a run of skipped rows does not cost one request per row. */
 const PAGE_ROWS_MIN = 16
-/** The first backoff is up to this many times the duration of the attempt, so that it adapts to the store's latency. */
-const BACKOFF_ATTEMPTS = 4
-const BACKOFF_MS_MAX = 250
+/**
+ * A backoff lasts up to this many times the duration of the attempt, which leaves room for a dozen competitors at any
+ * latency. It does not grow with further losses, because that would favour the newest claims.
+ */
+const BACKOFF_ATTEMPTS = 32
+const BACKOFF_MS_MAX = 500
 /**
  * A claim that has lost all its rows this often reads `READ_AHEAD` times as many as it needs. After its next conflict it
  * can then commit again at once, while its competitors still have to read. This keeps it from starving.
  */
-const LOSSES_BEFORE_READ_AHEAD = 3
+const LOSSES_BEFORE_READ_AHEAD = 2
 const READ_AHEAD = 4
 
 /** The part of a runtime that an emulated claim needs for its deadline and its backoff. */
@@ -81,7 +84,7 @@ export async function claimOptimistically(
     const firstMs = Math.max(1, runtime.clock.monotonicMs() - startMs) * BACKOFF_ATTEMPTS
     const delayMs = backoffMs(
       { firstMs, maxMs: BACKOFF_MS_MAX, jitter: 'full' },
-      losses,
+      0,
       runtime.random.next(),
     )
     await pause(runtime, delayMs, nextOptions())
