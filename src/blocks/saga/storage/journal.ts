@@ -1,5 +1,5 @@
 import { assert } from '../../../foundation/assert.ts'
-import { utf8 } from '../../../foundation/bytes.ts'
+import { equalBytes, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { toJson } from '../../../foundation/to-json.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
@@ -19,6 +19,7 @@ import {
   type StoredInbox,
   withoutMessage,
 } from './inbox.ts'
+import type { JournalRow, JournalSnapshot } from './journal-cache.ts'
 import {
   DATA_BYTES_MAX,
   enqueueSaga,
@@ -51,12 +52,17 @@ export interface ClaimedSaga {
 export class Journal {
   readonly #context: BlockContext
   readonly claimed: ClaimedSaga
-  readonly #versions = new Map<string, Version>()
+  /** The stored form of `steps`. */
+  readonly #rows = new Map<string, JournalRow>()
   readonly steps = new Map<string, StepRecord>()
   /** The input of the saga, as JSON. */
   input: Uint8Array = utf8('{}')
   #run: { readonly record: RunRecord; readonly version: Version }
   #inbox: StoredInbox
+  /** The version of this worker's last write of the run row, including the write that released the claim. */
+  #writtenRunVersion: Version | undefined
+  /** Commits that are in flight or have thrown. The store may have rows of theirs that `#rows` lacks. */
+  #unconfirmedCommits = 0
 
   private constructor(
     context: BlockContext,
@@ -81,8 +87,15 @@ export class Journal {
     return journal
   }
 
-  /** Reads the journal from the store. Returns undefined if the saga was removed. */
-  static async open(context: BlockContext, claimed: ClaimedSaga): Promise<Journal | undefined> {
+  /**
+   * Reads the journal from the store, or from `cached` if the run row has not changed since. Returns undefined if the
+   * saga was removed.
+   */
+  static async open(
+    context: BlockContext,
+    claimed: ClaimedSaga,
+    cached?: JournalSnapshot,
+  ): Promise<Journal | undefined> {
     const { store } = context
     const { saga, id, signal } = claimed
     const [run, inbox] = await getMany(store, [rowKey(saga, 'run', id), rowKey(saga, 'in', id)], { signal })
@@ -94,17 +107,30 @@ export class Journal {
       { record, version: run!.version },
       readInbox(saga, id, inbox!),
     )
+    if (cached?.runVersion === run!.version) {
+      journal.input = cached.input
+      for (const [name, row] of cached.rows) journal.#load(name, row)
+      return journal
+    }
     for await (const { key, value, version } of store.range(logRange(saga, id), { signal })) {
       const name = stepOf(key)
-      if (name === '') {
-        journal.input = value
-        continue
-      }
-      const step = readStep({ value }, `the step ${name} of ${saga}/${id}`)
-      journal.steps.set(name, step)
-      journal.#versions.set(name, version)
+      // The values are copied, because a cached slice would keep the store's whole response in memory.
+      if (name === '') journal.input = new Uint8Array(value)
+      else journal.#load(name, { value: new Uint8Array(value), version })
     }
     return journal
+  }
+
+  #load(name: string, row: JournalRow): void {
+    const { saga, id } = this.claimed
+    this.steps.set(name, readStep(row, `the step ${name} of ${saga}/${id}`))
+    this.#rows.set(name, row)
+  }
+
+  /** The stored rows after `release`. Undefined if the outcome of a write is not known. */
+  snapshot(): JournalSnapshot | undefined {
+    if (this.#unconfirmedCommits > 0 || this.#writtenRunVersion === undefined) return undefined
+    return { runVersion: this.#writtenRunVersion, input: this.input, rows: this.#rows }
   }
 
   get run(): RunRecord {
@@ -126,8 +152,9 @@ export class Journal {
   /** Stores the record of a step. Throws `lease-lost` if another worker has claimed the saga. */
   async write(name: string, record: StepRecord): Promise<void> {
     const own = this.#stepRow(name)
-    const put: Operation = { kind: 'put', key: own.key, value: encode(record) }
-    this.#versions.set(name, (await this.#commit(own, [put]))!)
+    const value = encode(record)
+    const version = await this.#commit(own, [{ kind: 'put', key: own.key, value }])
+    this.#rows.set(name, { value, version: version! })
     this.steps.set(name, record)
   }
 
@@ -139,12 +166,13 @@ export class Journal {
     const own = this.#stepRow(name)
     const before = this.#inbox
     if (message !== undefined && !before.inbox.messages.includes(message)) return false
-    const operations: Operation[] = [{ kind: 'put', key: own.key, value: encode(record) }]
+    const value = encode(record)
+    const operations: Operation[] = [{ kind: 'put', key: own.key, value }]
     const inbox = message === undefined ? undefined : withoutMessage(before.inbox, message)
     if (inbox !== undefined) operations.push(putInbox(before, inbox))
     const version = await this.#commit(own, operations, before)
     if (version === undefined) return false
-    this.#versions.set(name, version)
+    this.#rows.set(name, { value, version })
     this.steps.set(name, record)
     if (inbox !== undefined && this.#inbox === before) this.#inbox = { ...before, version, inbox }
     return true
@@ -172,7 +200,7 @@ export class Journal {
 
   #stepRow(name: string): Comparison {
     const { saga, id } = this.claimed
-    return { key: rowKey(saga, 'log', id, name), version: this.#versions.get(name) ?? absent }
+    return { key: rowKey(saga, 'log', id, name), version: this.#rows.get(name)?.version ?? absent }
   }
 
   #runRow(): Comparison {
@@ -193,7 +221,8 @@ export class Journal {
       key,
       version,
     }))
-    return this.withRetries(async (isRetry) => {
+    this.#unconfirmedCommits++
+    const version = await this.withRetries(async (isRetry) => {
       const result = await this.#context.store.commit({ comparisons, operations })
       if (result.committed) return result.version
       const [claimed, found] = result.found
@@ -204,6 +233,9 @@ export class Journal {
       await this.readInbox()
       return undefined
     })
+    this.#unconfirmedCommits--
+    if (equalBytes(own.key, this.#runRow().key)) this.#writtenRunVersion = version
+    return version
   }
 
   /** Retries transient errors until the request succeeds, or the claim may have been lost. */

@@ -30,6 +30,7 @@ import { warnIfTypeChanges } from '../step/step-result.ts'
 import type { Steps } from '../steps.ts'
 import { idOfInbox } from '../storage/inbox.ts'
 import { type ClaimedSaga, checkDataSize, Journal } from '../storage/journal.ts'
+import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
 import { NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
 import { EagerStart } from './eager-start.ts'
@@ -75,6 +76,7 @@ export class SagaRunner {
   readonly #eagerStarts = new Map<string, EagerStart>()
   /** Sagas that this worker has claimed, by their claims. A saga that has freed its slot is still among them. */
   readonly #claimed = new Map<ClaimedSaga, { readonly freeSlot: () => void; ended?: Promise<void> }>()
+  readonly #journals = new JournalCache()
   readonly #writing: SagaTask
   readonly #closing = new AbortController()
   #isStopped = false
@@ -229,7 +231,7 @@ export class SagaRunner {
   async #resume(claimed: ClaimedSaga, attempt: number, known: Journal | undefined): Promise<void> {
     let journal = known
     try {
-      journal ??= await Journal.open(this.#context, claimed)
+      journal ??= await Journal.open(this.#context, claimed, this.#journals.take(claimed.id, attempt))
       if (journal === undefined)
         throw new DureError('corrupt', 'it is enqueued, but the row with its state is missing')
       const reason = `${attempt - 1} workers in a row lost their claim while they ran it. ${LOSS_CAUSES}`
@@ -428,13 +430,16 @@ export class SagaRunner {
     return this.#end(journal, 'undone', utf8(JSON.stringify({ error, errorDetails: details })))
   }
 
-  #suspend(
+  async #suspend(
     journal: Journal,
     waits: { readonly untilMs: number; readonly for: readonly string[] },
   ): Promise<boolean> {
     const dueAt = Math.ceil(Math.min(waits.untilMs, NEVER))
     const waitsFor = waits.for.slice(0, WAITS_SHOWN_MAX)
-    return journal.release({ ...journal.run, dueAt, waitsFor, replayFailures: undefined })
+    const isReleased = await journal.release({ ...journal.run, dueAt, waitsFor, replayFailures: undefined })
+    // A saga without a due time is woken by an update of its run row, which invalidates the snapshot.
+    if (isReleased && dueAt !== NEVER) this.#journals.keep(journal.claimed.id, journal.snapshot())
+    return isReleased
   }
 
   async #markStuck(journal: Journal, reason: string, cause?: unknown): Promise<boolean> {

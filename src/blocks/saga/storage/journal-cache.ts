@@ -1,0 +1,66 @@
+import type { Version } from '../../../ports/key-value/version.ts'
+
+/** Maximum size of the journals that one worker keeps. */
+const BYTES_MAX = 16 << 20
+/** Estimated memory of a row's map entry and objects. */
+const ROW_OVERHEAD_BYTES = 256
+/** A shorter journal is cheap to read, and many of them would evict the long ones. */
+const ROWS_MIN = 8
+
+export interface JournalRow {
+  readonly value: Uint8Array
+  readonly version: Version
+}
+
+/** The stored journal of a saga when its run row had the version `runVersion`. */
+export interface JournalSnapshot {
+  readonly runVersion: Version
+  readonly input: Uint8Array
+  /** The rows of the steps, by name. */
+  readonly rows: ReadonlyMap<string, JournalRow>
+}
+
+/**
+ * The journals of the sagas that a worker has suspended most recently, so that a saga that loops does not read its whole
+ * history on each wake.
+ *
+ * A snapshot is current if two conditions hold. The run row still has `runVersion`: an operator's change rewrites that
+ * row, and so does every release by a worker. And the claim is the first since that release: a worker that lost its claim
+ * may have written steps without writing the run row.
+ */
+export class JournalCache {
+  /** In order of insertion. */
+  readonly #entries = new Map<string, { readonly snapshot: JournalSnapshot; readonly sizeBytes: number }>()
+  #sizeBytes = 0
+
+  /** Keeps the snapshot, and evicts the oldest ones if the cache is full. */
+  keep(id: string, snapshot: JournalSnapshot | undefined): void {
+    this.#remove(id)
+    if (snapshot === undefined || snapshot.rows.size < ROWS_MIN) return
+    let sizeBytes = snapshot.input.length
+    for (const [name, { value }] of snapshot.rows)
+      sizeBytes += name.length + value.length + ROW_OVERHEAD_BYTES
+    if (sizeBytes > BYTES_MAX) return
+    this.#entries.set(id, { snapshot, sizeBytes })
+    this.#sizeBytes += sizeBytes
+    for (const oldest of this.#entries.keys()) {
+      if (this.#sizeBytes <= BYTES_MAX) return
+      this.#remove(oldest)
+    }
+  }
+
+  /**
+   * Removes the snapshot, and returns it if this claim is the first since the saga was enqueued. `Journal.open` checks
+   * the version of the run row.
+   */
+  take(id: string, attempt: number): JournalSnapshot | undefined {
+    const snapshot = this.#entries.get(id)?.snapshot
+    this.#remove(id)
+    return attempt === 1 ? snapshot : undefined
+  }
+
+  #remove(id: string): void {
+    this.#sizeBytes -= this.#entries.get(id)?.sizeBytes ?? 0
+    this.#entries.delete(id)
+  }
+}
