@@ -163,3 +163,14 @@ describe('keepMs', () => {
     ).toEqual([])
   })
 })
+
+test('a publisher that cannot read gets the original cursors of batched events, and loses no event beside a duplicate', async () => {
+  const { dure } = await node.user(['publisher:batched'])
+  const publish = async (data: string, idempotencyKey?: string) =>
+    (await topic.publish(data, idempotencyKey === undefined ? {} : { idempotencyKey })).cursor
+  const topic = dure.topic('batched')
+  const publishAll = () => Promise.all(['a', 'b', 'c'].map((name) => publish(name, name)))
+  expect([await publishAll(), await publishAll()]).toEqual([0, 1].map(() => ['1', '2', '3']))
+  expect(await Promise.all([publish('b', 'b'), publish('d')])).toEqual(['2', '4'])
+  expect(await eventsOf('batched')).toEqual(['a', 'b', 'c', 'd'])
+})

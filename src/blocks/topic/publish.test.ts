@@ -1,5 +1,5 @@
 import fc from 'fast-check'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import * as z from 'zod'
 import { collect } from '../../proof/workloads/testing/collect.ts'
 import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
@@ -107,4 +107,21 @@ test('an idempotency key deduplicates inside dure.transact, and events keep thei
     await orders.publish('outside', { idempotencyKey: 'a' })
     const events = await collect(orders.read({ follow: false }))
     expect(events.map(({ data }) => data)).toEqual(['keyed', 'plain', 'plain'])
+  }))
+
+test('publishes with idempotency keys share commits, and duplicates return their original cursors', () =>
+  inVirtualTime(async ({ start }) => {
+    const { dure } = start()
+    const topic = dure.topic<number>('orders')
+    const commits = vi.spyOn(dure.store, 'commit')
+    const publish = async (number: number, idempotencyKey?: string) =>
+      Number((await topic.publish(number, idempotencyKey === undefined ? {} : { idempotencyKey })).cursor)
+    const numbers = Array.from({ length: 300 }, (_, i) => i + 1)
+    expect(await Promise.all(numbers.map((number) => publish(number, `k${number}`)))).toEqual(numbers)
+    expect(commits.mock.calls.length).toBeLessThanOrEqual(4)
+    const mixed = [publish(301), publish(0, 'k7'), publish(302, 'new'), publish(0, 'new'), publish(303)]
+    expect(await Promise.all(mixed)).toEqual([301, 7, 302, 302, 303])
+    expect(await Promise.all([publish(0, 'k1'), publish(0, 'k200')])).toEqual([1, 200])
+    const events = await collect(topic.read({ follow: false }))
+    expect(events.map(({ data }) => data)).toEqual([...numbers, 301, 302, 303])
   }))

@@ -4,10 +4,13 @@ import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockRuntime } from '../core/block-context.ts'
 import { collectCurrentTick } from '../core/scheduling.ts'
+import { type KeyedEvent, StoredEventLog } from './stored-log/stored-event-log.ts'
 
 /** Maximum number of events, and of bytes, in one append. */
 const EVENTS_MAX = 1_000
 const BYTES_MAX = 512 << 10
+/** Each idempotency key adds a comparison and an operation to the commit, and etcd needs a few of its own. */
+const KEYS_MAX = 120
 const TIMEOUT_MS = 5_000
 
 export interface PublishOptions extends CallOptions {
@@ -15,9 +18,7 @@ export interface PublishOptions extends CallOptions {
   readonly idempotencyKey?: string
 }
 
-interface PendingEvent {
-  readonly event: NewEvent
-  readonly idempotencyKey: string | undefined
+interface PendingEvent extends KeyedEvent {
   readonly resolve: (appended: EventPlace) => void
   readonly reject: (error: unknown) => void
   isSent: boolean
@@ -73,30 +74,39 @@ export class Publisher {
     while (this.#pending.length > 0) {
       const batch = this.#takeBatch()
       try {
-        const offsets = await this.#append(batch)
-        for (const [i, { resolve }] of batch.entries()) resolve(offsets[i]!)
+        const places = await this.#append(batch)
+        for (const [i, place] of places.entries()) if (place !== undefined) batch[i]!.resolve(place)
+        for (const { event, idempotencyKey, resolve } of batch.filter((_, i) => places[i] === undefined))
+          resolve(await this.#log.appendOnce!(this.#topic, event, idempotencyKey!))
       } catch (error) {
+        // This has no effect on the events that are already resolved.
         for (const { reject } of batch) reject(error)
       }
     }
     this.#isSending = false
   }
 
-  async #append(batch: readonly PendingEvent[]): Promise<readonly EventPlace[]> {
-    const events = batch.map(({ event }) => event)
-    const [{ idempotencyKey }] = batch as [PendingEvent]
-    if (idempotencyKey === undefined) return this.#log.append(this.#topic, events)
-    return [await this.#log.appendOnce!(this.#topic, events[0]!, idempotencyKey)]
+  /** Returns the position of each event, or undefined for an event that is left to `appendOnce`. */
+  async #append(batch: readonly PendingEvent[]): Promise<readonly (EventPlace | undefined)[]> {
+    const log = this.#log
+    if (batch.every(({ idempotencyKey }) => idempotencyKey === undefined)) {
+      const events = batch.map(({ event }) => event)
+      return log.append(this.#topic, events)
+    }
+    const isShared = batch.length > 1 && log instanceof StoredEventLog
+    return isShared ? log.appendUnlessDuplicate(this.#topic, batch) : [undefined]
   }
 
-  /** Takes the next batch from the queue. An event with an idempotency key is always a batch of its own. */
+  /** Takes the next batch from the queue. Only a `StoredEventLog` can batch events that have idempotency keys. */
   #takeBatch(): readonly PendingEvent[] {
     let bytes = 0
     let count = 0
+    let keys = 0
     for (const { event, idempotencyKey } of this.#pending) {
       bytes += event.data.length
-      const isAlone = idempotencyKey !== undefined
-      if (count > 0 && (isAlone || count >= EVENTS_MAX || bytes > BYTES_MAX)) break
+      if (idempotencyKey !== undefined) keys++
+      const isAlone = idempotencyKey !== undefined && !(this.#log instanceof StoredEventLog)
+      if (count > 0 && (isAlone || count >= EVENTS_MAX || bytes > BYTES_MAX || keys > KEYS_MAX)) break
       count++
       if (isAlone) break
     }

@@ -1,4 +1,5 @@
-import { utf8 } from '../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import { compactedBefore } from '../../../ports/event-log/compacted.ts'
 import type {
   EventLog,
@@ -31,7 +32,15 @@ const PAGE_ROWS = 200
 /** How long an idempotency key is remembered. */
 const IDEMPOTENCY_TTL_MS = 24 * 60 * 60_000
 
-/** Marks an idempotency key as used. Publishing inside and outside transactions writes the same row. */
+export interface KeyedEvent {
+  readonly event: NewEvent
+  readonly idempotencyKey: string | undefined
+}
+
+/**
+ * Marks an idempotency key as used, and stores the id of its event. Publishing inside and outside transactions writes
+ * the same row.
+ */
 export const publishedMarker = (topic: string, idempotencyKey: string, { id }: NewEvent): Operation => ({
   kind: 'put',
   key: utf8(`+published\0${topic}\0${idempotencyKey}`),
@@ -85,15 +94,69 @@ export class StoredEventLog implements EventLog {
     const operations = [this.operation(topic, [event]), marker]
     const result = await this.#store.commit({ comparisons, operations }, options)
     if (result.committed) return { partition: 0, offset: result.numbers![0]! - 1 }
-    return this.#findAppended(topic, result.found[0]!, options)
+    return this.#findAppended(topic, marker.key, result.found[0]!, options)
   }
 
-  /** Finds the offset of the event that `commit` appended. It scans backward, because duplicates are usually recent. */
-  async #findAppended(topic: string, commit: Version, options?: CallOptions): Promise<EventPlace> {
+  /**
+   * Appends, in one commit, the events whose idempotency key is unused or undefined. The result has the position of each
+   * event, or undefined for a duplicate, whose original position `appendOnce` returns.
+   */
+  async appendUnlessDuplicate(
+    topic: string,
+    batch: readonly KeyedEvent[],
+  ): Promise<readonly (EventPlace | undefined)[]> {
+    const seen = new Set<string>()
+    let fresh = batch.filter(({ idempotencyKey }) => {
+      if (idempotencyKey === undefined) return true
+      const isFirst = !seen.has(idempotencyKey)
+      seen.add(idempotencyKey)
+      return isFirst
+    })
+    while (fresh.length > 0) {
+      const keyed = fresh.filter(({ idempotencyKey }) => idempotencyKey !== undefined)
+      const markers = keyed.map(({ event, idempotencyKey }) => publishedMarker(topic, idempotencyKey!, event))
+      const events = fresh.map(({ event }) => event)
+      const result = await this.#store.commit({
+        comparisons: markers.map(({ key }) => ({ key, version: absent })),
+        // The append must come last. A node reports a duplicate `appendOnce` (append, then marker) of a user who cannot
+        // read the topic as committed, and here that would lose the other events.
+        operations: [...markers, this.operation(topic, events)],
+      })
+      if (result.committed) {
+        const first = result.numbers!.at(-1)! - events.length
+        const places = new Map(fresh.map((each, i) => [each, { partition: 0, offset: first + i }]))
+        return batch.map((each) => places.get(each))
+      }
+      const duplicates = new Set(keyed.filter((_, i) => result.found[i] !== absent))
+      if (duplicates.size === 0) {
+        const message = `the store rejected an append to the topic ${topic}, but reported no used idempotency key: retry`
+        throw new DureError('comparison-failed', message, { retryable: true })
+      }
+      fresh = fresh.filter((each) => !duplicates.has(each))
+    }
+    return batch.map(() => undefined)
+  }
+
+  /**
+   * Finds the offset of the event whose marker was written at the version `commit`. It scans backward, because
+   * duplicates are usually recent.
+   */
+  async #findAppended(
+    topic: string,
+    markerKey: Uint8Array,
+    commit: Version,
+    options?: CallOptions,
+  ): Promise<EventPlace> {
+    const marker = await this.#store.get(markerKey, options)
+    // If the marker has just expired, the last event of its commit is the closest position that is known.
+    const id = marker.exists && marker.version === commit ? text(marker.value) : undefined
     const newestFirst = { ...options, reverse: true }
-    for await (const { key, version } of this.#store.range(rangeFrom(topic, 0), newestFirst)) {
-      if (version === commit) return { partition: 0, offset: numberOfKey(key) - 1 }
+    for await (const { key, value, version } of this.#store.range(rangeFrom(topic, 0), newestFirst)) {
       if (version < commit) break
+      if (version > commit) continue
+      const events = decodeBatch(key, value)
+      const index = events.findLastIndex((event) => id === undefined || event.id === id)
+      if (index !== -1) return { partition: 0, offset: numberOfKey(key) - events.length + index }
     }
     // The event has been trimmed since.
     return { partition: 0, offset: (await this.extent(topic, options)).start[0]! - 1 }

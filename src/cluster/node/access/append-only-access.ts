@@ -21,20 +21,20 @@ const SEQUENCE = /^\+topic\0([^\0]+)\0$/
  * readers could not get past it.
  */
 export const isEventAppend = ({ key, value, count, ttlMs, lease }: AppendOperation): boolean =>
-  ttlMs === undefined && lease === undefined && SEQUENCE.test(text(key)) && eventsIn(value) === count
+  ttlMs === undefined && lease === undefined && SEQUENCE.test(text(key)) && eventIdsIn(value).length === count
 
-/** The number of events in a row that `blocks/topic/stored-log/batch.ts` encoded; 0 if the row is malformed. */
-function eventsIn(value: Uint8Array): number {
+/** The ids of the events in a row that `blocks/topic/stored-log/batch.ts` encoded; empty if the row is malformed. */
+function eventIdsIn(value: Uint8Array): string[] {
   const end = value.indexOf(0x0a)
   let heads: unknown
   try {
     heads = JSON.parse(text(value.subarray(0, Math.max(end, 0))))
   } catch {
     // The caller refuses the append.
-    return 0
+    return []
   }
-  if (!Array.isArray(heads) || !heads.every(isHead)) return 0
-  return heads.reduce((sum, head) => sum + head[3], end + 1) === value.length ? heads.length : 0
+  if (!Array.isArray(heads) || !heads.every(isHead)) return []
+  return heads.reduce((sum, head) => sum + head[3], end + 1) === value.length ? heads.map(([id]) => id) : []
 }
 
 const isHead = (head: unknown): head is [id: string, key: string, timeMs: number, dataBytes: number] =>
@@ -57,17 +57,18 @@ export function replayPublication(
   mayRead: (sequence: Uint8Array) => boolean,
 ): Response | undefined {
   if (response.status !== 'command' || response.result.kind !== 'comparison-failed') return undefined
-  const sequence = publishedOnceTo(request)
+  const { sequence, markerKey } = publishedOnceTo(request) ?? {}
   if (sequence === undefined || mayRead(sequence)) return undefined
   const version = response.result.found[0]!
   if (rows.appliedIndex() < version)
     return errorResponse('unavailable', 'this node has not applied the first event yet', { retryable: true })
-  const numbers = [numberCommittedAt(rows, sequence, version), 0]
+  const marker = rows.rowIn(markerKey!, Uint8Array.of(...markerKey!, 0), 'first')
+  const numbers = [numberCommittedAt(rows, sequence, version, marker && text(marker.value)), 0]
   return { status: 'command', result: { kind: 'committed', version, existed: [false, false], numbers } }
 }
 
-/** The sequence of the topic, if the request is the commit of `StoredEventLog.appendOnce`. */
-function publishedOnceTo(request: Request): Uint8Array | undefined {
+/** The sequence of the topic and the key of the marker, if the request is the commit of `StoredEventLog.appendOnce`. */
+function publishedOnceTo(request: Request): { sequence: Uint8Array; markerKey: Uint8Array } | undefined {
   const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
   if (command?.kind !== 'commit' || command.ranges?.length) return undefined
   const { comparisons, operations } = command
@@ -78,12 +79,17 @@ function publishedOnceTo(request: Request): Uint8Array | undefined {
   const { key, version } = comparisons[0]!
   const isOnce = version === absent && text(key) === text(record.key)
   return isOnce && topic !== undefined && text(key).startsWith(`+published\0${topic}\0`)
-    ? append.key
+    ? { sequence: append.key, markerKey: key }
     : undefined
 }
 
 /** Binary search: versions grow with the numbers. For an event that was trimmed, it returns the last trimmed number. */
-function numberCommittedAt({ rowIn }: LocalRows, sequence: Uint8Array, version: Version): number {
+function numberCommittedAt(
+  { rowIn }: LocalRows,
+  sequence: Uint8Array,
+  version: Version,
+  id: string | undefined,
+): number {
   const end = prefixEnd(sequence)!
   const rowFrom = (number: number) => rowIn(numberedKey(sequence, number), end, 'first')
   const last = rowIn(sequence, end, 'last')
@@ -95,5 +101,9 @@ function numberCommittedAt({ rowIn }: LocalRows, sequence: Uint8Array, version: 
   }
   const row = rowFrom(low)
   if (row === undefined) return 0
-  return numberOfKey(row.key) - (row.version === version ? 0 : eventsIn(row.value))
+  const ids = eventIdsIn(row.value)
+  if (row.version !== version) return numberOfKey(row.key) - ids.length
+  // The row may hold a batch of events.
+  const index = id === undefined ? -1 : ids.lastIndexOf(id)
+  return numberOfKey(row.key) - (index === -1 ? 0 : ids.length - 1 - index)
 }
