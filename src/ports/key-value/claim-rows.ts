@@ -82,11 +82,7 @@ export async function claimOptimistically(
     if (result !== undefined) return result
     if (runtime === undefined) continue
     const firstMs = Math.max(1, runtime.clock.monotonicMs() - startMs) * BACKOFF_ATTEMPTS
-    const delayMs = backoffMs(
-      { firstMs, maxMs: BACKOFF_MS_MAX, jitter: 'full' },
-      0,
-      runtime.random.next(),
-    )
+    const delayMs = backoffMs({ firstMs, maxMs: BACKOFF_MS_MAX, jitter: 'full' }, 0, runtime.random.next())
     await pause(runtime, delayMs, nextOptions())
   }
 }
