@@ -1,5 +1,5 @@
 /**
- * States an invariant of ours; stays on in production. Bad input from outside gets an error instead.
+ * Asserts an internal invariant, also in production. Invalid external input gets a `DureError` instead.
  *
  * ```ts
  * assert(commitIndex <= lastIndex, 'the commit index is within the log')
@@ -9,7 +9,9 @@ export function assert(condition: unknown, invariant: string): asserts condition
   if (!condition) throw new AssertionError(invariant)
 }
 
-/** Ends an exhaustive `switch`: the compiler proves that no case is left, and the run-time check keeps it so. */
+/**
+ * Ends an exhaustive `switch`. The compiler checks that no case is left, and the call throws if one occurs at run time.
+ */
 export function unreachable(value: never): never {
   throw new AssertionError(`no case is left for ${JSON.stringify(value)}`)
 }

@@ -27,18 +27,21 @@ export function text(bytes: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, undefined, bytes)
 }
 
-/** The text that follows an ASCII prefix. Undefined if the bytes begin otherwise or nothing follows; nothing is decoded then. */
+/**
+ * The string after an ASCII prefix. Undefined, without decoding anything, if the bytes lack the prefix or nothing
+ * follows it.
+ */
 export function textAfter(prefix: string, bytes: Uint8Array): string | undefined {
   if (bytes.length <= prefix.length) return undefined
   for (let i = 0; i < prefix.length; i++) if (bytes[i] !== prefix.charCodeAt(i)) return undefined
   return text(bytes).slice(prefix.length)
 }
 
-/** For documents from other programs, which may begin with a byte order mark. */
+/** Decodes a document from another program, which may begin with a byte order mark. */
 export const documentText = (bytes: Uint8Array): string =>
   text(bytes[0] === 0xef && bytes[1] === 0xbb && bytes[2] === 0xbf ? bytes.subarray(3) : bytes)
 
-/** `length` bytes from `from` on, at most `IN_HEAP_BYTES_MAX`. */
+/** Copies `length` bytes starting at `from`. `length` is at most `IN_HEAP_BYTES_MAX`. */
 export function smallCopy(bytes: Uint8Array, from: number, length: number): Uint8Array {
   const copy = new Uint8Array(length)
   for (let i = 0; i < length; i++) copy[i] = bytes[from + i]!
@@ -51,7 +54,7 @@ export const bytesFrom = (bytes: Uint8Array, from: number): Uint8Array =>
     ? bytes.subarray(from)
     : smallCopy(bytes, from, Math.max(0, bytes.length - from))
 
-/** Orders like `memcmp`: byte by byte, a prefix before what it begins. */
+/** Compares bytewise, like `memcmp`. A prefix sorts before any longer array that starts with it. */
 export function compareBytes(left: Uint8Array, right: Uint8Array): number {
   const length = Math.min(left.length, right.length)
   for (let i = 0; i < length; i++) {

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib'
 
-/** Up to here a loop over a table beats the call into native code, which costs as much as some dozen bytes. */
+/** Up to this size, a table-driven loop is faster than the call into native code. */
 const LOOP_BYTES_MAX = 32
 
 const table = new Int32Array(256).map((_, byte) => {
@@ -11,10 +11,10 @@ const table = new Int32Array(256).map((_, byte) => {
 })
 
 /**
- * CRC-32 (ISO-HDLC, as in gzip), unsigned. `seed` continues a checksum or binds it to a place:
- * a record read from where it was not written then fails its check.
+ * CRC-32 (ISO-HDLC, as in gzip), unsigned. `seed` continues a checksum, or binds it to a position, so that a record
+ * read from the wrong position fails its check.
  *
- * `node:zlib` is the one import of this folder: the function is pure and native code runs at memory speed.
+ * `node:zlib` is imported here because its function is pure and runs at memory speed.
  */
 export function checksum(bytes: Uint8Array, seed = 0): number {
   if (bytes.length > LOOP_BYTES_MAX) return crc32(bytes, seed)

@@ -7,7 +7,8 @@ const FIXED_32 = 5
 const TWO_TO_32 = 2 ** 32
 
 /**
- * Walks over the fields of one protobuf message. Fields that nobody asks for are stepped over, as the format wants it.
+ * Iterates over the fields of one protobuf message. Fields that the caller does not read are skipped, as the format
+ * requires.
  *
  * ```ts
  * const reader = new FieldReader(message)
@@ -26,7 +27,7 @@ export class FieldReader {
     this.#message = message
   }
 
-  /** Steps to the next field; false at the end. */
+  /** Advances to the next field. Returns false at the end. */
   next(): boolean {
     if (this.#offset === this.#message.length) return false
     this.#readVarint()
@@ -63,12 +64,12 @@ export class FieldReader {
     return this.#high * TWO_TO_32 + this.#low
   }
 
-  /** All 64 bits, for ids. */
+  /** All 64 bits in hexadecimal, for IDs. */
   get hex(): string {
     return this.#high.toString(16).padStart(8, '0') + this.#low.toString(16).padStart(8, '0')
   }
 
-  /** All 64 bits as a number with its sign. */
+  /** All 64 bits as a signed integer. */
   get long(): bigint {
     return BigInt.asIntN(64, (BigInt(this.#high) << 32n) | BigInt(this.#low))
   }
@@ -95,7 +96,7 @@ export class FieldReader {
     return (a! | (b! << 8) | (c! << 16) | (d! << 24)) >>> 0
   }
 
-  /** In two halves of 32 bits: ids fill all 64. */
+  /** Reads two 32-bit halves, because IDs use all 64 bits. */
   #readVarint(): void {
     let low = 0
     let high = 0

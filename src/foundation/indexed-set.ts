@@ -1,14 +1,14 @@
-/** An item says where it stands, so that it is found without a search. */
+/** An item that stores its own index, so that it can be deleted without a search. */
 export interface Indexed {
-  /** -1 while it is in no set. Written by the set alone. */
+  /** -1 while it is in no set. Only the set writes it. */
   setIndex: number
 }
 
 /**
- * A set of what comes and goes thousands of times a second, such as open calls. In no order.
+ * An unordered set for items that are added and deleted thousands of times a second, such as open calls.
  *
- * V8 keeps the tables that a `Set` has grown out of until the next major collection, with everything that stood in them. Of short calls many
- * would outlive their end by seconds, and the garbage collector would copy them again and again.
+ * V8 keeps the tables that a `Set` has outgrown, with all their items, until the next major collection. Many short
+ * calls would then be retained for seconds, and the garbage collector would copy them repeatedly.
  */
 export class IndexedSet<Item extends Indexed> {
   readonly #items: Item[] = []
@@ -21,7 +21,7 @@ export class IndexedSet<Item extends Indexed> {
     item.setIndex = this.#items.push(item) - 1
   }
 
-  /** Whether it was there. */
+  /** Returns whether the item was in the set. */
   delete(item: Item): boolean {
     const { setIndex: place } = item
     if (place === -1) return false
@@ -34,7 +34,7 @@ export class IndexedSet<Item extends Indexed> {
     return true
   }
 
-  /** All that are there now: each may be deleted meanwhile. */
+  /** A copy of the items, so that the caller may delete them while iterating. */
   all(): readonly Item[] {
     return [...this.#items]
   }

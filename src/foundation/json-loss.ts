@@ -1,18 +1,18 @@
 import { described } from './described.ts'
 
-/** A part of a value that JSON would leave out or make something else of. */
+/** A part of a value that JSON would drop or change. */
 export interface JsonLoss {
-  /** From the value on: `.orders[3].total`; empty for the value itself. */
+  /** The path from the value, such as `.orders[3].total`; empty for the value itself. */
   readonly path: string
   readonly part: unknown
 }
 
 /**
- * The first part of a value that `JSON.stringify` changes in silence: NaN becomes null, a Map becomes {}.
+ * Finds the first part of a value that `JSON.stringify` changes silently: NaN becomes null, a Map becomes {}.
  *
- * What has a `toJSON` is as it says, fields that are undefined are left out. It is a look at a value that JSON has a text
- * for, so there is no circle in it. One pass that allocates nothing takes a fraction of the time of `JSON.stringify`; a
- * replacer would double it.
+ * A `toJSON` method is trusted, and undefined fields may be omitted. The value has already been stringified, so it has
+ * no cycles. This allocation-free pass takes a fraction of the time of `JSON.stringify`, whereas a replacer would
+ * double it.
  */
 export function findJsonLoss(value: unknown): JsonLoss | undefined {
   switch (typeof value) {
@@ -47,7 +47,7 @@ function findLossInObject(object: object): JsonLoss | undefined {
     const field = fields[name]
     if (field === undefined) continue
     const lost = findJsonLoss(field)
-    // What is inherited is not stored, and an object with a `toJSON` of its own is as that says.
+    // Inherited fields are not stored, and an object's own `toJSON` is trusted.
     if (lost === undefined || !Object.hasOwn(fields, name) || hasToJson(object)) continue
     return { path: `${pathSegment(name)}${lost.path}`, part: lost.part }
   }
@@ -57,17 +57,17 @@ function findLossInObject(object: object): JsonLoss | undefined {
 const hasToJson = (value: unknown): boolean =>
   typeof (value as { readonly toJSON?: unknown } | undefined)?.toJSON === 'function'
 
-/** Its own form is null. */
+/** An invalid Date's `toJSON` returns null. */
 const isInvalidDate = (value: unknown): boolean =>
   Object.prototype.toString.call(value) === '[object Date]' && Number.isNaN(Number(value))
 
-/** Also an object of another realm: its prototype is the root there. */
+/** Includes objects of another realm, whose prototype is that realm's `Object.prototype`. */
 function isPlain(object: object): boolean {
   const prototype = Object.getPrototypeOf(object)
   return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null
 }
 
-/** Its content is not in its fields. */
+/** Whether the object's content is not in its enumerable fields. */
 const hasHiddenState = (object: object): boolean =>
   object instanceof Map ||
   object instanceof Set ||
@@ -77,7 +77,7 @@ const hasHiddenState = (object: object): boolean =>
 const pathSegment = (name: string): string =>
   /^[\p{ID_Start}$_][\p{ID_Continue}$]*$/u.test(name) ? `.${name}` : `[${JSON.stringify(name)}]`
 
-/** A sentence for who asked to store it: what was found where, what would become of it, and what to do. */
+/** An error message that says what was found at which path, what would become of it, and what to do. */
 export function explainJsonLoss({ path, part }: JsonLoss): string {
   return isInvalidDate(part)
     ? `value${path} is an invalid Date, which would become null: correct it, or store null in its place`
@@ -87,16 +87,16 @@ export function explainJsonLoss({ path, part }: JsonLoss): string {
 function describeLoss(part: unknown): string {
   switch (typeof part) {
     case 'number':
-      return 'which JSON has no form for: store null or a text in its place'
+      return 'which JSON cannot represent: store null or a string instead'
     case 'undefined':
-      return 'which a list in JSON cannot hold: store null in its place, or leave it out of the list'
+      return 'which a JSON array cannot hold: store null instead, or remove it from the array'
     case 'bigint':
-      return 'a BigInt: store it as a text, by String(…)'
+      return 'a BigInt: store it as a string, with String(…)'
     case 'function':
     case 'symbol':
-      return 'which JSON has no form for: leave it out'
+      return 'which JSON cannot represent: remove it'
     default:
-      return `of which JSON would not keep the content: ${adviceFor(part)}`
+      return `whose content JSON would lose: ${adviceFor(part)}`
   }
 }
 
@@ -105,7 +105,7 @@ function adviceFor(part: unknown): string {
   if (part instanceof Set) return 'store [...it]'
   if (part instanceof Promise) return 'await it first'
   if (ArrayBuffer.isView(part) || part instanceof ArrayBuffer) {
-    return 'store it as text in base64, or use the codec `bytesCodec` for values that are bytes'
+    return 'store it as a base64 string, or use the codec `bytesCodec` for values that are bytes'
   }
   return 'store its fields as a plain object, or give its class a toJSON()'
 }

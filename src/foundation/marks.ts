@@ -1,9 +1,9 @@
 /**
- * Coverage marks: a rare path that matters carries one, the simulator counts them, and its `standing-check.test.ts`
- * fails when no seed reached one. So a path that stops being exercised is noticed (the idea is that of coverage probes in
- * FoundationDB and marks in TigerBeetle).
+ * Coverage marks. Each rare but important code path has one. The simulator counts them, and `standing-check.test.ts`
+ * fails if no seed reaches one, which reveals a path that is no longer exercised. The idea comes from FoundationDB's
+ * coverage probes and TigerBeetle's marks.
  *
- * The counters are process-wide on purpose: they observe and never change what the code does.
+ * The counters are process-wide on purpose: they only observe, and never change what the code does.
  */
 export const markNames = [
   'client/grant-kept-before-use',
@@ -56,7 +56,7 @@ export const markNames = [
   'storage/torn-tail-cut',
 ] as const
 
-/** Paths that fewer than one seed in five reaches: only many seeds together must have been on them. */
+/** Paths that fewer than one seed in five reaches. They are required only of runs with many seeds. */
 export const rareMarks: ReadonlySet<string> = new Set([
   'node/restored-with-reset-log',
   'raft/snapshot-overtaken',
@@ -69,12 +69,12 @@ export type MarkName = (typeof markNames)[number]
 
 const counts = new Map<MarkName, number>()
 
-/** Counts one passage of a marked path. */
+/** Counts one execution of a marked path. */
 export function mark(name: MarkName): void {
   counts.set(name, (counts.get(name) ?? 0) + 1)
 }
 
-/** How often each marked path was passed in this process, in the order of their names. */
+/** How often each marked path has run in this process, sorted by name. */
 export function markCounts(): ReadonlyMap<MarkName, number> {
   return new Map(markNames.map((name) => [name, counts.get(name) ?? 0]))
 }

@@ -1,2 +1,2 @@
-/** As `NoInfer`, which TypeScript has only from 5.4 on: another argument decides the type, and this one has to fit. */
+/** Like `NoInfer`, which needs TypeScript 5.4: another argument determines the type, and this one must match it. */
 export type NotInferred<Type> = [Type][Type extends unknown ? 0 : never]

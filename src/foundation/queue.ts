@@ -7,7 +7,7 @@ export class Queue<Item> {
     return this.#items.length - this.#head
   }
 
-  /** The next one that `shift` gives. */
+  /** The item that `shift` returns next. */
   get first(): Item | undefined {
     return this.#items[this.#head]
   }
@@ -20,7 +20,7 @@ export class Queue<Item> {
     if (this.#head === this.#items.length) return undefined
     const item = this.#items[this.#head]
     this.#items[this.#head++] = undefined
-    // Half of it is gone: moving the rest costs no more than what was taken since.
+    // Compact once half of the array is consumed, so that the copy costs amortized constant time.
     if (this.#head >= 1_024 && this.#head * 2 >= this.#items.length) {
       this.#items = this.#items.slice(this.#head)
       this.#head = 0

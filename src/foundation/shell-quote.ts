@@ -1,3 +1,3 @@
-/** One word of a command to paste, whatever is in it. */
+/** Quotes a string as one word of a shell command. */
 export const shellQuote = (word: string): string =>
   /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`

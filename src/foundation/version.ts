@@ -1,2 +1,2 @@
-/** The package's version; a test holds it to package.json. */
+/** The package's version. A test checks that it matches package.json. */
 export const DURE_VERSION = '0.3.0'

@@ -1,6 +1,6 @@
 export interface Clock {
-  /** Milliseconds since an arbitrary start, never going back; fractions allowed. */
+  /** Milliseconds since an arbitrary start, with fractions. Never decreases. */
   monotonicMs(): number
-  /** Milliseconds since 1970; may jump either way. Never decides safety. */
+  /** Milliseconds since the Unix epoch. It may jump in either direction, so safety must never depend on it. */
   wallMs(): number
 }

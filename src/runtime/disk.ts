@@ -1,7 +1,10 @@
-/** A callback of the disk: exactly one of error and value matters. Never called before the request returned. */
+/**
+ * The callback of a disk request. The value is valid only if there is no error. Never called before the request
+ * returns.
+ */
 export type DiskCallback<Value = void> = (error: DiskError | undefined, value: Value) => void
 
-/** Why the disk refused. `reason` is stable; `message` names the path. */
+/** A failed disk request. `reason` is stable; `message` names the path. */
 export class DiskError extends Error {
   override readonly name = 'DiskError'
   readonly reason: 'full' | 'read-only' | 'missing' | 'exists' | 'locked' | 'failed'
@@ -15,15 +18,17 @@ export class DiskError extends Error {
 }
 
 /**
- * Files of one data directory; paths are relative to it, with `/`. Nothing is durable before a sync: a file's bytes
- * before `sync` or `writeSynced`, a name before `syncDirectory`.
+ * The files of one data directory. Paths are relative to it and use `/`. A file's bytes are durable only after `sync`
+ * or `writeSynced`, and a name only after `syncDirectory`.
  */
 export interface Disk {
-  /** Holds the directory against other processes until this one ends. `locked` when another holds it. */
+  /**
+   * Locks the directory against other processes until this one exits. Fails with `locked` if another process holds it.
+   */
   lock(done: DiskCallback): void
   /**
-   * Opens for reading and writing. Without `create`, a missing file is an error. `appends` is a promise that lets a disk be
-   * quicker: `writeSynced` is called one at a time, and only zeros lie behind what it writes.
+   * Opens a file for reading and writing. Without `create`, a missing file is an error. `appends` enables a faster
+   * path: the caller promises to call `writeSynced` one at a time, with only zeros after the written range.
    */
   open(
     path: string,
@@ -47,7 +52,7 @@ export interface DiskFile {
   write(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void
   /** Makes everything written before this call durable (`fdatasync`). */
   sync(done: DiskCallback): void
-  /** `write`, then `sync`, as one request: one trip where the runtime can. */
+  /** `write` followed by `sync`, as one request: a single system call where the runtime supports that. */
   writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void
   /** Reads up to `lengthBytes`; fewer at the end of the file. */
   read(offsetBytes: number, lengthBytes: number, done: DiskCallback<Uint8Array>): void

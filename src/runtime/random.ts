@@ -3,6 +3,6 @@ export interface Random {
   next(): number
   /** Uniform integer in [min, max], both included. */
   integer(min: number, max: number): number
-  /** An id that no other process draws: 52 random bits, never 0. */
+  /** A random ID that is unique in practice: 52 bits, never 0. */
   id(): number
 }

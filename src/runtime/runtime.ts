@@ -4,11 +4,11 @@ import type { Network } from './network.ts'
 import type { Random } from './random.ts'
 
 /**
- * The only door to the outside. Everything between the ports and the protocols lives on one of these, so the same
- * code runs on Node and in the simulator.
+ * The only interface to the outside world. All code between the ports and the protocols does its I/O through a
+ * `Runtime`, so it runs unchanged on Node and in the simulator.
  *
- * Each incarnation of a simulated process gets its own `Runtime`: after a crash its timers never fire, its calls do
- * nothing and its callbacks never come.
+ * Each incarnation of a simulated process gets its own `Runtime`. After a crash, its timers never fire, its calls do
+ * nothing and its callbacks are never invoked.
  */
 export interface Runtime {
   readonly clock: Clock
@@ -18,16 +18,16 @@ export interface Runtime {
   /** Calls `fire` once, no earlier than `delayMs` from now. */
   timer(delayMs: number, fire: () => void): Timer
   /**
-   * Calls `run` once everything that has already arrived was handled: the place to gather what a burst of messages
-   * asked for into one write and one frame. With `isQuiet` the caller expects no burst, and `run` may come as soon as
-   * the present message was handled.
+   * Calls `run` after everything that has already arrived is handled. Use it to batch a burst of messages into one
+   * write and one frame. With `isQuiet`, the caller expects no burst, and `run` may be called right after the current
+   * message.
    */
   soon(run: () => void, isQuiet?: boolean): void
-  /** Stops the process: what holds in memory can no longer be trusted to match the disk (a failed sync). */
+  /** Stops the process, because its memory may no longer match the disk (after a failed sync). */
   abort(reason: Error): never
 }
 
 export interface Timer {
-  /** Does nothing when it has fired. */
+  /** Does nothing if the timer has already fired. */
   cancel(): void
 }

@@ -3,15 +3,16 @@ import { checksum } from '../foundation/checksum.ts'
 import type { Random } from './random.ts'
 
 /**
- * Numbers that depend on the seed and the label alone: sfc32 (Chris Doty-Humphrey's small fast counting generator).
+ * Random numbers that depend only on the seed and the label: sfc32 (Chris Doty-Humphrey's small fast counting
+ * generator).
  *
  * ```ts
  * const random = new SeededRandom(42)
  * const delays = random.fork('delays') // its own stream: drawing from it moves no other
  * ```
  *
- * A fork starts from the seed and its label, never from how many numbers were drawn so far: a new draw in one part
- * does not shift the others.
+ * A fork starts from the seed and its label, never from how many numbers were drawn so far: a new draw in one part does
+ * not shift the others.
  */
 export class SeededRandom implements Random {
   readonly #seed: number
@@ -27,7 +28,7 @@ export class SeededRandom implements Random {
     this.#a = seed | 0
     this.#b = Math.floor(seed / 0x1_0000_0000) | 0
     this.#c = checksum(utf8(path)) | 0
-    // Near seeds begin alike; the first rounds drive them apart.
+    // Similar seeds give similar first outputs, so those are discarded.
     for (let round = 0; round < 15; round++) this.uint32()
   }
 

@@ -7,8 +7,8 @@ interface Timers {
 }
 
 /**
- * Sends the spans that wait in this process. An SDK sends them every few seconds, and those of a process that ends before that would be lost.
- * Where they go may be out of reach: the SDK says so, and nothing else has failed.
+ * Flushes the spans buffered in this process. An SDK exports every few seconds, so a process that exits earlier would
+ * lose them. A failed export is ignored here: the SDK reports it, and nothing else has failed.
  */
 export function flushSpans(timers: Timers, timeoutMs = TIMEOUT_MS): Promise<void> {
   const registered = trace.getTracerProvider()

@@ -11,7 +11,7 @@ import {
 import { fail, inSpan, type OptionalSpan, record, type SpanDescriptor, type Traced } from './in-span.ts'
 import { contextOfParent, traceParentOf } from './trace-parent.ts'
 
-/** By this key OpenTelemetry's SDK knows that a part of the work makes no spans and sends no headers. */
+/** The context key with which OpenTelemetry's SDK suppresses spans and trace headers. */
 const SUPPRESSED = createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING')
 const TRACE_PARENT = 'traceparent'
 
@@ -20,7 +20,7 @@ const setter: TextMapSetter<Headers> = { set: (headers, name, value) => headers.
 type Header = (name: string) => string | undefined
 const getter: TextMapGetter<Header> = { get: (header, name) => header(name), keys: () => [] }
 
-/** Tells the service that is called to which trace it belongs. */
+/** Adds the headers that propagate the trace to the called service. */
 export function injectTraceHeaders(span: OptionalSpan, headers: Headers): void {
   const parent = span && traceParentOf(span.spanContext())
   if (span === undefined || parent === undefined) return
@@ -30,14 +30,17 @@ export function injectTraceHeaders(span: OptionalSpan, headers: Headers): void {
 }
 
 /**
- * Sends a request that has its span and its headers. An instrumentation of `fetch` would append a second `traceparent`, and receivers take two for none
- * (open-telemetry/opentelemetry-js-contrib#3711).
+ * Sends a request that already has its span and headers. A `fetch` instrumentation would append a second `traceparent`,
+ * and receivers ignore a duplicated one (open-telemetry/opentelemetry-js-contrib#3711).
  */
 export function suppressInstrumentation<Result>(span: OptionalSpan, send: () => Result): Result {
   return span === undefined ? send() : context.with(context.active().setValue(SUPPRESSED, true), send)
 }
 
-/** Answers a request in a span of the caller's trace. Where an instrumentation of HTTP has made one for the request, there is no second one. */
+/**
+ * Handles a request in a span of the caller's trace. If an HTTP instrumentation has already created one, no second span
+ * is created.
+ */
 export function inServerSpan<Result>(
   traced: Traced,
   header: Header,
@@ -58,7 +61,7 @@ export const requestSpan = (
   attributes: Attributes = {},
 ): SpanDescriptor => ({ name: route, kind, attributes: { 'http.request.method': method, ...attributes } })
 
-/** `failsFrom`: the first status that is an error; for the server a wrong request is none. */
+/** `failsFrom` is the lowest status that counts as an error. For a server span, a client error does not. */
 export function recordStatus(span: OptionalSpan, status: number, failsFrom: 400 | 500): void {
   span?.setAttribute('http.response.status_code', status)
   if (span !== undefined && status >= failsFrom) fail(span, String(status))

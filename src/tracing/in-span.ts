@@ -11,7 +11,7 @@ import {
 import { described } from '../foundation/described.ts'
 import { contextOfParent } from './trace-parent.ts'
 
-/** Whether spans are made outside of a trace, too. Inside of one they always are. */
+/** Whether spans are also created outside a trace. Inside a trace they always are. */
 export interface Traced {
   readonly isTraced?: boolean | undefined
 }
@@ -20,13 +20,13 @@ export interface Traced {
 export type OptionalSpan = Span | undefined
 
 export interface SpanDescriptor {
-  /** Without ids: spans with the same name are counted together. */
+  /** Must not contain IDs, because spans are aggregated by name. */
   readonly name: string
   readonly kind?: keyof typeof SpanKind
   readonly attributes?: Attributes
 }
 
-/** Does a part of what the caller does as a span of its own. `run` is given no span when there is no trace. */
+/** Runs `run` in a child span of the active one. It receives no span if there is no trace. */
 export function inSpan<Result>(
   { isTraced }: Traced,
   form: SpanDescriptor,
@@ -37,7 +37,8 @@ export function inSpan<Result>(
 }
 
 /**
- * Does work that comes out of the store, or from another process: it belongs to the trace of whoever left it there, and never to that of whoever began the worker.
+ * Runs work that comes from the store or from another process. Its span belongs to the trace that created the work,
+ * never to the one that started the worker.
  */
 export function inSpanOf<Result>(
   { isTraced }: Traced,
@@ -50,7 +51,10 @@ export function inSpanOf<Result>(
   return record(above ?? ROOT_CONTEXT, form, run)
 }
 
-/** Does what may go on for days. Its span tells how it ended; what is done meanwhile is in traces of its own, as one trace would have no end. */
+/**
+ * Runs work that may last for days. Its span records the outcome, but operations inside it start their own traces,
+ * because a single trace would never end.
+ */
 export const withDetachedSpan = <Result>(
   traced: Traced,
   form: SpanDescriptor,
@@ -58,7 +62,10 @@ export const withDetachedSpan = <Result>(
 ): Promise<Result> =>
   inSpanOf(traced, undefined, form, (span) => context.with(ROOT_CONTEXT, run, undefined, span))
 
-/** Gives a loop a span inside of a trace. The span is never the active one, because the body of the loop is the caller's work. */
+/**
+ * Wraps an iteration in a span if there is a trace. The span is never the active one, because the loop body is the
+ * caller's work.
+ */
 export function inSpanOfLoop<Item>(name: string, items: AsyncIterable<Item>): AsyncIterable<Item> {
   return trace.getActiveSpan() === undefined ? items : recordLoop(context.active(), name, items)
 }
@@ -105,7 +112,7 @@ export function recordError(span: OptionalSpan, error: unknown): void {
   fail(span, typeOf(error), error instanceof Error ? error.message : described(error))
 }
 
-/** `type`: a short word, by which errors are counted. */
+/** Marks the span as failed. `type` is a short word by which errors are aggregated. */
 export function fail(span: Span, type: string, message?: string): void {
   span.setAttribute('error.type', type)
   span.setStatus({ code: SpanStatusCode.ERROR, ...(message !== undefined && { message }) })

@@ -2,7 +2,7 @@ import type { SpanDescriptor } from './in-span.ts'
 
 interface Message {
   readonly id: string
-  /** From 1. */
+  /** Starts at 1. */
   readonly attempt: number
   readonly group?: string
 }
@@ -10,7 +10,7 @@ interface Message {
 const kinds = { add: 'PRODUCER', publish: 'PRODUCER', process: 'CONSUMER' } as const
 const types = { add: 'send', publish: 'send', process: 'process' } as const
 
-/** The span of a job or an event, with the attributes that OpenTelemetry names for messages. */
+/** The span of a job or an event, with the attributes of OpenTelemetry's messaging conventions. */
 export const messageSpan = (
   step: keyof typeof kinds,
   destination: string,

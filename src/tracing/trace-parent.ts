@@ -10,13 +10,13 @@ import {
 const TRACE_PARENT_PATTERN =
   /^(?!ff)[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})(?:-.*)?$/
 
-/** The span that is active, as `traceparent` of W3C Trace Context writes it. Undefined outside of a trace. */
+/** The active span as a W3C `traceparent`. Undefined outside a trace. */
 export function currentTraceParent(): string | undefined {
   const span = trace.getSpanContext(context.active())
   return span === undefined ? undefined : traceParentOf(span)
 }
 
-/** Undefined for the span of a tracer that nobody listens to. */
+/** Undefined for the invalid span of a no-op tracer. */
 export function traceParentOf(span: SpanContext): string | undefined {
   if (!isSpanContextValid(span)) return undefined
   return `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, '0')}`
@@ -26,10 +26,10 @@ export function traceParentOf(span: SpanContext): string | undefined {
 export const traceIdOf = (traceParent: string | undefined): string | undefined =>
   TRACE_PARENT_PATTERN.exec(String(traceParent))?.[1]
 
-/** A context in which new spans belong to that trace. Undefined when the text names none. */
+/** A context in which new spans belong to that trace. Undefined if the string is not a `traceparent`. */
 export function contextOfParent(traceParent: string | undefined): Context | undefined {
   if (traceParent === undefined) return undefined
-  // What was stored may be of any type.
+  // A stored value may be of any type.
   const [, traceId, spanId, flags] = TRACE_PARENT_PATTERN.exec(String(traceParent)) ?? []
   if (traceId === undefined || spanId === undefined) return undefined
   const parent = { traceId, spanId, traceFlags: Number.parseInt(flags!, 16), isRemote: true }

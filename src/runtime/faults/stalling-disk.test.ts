@@ -36,7 +36,7 @@ test('holds syncs back and nothing else, for as long as it is told to', async ()
     expect(asked.reduce((sum, delayMs) => sum + delayMs)).toBe(500)
   }
 
-  // What is held goes on soon after the disk is well again.
+  // Delayed syncs complete soon after the stall ends.
   asked.length = 0
   stall.stallMs = 30_000
   const held = promised((done) => file.sync(done))

@@ -1,18 +1,18 @@
 import type { Disk, DiskCallback, DiskFile } from '../disk.ts'
 import type { Runtime } from '../runtime.ts'
 
-/** How long each sync of a disk is held back. */
+/** How long each sync of a disk is delayed. */
 export interface DiskStall {
-  /** 0 on a healthy disk: then what is held back goes on, too. Holds for syncs that end from now on. */
+  /** Applies to syncs that finish from now on. Setting it to 0 also releases the syncs that are already delayed. */
   stallMs: number
 }
 
-/** How soon a held sync notices that the disk is well again. */
+/** How often a delayed sync checks whether the stall has ended. */
 const POLL_MS = 50
 
 /**
- * A disk whose syncs come late when they are told to: `stall.stallMs` after they were done. Writes and reads are not held
- * back, as on a disk whose cache is quick and whose medium is not.
+ * Wraps a disk so that each sync completes `stall.stallMs` late. Writes and reads are not delayed, as on a disk with a
+ * fast cache and a slow medium.
  *
  * ```ts
  * const stall = { stallMs: 0 }

@@ -5,8 +5,8 @@ type Change =
   | { readonly kind: 'truncate'; readonly sizeBytes: number }
 
 /**
- * The bytes of one file: what the disk below holds, and in memory the changes that were not synced. They are passed on
- * in order, one sync at a time; doing one of them twice changes nothing, so a reader may see them on both levels.
+ * The bytes of one file: those on the underlying disk, plus the unsynced changes in memory. Changes are flushed in
+ * order, one sync at a time. They are idempotent, so a read may safely see one on both levels.
  */
 export class UnsyncedBytes {
   readonly #underlying: DiskFile
@@ -24,7 +24,7 @@ export class UnsyncedBytes {
     return this.#sizeBytes
   }
 
-  /** Nothing of it would be lost. */
+  /** Whether a crash now would lose nothing. */
   get isSynced(): boolean {
     return this.#changes.length === 0 && !this.#isSyncing
   }
@@ -71,7 +71,7 @@ export class UnsyncedBytes {
   }
 
   #keep(offsetBytes: number, bytes: Uint8Array): void {
-    // The caller may use its buffer again.
+    // Copied, because the caller may reuse its buffer.
     this.#changes.push({ kind: 'write', offsetBytes, bytes: bytes.slice() })
     this.#sizeBytes = Math.max(this.#sizeBytes, offsetBytes + bytes.length)
   }
@@ -101,7 +101,7 @@ export class UnsyncedBytes {
   }
 }
 
-/** Makes a change visible in `target`, the bytes from `offsetBytes` on. */
+/** Applies a change to `target`, which holds the file's bytes from `offsetBytes` on. */
 function overlay(target: Uint8Array, offsetBytes: number, change: Change): void {
   if (change.kind === 'truncate') {
     target.fill(0, Math.min(target.length, Math.max(0, change.sizeBytes - offsetBytes)))

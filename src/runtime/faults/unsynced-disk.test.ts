@@ -30,7 +30,7 @@ describe('the disk that forgets, as every disk', () => {
   for (const { name, run } of diskCases) test(name, () => run(disk))
 })
 
-/** As the next process would find it, were this one killed now. */
+/** Reads a file as the next process would find it if this one were killed now. */
 const found = async (path: string): Promise<string | undefined> => {
   const copy = join(directory, 'copy')
   rmSync(copy, { recursive: true, force: true })

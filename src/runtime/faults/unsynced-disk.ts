@@ -2,40 +2,40 @@ import { type Disk, type DiskCallback, DiskError, type DiskFile } from '../disk.
 import { UnsyncedBytes } from './unsynced-bytes.ts'
 
 /**
- * A disk that forgets with its process: bytes that were not synced, and names whose directory was not, are kept in
- * memory and reach the disk below by the sync that the program asks for. `kill -9` leaves the operating system's cache
- * alone, so on a plain disk it cannot show that a sync is missing; on this one it does.
+ * A disk that loses unsynced data when its process dies. Unsynced bytes and names stay in memory, and reach the
+ * underlying disk only when the program syncs them. `kill -9` leaves the operating system's cache intact, so it reveals
+ * a missing sync only on this disk.
  *
  * ```ts
  * const disk = unsyncedDisk(runtime.disk) // what a node gets as its runtime's disk: `--fault-disk unsynced`
  * ```
  *
- * What a program does past its `Disk`, as LMDB does, is out of reach.
+ * I/O that bypasses `Disk`, such as LMDB's, is not affected.
  */
 export const unsyncedDisk = (disk: Disk): Disk => new UnsyncedDisk(disk)
 
-/** Files without a durable name live here on the disk below, under numbers. */
+/** The directory on the underlying disk for files without a durable name, which are stored under numbers. */
 const STAGING = '.unsynced'
 
 interface Inode {
-  /** Where it is on the disk below. */
+  /** Its path on the underlying disk. */
   home: string
   bytes: UnsyncedBytes | undefined
   handles: number
 }
 
-/** What a name stands for since the last sync of its directory; null when it was removed. */
+/** What a name has referred to since the last sync of its directory; null if it was removed. */
 type NameChange = Inode | 'directory' | null
 
 class UnsyncedDisk implements Disk {
   readonly #underlying: Disk
-  /** In the order of the changes. */
+  /** Unsynced name changes, in the order in which they were made. */
   readonly #changes = new Map<string, NameChange>()
   /** Changes whose directory was synced while that itself had no durable name. */
   readonly #settled = new Set<string>()
-  /** Files with bytes in memory or handles, by the name that the program sees. */
+  /** Files with open handles or unsynced bytes, by the name that the program sees. */
   readonly #inodes = new Map<string, Inode>()
-  /** Requests about names, one at a time. */
+  /** Queued name operations, which run one at a time. */
   readonly #requests: (() => void)[] = []
   #staged = 0
   #hasStaging = false
@@ -151,7 +151,7 @@ class UnsyncedDisk implements Disk {
       truncate: (size, done) => bytes.truncate(size, done),
       close: (done) => {
         inode.handles--
-        // As in a cache, bytes stay when the file is closed.
+        // As in a page cache, unsynced bytes are kept after the file is closed.
         if (inode.handles > 0 || !bytes.isSynced) return queueMicrotask(() => done(undefined))
         inode.bytes = undefined
         for (const [path, other] of this.#inodes) if (other === inode) this.#inodes.delete(path)
@@ -168,7 +168,7 @@ class UnsyncedDisk implements Disk {
     })
   }
 
-  /** A new file: on the disk below it has a number until its directory is synced. */
+  /** Creates a file. On the underlying disk it is named by a number until its directory is synced. */
   #stage(name: string, done: DiskCallback<Inode>): void {
     this.#withStaging((error) => {
       if (error !== undefined) return done(error, undefined as never)
@@ -215,13 +215,16 @@ class UnsyncedDisk implements Disk {
   }
 
   #change(name: string, change: NameChange): void {
-    // Again at the end: the order is that of the last changes.
+    // Delete and reinsert, so that the map is ordered by each name's latest change.
     this.#changes.delete(name)
     this.#settled.delete(name)
     this.#changes.set(name, change)
   }
 
-  /** Passes on every settled change whose directory is durable; removals last, or they would take what has moved. */
+  /**
+   * Applies every synced change whose directory is durable. Removals come last, or they would delete files that were
+   * renamed.
+   */
   #flushNameChanges(touched: Set<string>, done: DiskCallback): void {
     const ready = [...this.#changes].filter(
       ([path]) => this.#settled.has(path) && !this.#changes.has(parentOf(path)),
@@ -267,7 +270,7 @@ class UnsyncedDisk implements Disk {
     })
   }
 
-  /** What an earlier process did not live to sync. */
+  /** Removes the staged files that an earlier process never synced. */
   #clearStaging(done: DiskCallback): void {
     this.#withStaging((error) => {
       if (error !== undefined) return done(error)

@@ -6,7 +6,7 @@ export interface Address {
   readonly port: number
 }
 
-/** Reads `127.0.0.1:7001`, `localhost:7001` or `[::1]:7001`. */
+/** Parses `127.0.0.1:7001`, `localhost:7001` or `[::1]:7001`. */
 export function parseAddress(address: string): Address {
   if (address.includes('://')) {
     throw new DureError(

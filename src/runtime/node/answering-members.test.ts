@@ -43,11 +43,11 @@ test('a member answers one with a lower id on the connection where it has last h
     await until(() => heard.includes(message))
     return [toOne, toTwo].map(({ carried }) => carried.filter((chunk) => chunk.includes(message)).length)
   }
-  // Until node 1 has read the answer to its greeting, it sends on the other connection.
+  // Until node 1 has read the response to its greeting, it sends on the other connection.
   for (let i = 0; (await echo(`try ${i}.`))[1] === 0; i++);
   expect(await echo('both ways')).toEqual([0, 2])
 
-  // Node 1 gives up its connection, and node 2 does not learn of that.
+  // Node 1 closes its connection without node 2 noticing.
   one.setPeers(new Map())
   expect(await echo('the other way')).toEqual([2, 0])
 })
@@ -62,7 +62,7 @@ test('a member that has moved is spoken to at its new address, though its old co
   await until(() => heard.length === 1)
   await old.close()
 
-  // It cannot dial node 2, and speaks only when it is spoken to.
+  // It cannot dial node 2, and only sends responses.
   const moved = await node(1)
   moved.onMessage((from, message) => void moved.send(from, message))
   two.setPeers(new Map([[1, moved.address!]]))
@@ -71,7 +71,7 @@ test('a member that has moved is spoken to at its new address, though its old co
   await until(() => heard.includes('at the new place'))
 })
 
-/** Passes bytes on in both directions, but not the end of a connection. */
+/** Relays bytes in both directions, but does not propagate the closing of a connection. */
 async function relayTo(address: string): Promise<{ readonly address: string; readonly carried: string[] }> {
   const carried: string[] = []
   const sockets: Socket[] = []

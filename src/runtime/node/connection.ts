@@ -2,21 +2,21 @@ import type { Socket } from 'node:net'
 import { DureError } from '../../foundation/errors.ts'
 import type { FrameDecoder, Framing } from './framing.ts'
 
-/** Smaller payloads are copied beside each other; larger ones travel as they are. */
+/** Smaller payloads are copied into a shared chunk; larger ones are written without a copy. */
 const COPY_BYTES_MAX = 4096
 const CHUNK_BYTES = 16_384
-/** Its callbacks cost a fraction of `process.nextTick`. */
+/** Callbacks on a resolved promise cost a fraction of `process.nextTick`. */
 const settled = Promise.resolve()
 
 export interface ConnectionEvents {
   onPayload(connection: Connection, payload: Uint8Array): void
-  /** Once, however it ended. `error` is set when the stream made no sense or the connection broke. */
+  /** Called once, however the connection ended. `error` is set if the stream was malformed or the connection broke. */
   onClosed(connection: Connection, error: Error | undefined): void
 }
 
 /**
- * Frames over one socket. All that is sent before control returns to Node leaves in one write: small frames share a
- * chunk, large payloads are passed on without a copy.
+ * Frames over one socket. Everything sent before control returns to Node goes out in one write: small frames share a
+ * chunk, and large payloads are not copied.
  */
 export class Connection {
   readonly socket: Socket
@@ -52,7 +52,7 @@ export class Connection {
       this.#error ??= error
     })
     socket.on('close', () => this.#end())
-    // The other side will send no more: nothing is left to say to it either.
+    // Half-open connections are not used: when the peer stops sending, close the socket.
     socket.on('end', () => socket.destroy())
   }
 
@@ -69,7 +69,7 @@ export class Connection {
     this.#decoder.acceptMessages()
   }
 
-  /** False when too much is waiting. An empty queue takes any payload within the frame's limit. */
+  /** Returns false if the queue is full. An empty queue accepts any payload within the frame limit. */
   send(payload: Uint8Array): boolean {
     if (this.#closed) return true
     const queued = this.queuedBytes
@@ -82,7 +82,7 @@ export class Connection {
     return true
   }
 
-  /** The next bytes of the stream. A socket with `onread` has no `data` events, so its owner calls this. */
+  /** Handles the next bytes of the stream. A socket with `onread` has no `data` events, so its owner calls this. */
   receive(chunk: Buffer): void {
     if (this.#closed) return
     const error = this.#decoder.push(chunk, this.#take)
@@ -160,7 +160,7 @@ export class Connection {
   }
 }
 
-/** What a person should hear of a connection that broke; a peer that merely went away is no news. */
+/** The error to report for a broken connection. An ordinary disconnect is not reported. */
 export function problemOf(error: Error | undefined): DureError | undefined {
   return error instanceof DureError ? error : undefined
 }

@@ -10,7 +10,7 @@ import { NodeDisk } from './node-disk.ts'
 
 type Written = (error: NodeJS.ErrnoException | null, count: number) => void
 
-/** What the operating system does with a write that goes past the page cache, and how many it has taken. */
+/** Controls whether the operating system rejects direct writes, and counts the attempted and accepted ones. */
 const system = { refusal: undefined as string | undefined, tried: 0, taken: 0 }
 const realWrite = fs.write
 

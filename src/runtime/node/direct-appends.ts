@@ -1,26 +1,30 @@
 import { close, constants, open, write } from 'node:fs'
 
-/** The page cache writes the same unit. Every disk takes it, and none has to read before it writes. */
+/** The page cache writes in the same unit. Every disk accepts it without a read-modify-write. */
 const BLOCK_BYTES = 4_096
 const BLOCKS_BYTES_MAX = 1 << 20
 
-/** `O_DIRECT` wants memory that begins with a page. V8 takes that of a resizable buffer from the operating system, so it does. */
+/**
+ * `O_DIRECT` needs page-aligned memory. A resizable buffer is aligned, because V8 allocates it directly from the
+ * operating system.
+ */
 const PagedBuffer = ArrayBuffer as new (bytes: number, options: { maxByteLength: number }) => ArrayBuffer
 
 /**
- * Synced appends that go past the page cache, which costs less processor time. They are whole blocks: what the block held before, the new bytes, and zeros.
+ * Synced appends that bypass the page cache, which costs less CPU time. Each write covers whole blocks: the block's
+ * previous content, the new bytes, and zeros.
  *
- * For files that are written from front to back, one write at a time, and have only zeros behind the last one.
+ * Only for files that are written sequentially, one write at a time, with only zeros after the last write.
  */
 export class DirectAppends {
   readonly #descriptor: number
-  /** Begins with the part of the last block that lies before `#endBytes`. */
+  /** Starts with the part of the last block before `#endBytes`. */
   #blocks: Uint8Array | undefined
-  /** Where the last write ended, if what its last block holds is known. */
+  /** The end of the last write, if the content of its last block is known. */
   #endBytes: number | undefined
   #isRefused = false
 
-  /** Undefined where the file system has no such writes. */
+  /** Yields undefined if the file system does not support direct writes. */
   static open(fullPath: string, done: (appends: DirectAppends | undefined) => void): void {
     open(fullPath, constants.O_WRONLY | constants.O_DSYNC | constants.O_DIRECT, (error, descriptor) =>
       done(error ? undefined : new DirectAppends(descriptor)),
@@ -32,8 +36,8 @@ export class DirectAppends {
   }
 
   /**
-   * Writes and syncs, or calls `otherwise`, which has to do that. An error of the disk goes to `done`: nothing is tried again after it.
-   * The file grows only by writes that end with a block.
+   * Writes and syncs, or calls `otherwise` to do so. A disk error goes to `done` and is not retried. Only writes that
+   * end on a block boundary may grow the file.
    */
   write(
     offsetBytes: number,
@@ -64,7 +68,7 @@ export class DirectAppends {
     blocks.fill(0, used, length)
     this.#endBytes = undefined
     write(this.#descriptor, blocks, 0, length, offsetBytes - head, (error, count) => {
-      // Some file systems take the flag and refuse the write. A disk that is nearly full takes a part.
+      // Some file systems accept the flag but reject the write. A nearly full disk writes only a part.
       this.#isRefused = error?.code === 'EINVAL'
       if (this.#isRefused || (!error && count < length)) return otherwise()
       if (error) return done(error)
@@ -74,13 +78,13 @@ export class DirectAppends {
     })
   }
 
-  /** The file was changed in another way. */
+  /** Discards the cached last block, after the file was changed by other means. */
   forget(): void {
     this.#endBytes = undefined
   }
 
   close(done: () => void): void {
-    // All that went through it is synced, so an error here loses nothing.
+    // Every write on this descriptor was synced, so an error here loses nothing.
     close(this.#descriptor, () => done())
   }
 }

@@ -30,7 +30,7 @@ async function kill(child: ChildProcess): Promise<void> {
   await exit
 }
 
-/** Runs `code` in another process, which lives on. `attempt(lock)` prints `held`, or why not. */
+/** Runs `code` in another process, which keeps running. `attempt(lock)` prints `held` or the error. */
 async function elsewhere(code: string): Promise<{ readonly said: string; readonly child: ChildProcess }> {
   const module = (path: string): string => JSON.stringify(pathToFileURL(join(import.meta.dirname, path)).href)
   const script = `
@@ -87,7 +87,7 @@ describe('the lock of a directory', () => {
   ])('is refused %s when its file is read-only', async (_, locking) => {
     chmodSync(parent, 0o755)
     writeFileSync(join(directory, 'lock'), '', { mode: 0o444 })
-    // What has to be loaded is read as root. Then the process is nobody, who may not write there.
+    // Modules are loaded as root. Then the process becomes the user `nobody`, which may not write there.
     const code = `await lock.acquire(directory); lock.release(); process.seteuid(65534); attempt(${locking})`
     expect((await elsewhere(code)).said).toMatch(
       /^read-only cannot lock .*lock: this process may not write there \(EACCES\)/,

@@ -4,9 +4,9 @@ import { lockOnPosix } from './lock/posix-lock.ts'
 import { lockOnWindows } from './lock/windows-lock.ts'
 
 /**
- * Holds a directory against every other process until this one ends, however it ends. The kernel keeps the lock, so it is
- * never stale, and nothing that this process does with the files in the directory gives it up. `src/runtime/DESIGN.md`
- * compares the ways to do so.
+ * Locks a directory against every other process until this one exits, for whatever reason. The kernel holds the lock,
+ * so it is never stale, and no file operation of this process releases it. `src/runtime/DESIGN.md` compares the
+ * alternatives.
  */
 export class DirectoryLock {
   #unlock: (() => void) | undefined

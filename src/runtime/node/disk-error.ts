@@ -1,6 +1,6 @@
 import { DiskError } from '../disk.ts'
 
-/** Says in our words what the operating system refused, naming the path. */
+/** Converts an operating system error to a `DiskError` that names the path. */
 export function diskError(action: string, path: string, cause: NodeJS.ErrnoException): DiskError {
   const reason = reasonOf(cause.code)
   return new DiskError(reason, path, `cannot ${action} ${path}: ${explanationOf(reason, cause)}`, cause)

@@ -2,21 +2,21 @@ const { nextTick } = process
 const { setImmediate: breathe } = globalThis
 const settled = Promise.resolve()
 
-/** How long the event loop may be kept waiting. */
+/** The longest time for which the event loop is blocked. */
 const SLICE_MS = 50
 
-/** Told when our code begins and stops to run, as other code of the process runs in between. */
+/** Called when simulated code starts and stops running, because other code of the process runs in between. */
 export interface StepHooks {
   enter(): void
   leave(): void
 }
 
 /**
- * Calls `step` until it answers false, each time after every promise has settled that could.
+ * Calls `step` until it returns false, each time after the microtask queue has drained.
  *
- * Node runs a callback of `nextTick` once the queue of promise callbacks is empty. Asked for from within a promise
- * callback, so a tick comes exactly when there is nothing left to settle: the cheapest such moment there is, without
- * a turn of the event loop. The loop gets its turn every 50 ms.
+ * Node runs a `nextTick` callback once the promise queue is empty. So a tick requested from inside a promise callback
+ * runs exactly when nothing is left to settle. That is the cheapest such moment, and needs no event-loop iteration. The
+ * event loop gets to run every 50 ms.
  */
 export function eachAfterMicrotasks(step: () => boolean, guard: StepHooks): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -27,7 +27,7 @@ export function eachAfterMicrotasks(step: () => boolean, guard: StepHooks): Prom
     const begin = (): void => {
       sliceEndMs = now() + SLICE_MS
       guard.enter()
-      // Again through a promise callback: what runs from here on is one chain.
+      // Start from a promise callback, as every later step does.
       settled.then(soon)
     }
     const rest = (): void => {
@@ -52,7 +52,7 @@ export function eachAfterMicrotasks(step: () => boolean, guard: StepHooks): Prom
         settled.then(soon)
       }
     }
-    // Not at once: the caller's own code goes on first, and is not ours.
+    // Deferred, so that the caller's own code continues first, outside the guard.
     breathe(begin)
   })
 }

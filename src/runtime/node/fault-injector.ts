@@ -2,27 +2,27 @@ import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import type { Endpoint } from '../network.ts'
 import type { Random } from '../random.ts'
 
-/** What happens to messages between members, by chance; clients are spared. What is not named does not happen. */
+/** Random faults for messages between members; clients are unaffected. Omitted faults are off. */
 export interface PeerDisturbance {
   readonly lossProbability?: number
-  /** It comes once more, a moment later. */
+  /** The probability that a message is sent again shortly afterwards. */
   readonly duplicateProbability?: number
-  /** Then `delayMs` holds back these alone, so that others overtake them. */
+  /** If set, `delayMs` applies only to this fraction of messages, so that others overtake them. */
   readonly reorderProbability?: number
   readonly delayMs?: number
 }
 
-/** How long after the first one a second copy leaves, at most. */
+/** The maximum delay of a duplicate. */
 const DUPLICATE_DELAY_MS_MAX = 50
-/** How long a message waits to be overtaken, where no delay is said. */
+/** The delay of a reordered message if `delayMs` is not set. */
 const REORDER_DELAY_MS = 20
 
 /**
- * Cuts and bad links made on purpose, between this process and others. What is dropped is dropped in silence, as by a
- * cut cable: the connections below stay open and know nothing.
+ * Injects network partitions and link faults between this process and others. Messages are dropped silently, as by a
+ * cut cable; the underlying connections stay open.
  */
 export class FaultInjector {
-  /** Neither heard nor reached. */
+  /** Endpoints that are blocked in both directions. */
   readonly #blocked = new Set<Endpoint>()
   #inboundBlocked: ReadonlySet<Endpoint> = new Set()
   #outboundBlocked: ReadonlySet<Endpoint> = new Set()
@@ -41,26 +41,26 @@ export class FaultInjector {
     this.#changed()
   }
 
-  /** These are not heard, and still reached. Replaces what was said before, as `mute` does. */
+  /** Drops messages from these endpoints, but not to them. Replaces the previous set, as `mute` does. */
   deafen(endpoints: Iterable<Endpoint>): void {
     this.#inboundBlocked = new Set(endpoints)
     this.#changed()
   }
 
-  /** These are not reached, and still heard. */
+  /** Drops messages to these endpoints, but not from them. */
   mute(endpoints: Iterable<Endpoint>): void {
     this.#outboundBlocked = new Set(endpoints)
     this.#changed()
   }
 
-  /** Each message to anyone leaves this much later, or not at all with this probability. */
+  /** Delays every outgoing message by `delayMs`, or drops it with `lossProbability`. */
   disturb(faults: { readonly delayMs?: number; readonly lossProbability?: number }): void {
     this.#delayMs = faults.delayMs ?? this.#delayMs
     this.#lossProbability = faults.lossProbability ?? this.#lossProbability
     this.#changed()
   }
 
-  /** Messages to members alone; replaces what was said before. */
+  /** Sets the faults for messages to members, replacing the previous ones. */
   disturbPeers(disturbance: PeerDisturbance): void {
     this.#peers = disturbance
     this.#changed()
@@ -76,7 +76,7 @@ export class FaultInjector {
     this.#isActive = false
   }
 
-  /** False on a healthy network: then sending and receiving ask nothing more. */
+  /** False if no fault is set, which lets sending and receiving skip all further checks. */
   get isActive(): boolean {
     return this.#isActive
   }
@@ -109,7 +109,7 @@ export class FaultInjector {
     return this.#blocked.has(endpoint) || this.#inboundBlocked.has(endpoint)
   }
 
-  /** After how long each copy of a message leaves: none when it is lost, two when it is doubled. */
+  /** The delay of each copy of a message: none if it is lost, two if it is duplicated. */
   drawDelays(to: Endpoint, random: Random): readonly number[] {
     const chance = (probability = 0): boolean => probability > 0 && random.next() < probability
     if (chance(this.#lossProbability)) return []

@@ -26,10 +26,10 @@ const alternatives = {
 } as const
 
 /**
- * Closes the doors to the real world while simulated code runs: each call that would make a run differ from its
- * repetition throws, and names what to use. Between slices, when other code of the process runs, they are open.
+ * Blocks nondeterministic APIs while simulated code runs: each such call throws, and names its replacement. Between
+ * slices, when other code of the process runs, the APIs are restored.
  *
- * Node's own code may pass: a write to stdout uses `nextTick` and harms nothing.
+ * Calls from Node's own code are allowed: a write to stdout uses `nextTick` and is harmless.
  */
 export class ForbiddenCalls implements StepHooks {
   #patches: Patch[] | undefined
@@ -66,7 +66,8 @@ export class ForbiddenCalls implements StepHooks {
     const patches: Patch[] = []
     const put = (owner: object, key: string, value: unknown): void => {
       const original = Object.getOwnPropertyDescriptor(owner, key)
-      // What cannot be replaced only passes on to what is replaced elsewhere (`getRandomValues` of `node:crypto`).
+      // A non-configurable property only delegates to one that is patched elsewhere (`getRandomValues` of
+      // `node:crypto`).
       if (original?.configurable !== false) patches.push({ owner, key, value, original })
     }
     const close = (owner: object, prefix: string, key: string, replacement: string): void => {
@@ -142,7 +143,7 @@ export class ForbiddenCalls implements StepHooks {
   #refuse(name: string, replacement: string): never {
     const error = new DureError(
       'unsupported',
-      `${name} was called during a simulation, where it would make a run differ from its repetition; use ${replacement} instead`,
+      `${name} was called during a simulation, where it would make the run nondeterministic; use ${replacement} instead`,
     )
     this.#violation ??= error
     throw error
@@ -155,6 +156,6 @@ function isCalledByNode(): boolean {
   Error.stackTraceLimit = 4
   const { stack } = new Error()
   Error.stackTraceLimit = limit
-  // Line 0 is the message, 1 this function, 2 the closed call, 3 who called it.
+  // Line 0 is the message, 1 this function, 2 the blocked function, 3 its caller.
   return /\(?node:/.test(stack?.split('\n')[3] ?? '')
 }

@@ -1,19 +1,21 @@
 import type { DureError } from '../../foundation/errors.ts'
 
 /**
- * How messages become bytes of a TCP stream. The codec lives in `cluster/wire/frame`, which stands above this folder, so the
- * node network is given one.
+ * How messages are framed on a TCP stream. The codec is in `cluster/wire/frame`, a higher layer, so it is injected into
+ * the network.
  */
 export interface Framing {
   /** Bytes before each payload. */
   readonly headerBytes: number
-  /** The largest payload; a larger one is never sent and closes the connection it comes in on. */
+  /** The maximum payload size. A larger payload is never sent, and receiving one closes the connection. */
   readonly payloadBytesMax: number
   /** The protocol versions this side speaks. */
   readonly versionMin: number
   readonly versionMax: number
   writeHeader(target: Uint8Array, offset: number, payload: Uint8Array): void
-  /** A decoder for one connection. Until it is told otherwise it takes greetings only, which are small. */
+  /**
+   * Creates a decoder for one connection. Until `acceptMessages` is called, it accepts only greetings, which are small.
+   */
   decoder(): FrameDecoder
   encodeGreeting(greeting: Greeting): Uint8Array
   /** An error for anything that is not a greeting. */
@@ -22,15 +24,15 @@ export interface Framing {
 
 export interface FrameDecoder {
   /**
-   * Takes the next bytes of the stream and hands over each whole payload. An error means that the stream makes no
-   * sense any more: close the connection. Stops early when `onPayload` answers false.
+   * Consumes the next bytes of the stream and calls `onPayload` for each whole payload, stopping early if that returns
+   * false. An error means that the stream is malformed, and the connection must be closed.
    */
   push(chunk: Uint8Array, onPayload: (payload: Uint8Array) => boolean): DureError | undefined
-  /** From now on payloads up to the maximum are taken. */
+  /** Raises the payload limit to the maximum. */
   acceptMessages(): void
 }
 
-/** The first frame each way: who I am, or why I will not talk to you. */
+/** The first frame in each direction: the sender's identity, or its reason for refusing the connection. */
 export type Greeting = Hello | Refusal
 
 export interface Hello {
@@ -41,15 +43,15 @@ export interface Hello {
   readonly clusterId: string
   /** 0 for a client. */
   readonly nodeId: number
-  /** The node that the sender means to reach, 0 for whichever is there. */
+  /** The node that the sender wants to reach, or 0 for any. */
   readonly expectedNodeId: number
-  /** Of the user that a client speaks for. */
+  /** The token of the user that a client acts for. */
   readonly token?: string
 }
 
 export interface Refusal {
   readonly kind: 'refusal'
   readonly reason: 'wrong-cluster' | 'wrong-node' | 'version' | 'malformed' | 'removed' | 'full' | 'forbidden'
-  /** A sentence for a person. */
+  /** A human-readable explanation. */
   readonly message: string
 }

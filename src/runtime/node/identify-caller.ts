@@ -4,12 +4,12 @@ import { userOfToken } from '../../foundation/caller.ts'
 import { fingerprintOf } from './fingerprint.ts'
 import { nodeOfName, peerNameOf } from './tls.ts'
 
-/** Certificates of this name, and those of nodes, may do everything. */
+/** A certificate with this name, like a node's certificate, has full access. */
 const ADMINISTRATOR = 'client'
 
 /**
- * Who is at the other end of a connection, by the token that it showed or else by its certificate. `everybody`: it may do everything; a
- * text: why it is not let in.
+ * Identifies the peer of a connection by its token, or else by its certificate. `everybody` means full access;
+ * `refusal` says why the peer is rejected.
  */
 export function identifyCaller(
   socket: object,
@@ -17,10 +17,11 @@ export function identifyCaller(
 ): Caller | 'everybody' | { readonly refusal: string } {
   if (token !== undefined) {
     const name = userOfToken(token)
-    if (name === undefined) return { refusal: 'the token is none that dure user add has made: copy it whole' }
+    if (name === undefined)
+      return { refusal: 'the token was not created by dure user add: check that it was copied in full' }
     return { name, fingerprint: fingerprintOf(token) }
   }
-  // Where there is no TLS, only programs of this machine come here, unless somebody wanted it otherwise.
+  // Without TLS, only local programs can connect, unless the operator has explicitly allowed others.
   if (!isTls(socket)) return 'everybody'
   const name = peerNameOf(socket)
   if (name === undefined) {

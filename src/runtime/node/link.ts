@@ -9,41 +9,50 @@ import type { Framing, Greeting, Hello } from './framing.ts'
 import { nodeOf, peerNodeOf, type TlsSource, tlsOptions, tlsProblem } from './tls.ts'
 
 const REDIAL_BACKOFF: Backoff = { firstMs: 20, maxMs: 500 }
-/** Dialing and greeting together. */
+/** The timeout for dialing and greeting together. */
 const GREETING_TIMEOUT_MS = 3_000
-/** A younger connection was made for the same reason as the dial that we hear of: two members do not renew in turns for ever. */
+/**
+ * A younger connection is not renewed: it was made for the same reason as the incoming dial, and two members would
+ * otherwise renew in turns forever.
+ */
 const RENEW_AFTER_MS = 3_000
 
 export interface LinkOptions {
-  /** Tried in turn, until one answers as whom we wanted. */
+  /** Tried in order, until one responds as the expected node. */
   readonly addresses: readonly string[]
   readonly framing: Framing
   readonly queueBytesMax: number
-  /** True for a member: dialed again for ever. A client's link is dialed by its next send. */
+  /** True for a link to a member, which is redialed indefinitely. A client's link is redialed by its next send. */
   readonly persistent: boolean
-  /** Without it nothing is encrypted. */
+  /** Undefined for an unencrypted connection. */
   readonly tls: TlsSource | undefined
-  /** Called for each attempt, as what is said of us may have changed. */
+  /** Creates our greeting. Called for each attempt, because its content may have changed. */
   hello(): Hello
-  /** Says why the one who answered is not who we wanted. */
+  /** Returns an error if the responding node is not the expected one. */
   check(response: Hello): DureError | undefined
-  /** The other side has answered the greeting of a new connection. */
+  /** Called when the peer has accepted the greeting on a new connection. */
   onOpen(): void
   onPayload(payload: Uint8Array): void
-  /** A client's link broke, or could not be made. */
+  /** Called when a client's link breaks or cannot be established. */
   onLost(): void
   onProblem(problem: DureError): void
 }
 
-/** Nodes move from one address to another, so a certificate names the node and not where it is. */
+/** Node addresses can change, so a certificate identifies the node instead of its host name. */
 function isNode(address: string, certificate: PeerCertificate): Error | undefined {
   if (nodeOf(certificate) !== undefined) return undefined
-  return new DureError('wrong-cluster', `${address} has the certificate of no node: check the address`)
+  return new DureError(
+    'wrong-cluster',
+    `the certificate of ${address} is not a node certificate: check the address`,
+  )
 }
 
 const readBuffer = Buffer.allocUnsafeSlow(64 << 10)
 
-/** Reads without a stream, which costs more than a small message does. All sockets share one buffer, so each chunk is copied out at once. */
+/**
+ * Reads without a stream, whose overhead exceeds the cost of a small message. All sockets share one buffer, so each
+ * chunk is copied out at once.
+ */
 const readingInto = (receive: (chunk: Buffer) => void): OnReadOpts => ({
   buffer: readBuffer,
   callback(length) {
@@ -60,7 +69,7 @@ type State = 'idle' | 'dialing' | 'greeting' | 'open' | 'closed'
 export class Link {
   readonly #options: LinkOptions
   readonly #addresses: readonly Address[]
-  /** The address that is tried, or was last. */
+  /** The index of the current or most recent address. */
   #current = 0
   #state: State = 'idle'
   #connection: Connection | undefined
@@ -69,7 +78,7 @@ export class Link {
   #openedMs = 0
   #retry: NodeJS.Timeout | undefined
   #greetingTimeout: NodeJS.Timeout | undefined
-  /** What a client sent before the link was open. */
+  /** Messages that a client sent before the link was open. */
   #pending: Uint8Array[] = []
   #pendingBytes = 0
   #lastProblem = ''
@@ -109,8 +118,9 @@ export class Link {
   }
 
   /**
-   * The member has just dialed us, so it is there: no need to wait for the rest of the backoff. A connection from before that may lead to
-   * where it was: TCP goes on sending to a machine that is gone for a quarter of an hour.
+   * Called when the member has dialed us, so it is up and the backoff can be skipped. An older connection is renewed,
+   * because it may lead to the member's previous machine: TCP keeps retransmitting to a vanished host for a quarter of
+   * an hour.
    */
   wake(): void {
     this.#redials = 0
@@ -161,7 +171,7 @@ export class Link {
       this.#options.queueBytesMax,
       {
         onPayload: (_, payload) => {
-          // A connection that was replaced may still bring what the other side had sent on it.
+          // A replaced connection may still deliver what the peer had sent on it.
           if (isGreeted && this.#state !== 'closed') return this.#options.onPayload(payload)
           this.#onGreeting(connection, payload)
           isGreeted = this.isOpen
@@ -191,7 +201,7 @@ export class Link {
     const response = this.#options.framing.decodeGreeting(payload)
     const problem = response instanceof DureError ? response : this.#checkGreeting(response, connection)
     if (problem !== undefined) {
-      // Somebody has to change something first: no hurry.
+      // This needs an operator's action, so redial at the slowest rate.
       this.#redials = Number.POSITIVE_INFINITY
       connection.destroy(problem)
       return
@@ -212,7 +222,7 @@ export class Link {
     if (this.#options.tls === undefined || peerNodeOf(socket) === nodeId) return undefined
     return new DureError(
       'wrong-cluster',
-      `${this.address} calls itself node ${nodeId}, and its certificate is another one's`,
+      `${this.address} claims to be node ${nodeId}, but its certificate belongs to another node`,
     )
   }
 
@@ -270,7 +280,7 @@ export class Link {
     if (!this.#options.persistent) this.#options.onLost()
   }
 
-  /** After the backoff: a member is dialed, a client may dial with its next send. */
+  /** Ends the backoff. A member is redialed now; a client redials on its next send. */
   #scheduleRedial(): void {
     this.#retry = undefined
     if (this.#options.persistent) this.#dial()
@@ -281,7 +291,7 @@ export class Link {
     this.#pendingBytes = 0
   }
 
-  /** Names the address, where the problem does not. */
+  /** Adds the address to an error that does not mention it. */
   #withAddress(problem: DureError): DureError {
     if (problem.message.includes(this.address)) return problem
     const { outcome, retryable } = problem
@@ -292,7 +302,7 @@ export class Link {
     })
   }
 
-  /** The same problem is told once, not at every attempt. */
+  /** Reports a problem once, not on every attempt. */
   #report(problem: DureError): void {
     if (problem.message === this.#lastProblem) return
     this.#lastProblem = problem.message

@@ -1,6 +1,6 @@
 import { DureError } from '../../foundation/errors.ts'
 
-/** Says why a port could not be opened, and what to do. */
+/** Explains why a port could not be opened, and what to do. */
 export function listenError(address: string, cause: NodeJS.ErrnoException): DureError {
   switch (cause.code) {
     case 'EADDRINUSE':

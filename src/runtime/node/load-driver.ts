@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { DureError } from '../../foundation/errors.ts'
 import { packagesFrom } from './native-package.ts'
 
-/** Loads a driver that not everybody needs, at once: for calls that open something and do nothing yet. */
+/** Loads an optional driver synchronously, for calls that create a database object without awaiting anything. */
 export function loadDriverPackage(name: string, purpose: string): object {
   try {
     return createRequire(packagesFrom)(name)

@@ -6,7 +6,7 @@ const refuse = (...asked: readonly unknown[]): void => {
   setImmediate(() => done(error, undefined as never))
 }
 
-/** That of a process without a directory. */
+/** The disk of a process without a data directory. Every request fails. */
 export const missingDisk: Disk = {
   lock: refuse,
   open: refuse,

@@ -1,16 +1,16 @@
 import { createRequire } from 'node:module'
 
 /**
- * Where packages are looked for: this file, or the bundle that a user put it into. A bundle of CommonJS has no
- * `import.meta.url`, but a file name.
+ * The base for resolving packages: this file, or the user's bundle that contains it. A CommonJS bundle has `__filename`
+ * instead of `import.meta.url`.
  */
 export const packagesFrom: string = import.meta.url ?? __filename
 
 const load = createRequire(packagesFrom)
 
 /**
- * Loads a package that holds machine code. No bundler can take that in, so none is shown an import of it: it stays in
- * `node_modules`, and a program that was bundled with Dure finds it there.
+ * Loads a native addon. Bundlers cannot include one, so the import is hidden from them: the package stays in
+ * `node_modules`, where a bundled program finds it.
  */
 export function nativePackage(name: string): unknown {
   try {

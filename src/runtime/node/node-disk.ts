@@ -16,13 +16,13 @@ export class NodeDisk implements Disk {
 
   lock(done: DiskCallback): void {
     this.#lock.acquire(this.#root).then(
-      // Out of the promise, so that an error thrown by the callback is not taken for ours.
+      // Leave the promise chain, so that an error thrown by the callback is not mistaken for a lock error.
       () => setImmediate(() => syncDirectory(dirname(this.#root), done)),
       (error: DiskError) => setImmediate(() => done(error)),
     )
   }
 
-  /** Lets another process have the directory. */
+  /** Releases the directory lock. */
   release(): void {
     this.#lock.release()
   }
@@ -66,7 +66,7 @@ export class NodeDisk implements Disk {
 
 function syncDirectory(full: string, done: DiskCallback): void {
   open(full, 'r', (error, descriptor) => {
-    // Windows cannot open a directory; its file system journals names by itself.
+    // Windows cannot open a directory; its file system journals names automatically.
     if (error?.code === 'EPERM' || error?.code === 'EISDIR') return done(undefined)
     if (error) return done(diskError('sync', full, error))
     fsync(descriptor, (syncError) => {

@@ -1,4 +1,7 @@
-/** `fetch` with an end: by itself it waits five minutes for an answer. After `timeoutMs` it, or the body, ends as `TimeoutError`. */
+/**
+ * `fetch` with a timeout; by default it waits five minutes for a response. After `timeoutMs`, the request or its body
+ * fails with `TimeoutError`.
+ */
 export function nodeFetch(url: string, init: RequestInit, timeoutMs: number): Promise<Response> {
   const timeout = AbortSignal.timeout(Math.max(1, Math.ceil(timeoutMs)))
   const signal = init.signal ? AbortSignal.any([init.signal, timeout]) : timeout

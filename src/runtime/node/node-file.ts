@@ -5,17 +5,17 @@ import { DirectAppends } from './direct-appends.ts'
 import { diskError } from './disk-error.ts'
 
 /**
- * On Linux a descriptor opened with `O_DSYNC` writes and syncs in one system call, so in one trip to the thread pool.
- * Elsewhere it either does not exist or promises less than `fdatasync` does.
+ * On Linux, a descriptor opened with `O_DSYNC` writes and syncs in one system call, and so in one trip to the thread
+ * pool. On other systems the flag is missing or guarantees less than `fdatasync`.
  */
 const SYNCED_WRITES = platform === 'linux'
 const settled = Promise.resolve()
 
 /**
- * One open file, over one descriptor for plain calls and a second one that syncs each write by itself.
+ * One open file, with one descriptor for plain calls and a second that syncs each write.
  *
- * Such a write syncs its own bytes only. While plain writes wait for a sync, `writeSynced` therefore takes two trips:
- * write, then `fdatasync`.
+ * Such a write syncs only its own bytes. So while plain writes are unsynced, `writeSynced` takes two trips: write, then
+ * `fdatasync`.
  */
 export class NodeFile implements DiskFile {
   readonly path: string
@@ -24,7 +24,7 @@ export class NodeFile implements DiskFile {
   readonly #syncedDescriptor: number | undefined
   #direct: DirectAppends | undefined
   #sizeBytes: number
-  /** Grows as a plain change ends; what a sync that began at this number has covered. */
+  /** The number of completed plain changes, and how many of them a sync has covered. */
   #changes = 0
   #syncedChanges = 0
 
@@ -87,7 +87,8 @@ export class NodeFile implements DiskFile {
 
   writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     if (this.#syncedDescriptor !== undefined && this.#changes === this.#syncedChanges) {
-      // After the messages of this turn have left (`Connection`): the disks of other nodes are further away than ours.
+      // Deferred until this tick's messages are sent (`Connection`), because remote disks take longer to reach than
+      // ours.
       void settled.then(() => this.#writeInOneTrip(offsetBytes, bytes, done))
       return
     }

@@ -68,7 +68,10 @@ async function pair(): Promise<NetworkUnderTest> {
   }
 }
 
-/** The address of a node 2 that greets the first connection and then reads no more: later connections get no greeting. */
+/**
+ * The address of a node 2 that greets the first connection and then stops reading, so later connections get no
+ * greeting.
+ */
 async function silentNode(): Promise<string> {
   let isSilent = false
   const server = createServer((socket) => {
@@ -128,7 +131,7 @@ describe('a greeting that is refused', () => {
     const one = await node(1)
     one.onMessage(() => {})
     const twin = await node(1)
-    // A twin reaches another address than its own only by mistake.
+    // A duplicate node reaches another node's address only through misconfiguration.
     twin.setPeers(new Map([[2, one.address!]]))
     await until(() => twin.problems.length > 0)
     expect(twin.problems[0]!.code).toBe('invalid')
@@ -233,7 +236,7 @@ describe('a stream that makes no sense', () => {
     await closed
     await until(() => one.problems.length === 1)
     expect(one.problems[0]!.code).toBe('protocol')
-    // The node serves on.
+    // The node keeps serving.
     const client = await open()
     const heard: string[] = []
     one.onMessage((_from, message) => heard.push(text(message)))
@@ -271,7 +274,7 @@ test('mutated real streams end connections, never the node', async () => {
       await once(socket, 'close')
     }),
   )
-  // Whatever arrived was sent: a checksum stands before each message.
+  // Every message that arrived was sent unchanged, because each has a checksum.
   for (const message of heard) expect(messages.some((sent) => Buffer.from(sent).equals(message))).toBe(true)
   expect(one.problems.length).toBeGreaterThan(100)
   const before = heard.length
@@ -281,7 +284,7 @@ test('mutated real streams end connections, never the node', async () => {
 })
 
 test('a member that comes back is dialed when it dials, not after the backoff', async () => {
-  // Timers stand still, so no backoff ever ends.
+  // Timers are frozen, so no backoff ever ends.
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
   closing.push(() => void vi.useRealTimers())
   const turnUntil = async (condition: () => boolean): Promise<void> => {
@@ -352,11 +355,11 @@ test('a member that is not where the others look for it is answered on the conne
 test('a member that comes back from another machine is answered, though the connection to the old one seems to stand', async () => {
   vi.useFakeTimers({ toFake: ['performance'] })
   closing.push(() => void vi.useRealTimers())
-  // The machine is gone without a word: what is sent there is neither refused nor answered.
+  // The machine has vanished: messages to it are neither refused nor answered.
   const one = await node(1, { peers: new Map([[2, await silentNode()]]) })
   one.onMessage((from) => void one.send(from, utf8('heard')))
   await until(() => one.isReachable(endpoint(2)))
-  // The connection is no longer young.
+  // The connection is now old enough to be renewed.
   vi.advanceTimersByTime(3_100)
 
   const two = await node(2, { peers: new Map([[1, one.address!]]) })
@@ -411,7 +414,7 @@ describe('a send queue', () => {
 
 describe('the fault gate', () => {
   test('drops both directions in silence until it is cleared', async () => {
-    // Counts what reaches node 1 at all, as a dropped message shows nowhere else.
+    // Counts the messages that reach node 1, because a dropped message is visible nowhere else.
     let arrived = 0
     const counting: typeof tcpFraming = {
       ...tcpFraming,

@@ -20,7 +20,7 @@ const GREETING_TIMEOUT_MS = 3_000
 const QUEUE_BYTES_MAX = 32 << 20
 const FULL_WARNING_INTERVAL_MS = 60_000
 
-/** What the refusal of a connection is reported as here. */
+/** The error code for each reason to refuse a connection. */
 const codes: Readonly<Record<Refusal['reason'], ErrorCode>> = {
   'wrong-cluster': 'wrong-cluster',
   'wrong-node': 'invalid',
@@ -33,32 +33,37 @@ const codes: Readonly<Record<Refusal['reason'], ErrorCode>> = {
 
 export interface NodeNetworkOptions {
   readonly framing: Framing
-  /** At most 64 bytes. '' for a client that takes any cluster; it learns the name from the first that answers. */
+  /** At most 64 bytes. '' for a client that accepts any cluster; it adopts the ID of the first one that responds. */
   readonly clusterId: string
   /** 0 (the default) for a client. */
   readonly nodeId?: number
   /** Where to listen, for example `127.0.0.1:7001`; port 0 for any. A client leaves it out. */
   readonly listen?: string
-  /** Where the other members are. `setPeers` changes it later. */
+  /** The addresses of the other members. `setPeers` changes them later. */
   readonly peers?: ReadonlyMap<number, string | readonly string[]>
-  /** Encrypts all connections; both sides have a certificate of the same authority, or the client a token. */
+  /**
+   * Encrypts all connections. Both sides need certificates from the same authority, except that a client may use a
+   * token.
+   */
   readonly tls?: TlsSource | undefined
-  /** Of the user that a client speaks for. */
+  /** The token of the user that a client acts for. */
   readonly token?: string | undefined
-  /** Most bytes waiting for one endpoint; 32 MiB unless said. */
+  /** Maximum bytes queued for one endpoint (default 32 MiB). */
   readonly queueBytesMax?: number
-  /** Of others to this node; what the open files of this process allow, unless said. */
+  /** Limits on incoming connections. By default they are derived from the process's open file limit. */
   readonly connections?: ConnectionLimits
-  /** Hears what a person should: refused greetings, streams that make no sense. */
+  /** Called with problems for the operator, such as refused greetings and malformed streams. */
   readonly onProblem?: (problem: DureError) => void
 }
 
 /**
  * Messages over TCP.
  *
- * Each member dials each other member: two connections per pair. Nobody has to agree on which of two crossing dials survives, a member that restarts is dialed by all at
- * once, and "reachable" means that our own dial was answered. The member with the lower id sends on the connection that it dialed, and the other one
- * answers there. Where only one of the two can dial, as when a member has moved and the others do not know where, its connection is used both ways. A client uses its one connection both ways.
+ * Each member dials every other member, so a pair has two connections. That avoids having to agree on which of two
+ * simultaneous dials survives, a restarted member is redialed by all others at once, and "reachable" means that our own
+ * dial succeeded. The member with the lower ID sends on the connection that it dialed, and the other responds on the
+ * same one. If only one of the two can dial, for example after a member has moved to an unknown address, its connection
+ * is used in both directions. So is a client's single connection.
  */
 export class NodeNetwork implements Network {
   readonly faults = new FaultInjector()
@@ -66,20 +71,23 @@ export class NodeNetwork implements Network {
   readonly #random: Random
   readonly #queueBytesMax: number
   readonly #links = new Map<Endpoint, Link>()
-  /** Connections of clients, by the endpoint we gave them. */
+  /** Client connections, by their assigned endpoint. */
   readonly #clients = new Map<Endpoint, Connection>()
-  /** Clients that may not do everything. */
+  /** The identities of clients that do not have full access. */
   readonly #callers = new Map<Endpoint, Caller>()
   readonly #accepted = new Set<Connection>()
-  /** Connections that members dialed, the newest of each: a way to answer one that is not where we look for it. */
+  /** The newest incoming connection of each member, for responding to one that we cannot dial. */
   readonly #dialedByMembers = new Map<Endpoint, Connection>()
-  /** Ids of members that were removed for good. */
+  /** The IDs of permanently removed members. */
   #removedMembers: ReadonlySet<number> = new Set()
-  /** Sockets that came before anybody listened to messages. */
+  /** Sockets accepted before `onMessage` was called. */
   #pendingSockets: Socket[] = []
   readonly #delayed = new Set<NodeJS.Timeout>()
   #server: Server | undefined
-  /** For each member with a lower id, the connection that it dialed, if its last message came there. With traffic both ways, TCP needs no packets that only acknowledge. */
+  /**
+   * For each member with a lower ID, the connection that it dialed, if its last message arrived there. With traffic in
+   * both directions, TCP needs no separate ACK packets.
+   */
   readonly #replyConnections = new Map<Endpoint, Connection>()
   #clusterId: string
   #nextEndpoint = NODE_ID_MAX + 1
@@ -99,7 +107,7 @@ export class NodeNetwork implements Network {
     if (options.peers !== undefined) this.setPeers(options.peers)
   }
 
-  /** The cluster's name; a client that gave none has learned it once a node answered. */
+  /** The cluster ID. A client that specified none learns it from the first node that responds. */
   get clusterId(): string {
     return this.#clusterId
   }
@@ -125,7 +133,7 @@ export class NodeNetwork implements Network {
       server.once('error', refuse)
       server.listen({ host, port }, () => {
         server.off('error', refuse)
-        // Accepting may fail later, for want of descriptors: the ones who came are still served.
+        // Accepting can fail later for lack of file descriptors. Existing connections are still served.
         server.on('error', (cause) =>
           this.#problem(
             new DureError('unavailable', `cannot accept a connection: ${cause.message}`, { cause }),
@@ -166,7 +174,7 @@ export class NodeNetwork implements Network {
     }
     if (gone === undefined) return
     this.#removedMembers = gone
-    // It dials again, and is told why it is not wanted.
+    // A removed member redials, and the refusal then explains its removal.
     for (const [id, connection] of this.#dialedByMembers) if (gone.has(id)) connection.end()
   }
 
@@ -199,7 +207,7 @@ export class NodeNetwork implements Network {
     return link?.send(message) ?? 'unreachable'
   }
 
-  /** A connection that the other side dialed. A member has one as well while it is not where we look for it. */
+  /** An incoming connection: a client's, or that of a member which we may be unable to dial. */
   #acceptedFrom(id: Endpoint): Connection | undefined {
     return this.#clients.get(id) ?? this.#dialedByMembers.get(id)
   }
@@ -243,7 +251,7 @@ export class NodeNetwork implements Network {
     return this.#links.get(id)?.isOpen ?? this.#acceptedFrom(id) !== undefined
   }
 
-  /** Hears of clients that come, and may not do everything. */
+  /** Sets the handler for new clients that do not have full access. */
   onCaller(handler: (from: Endpoint, caller: Caller) => void): void {
     this.#onCaller = handler
   }
@@ -279,7 +287,8 @@ export class NodeNetwork implements Network {
       // The member may have moved, and the connection that it had dialed may lead to a machine that is gone.
       onOpen: () => this.#replyConnections.delete(id),
       onPayload: (payload) => {
-        // The member sends here only while the connection that it dials is not open, whatever our end of that one looks like.
+        // The member sends here only while its own outgoing connection is down, whatever our end of that connection
+        // looks like.
         if (id < this.#ownId) this.#replyConnections.delete(id)
         this.#deliver(id, payload)
       },
@@ -298,7 +307,8 @@ export class NodeNetwork implements Network {
       versionMin,
       versionMax,
       clusterId: this.#clusterId,
-      // On a connection of `connect` even a node is a client: its answers come back the same way.
+      // On a connection opened by `connect`, even a node acts as a client, so that responses return on the same
+      // connection.
       nodeId: expectedNodeId === 0 ? 0 : this.#ownId,
       expectedNodeId,
       ...(expectedNodeId === 0 && this.#options.token !== undefined && { token: this.#options.token }),
@@ -381,7 +391,8 @@ export class NodeNetwork implements Network {
       this.#refuse(connection, {
         kind: 'refusal',
         reason: 'malformed',
-        message: hello instanceof DureError ? hello.message : 'a refusal is no way to begin',
+        message:
+          hello instanceof DureError ? hello.message : 'the first frame must be a greeting, not a refusal',
       })
       return undefined
     }
@@ -456,7 +467,7 @@ export class NodeNetwork implements Network {
     return undefined
   }
 
-  /** Whoever says that it is a member proves it. */
+  /** A peer that claims to be a member must present that member's certificate. */
   #checkCertificate({ nodeId }: Hello, socket: Socket): Refusal | undefined {
     if (this.#options.tls === undefined || nodeId === 0 || peerNodeOf(socket) === nodeId) return undefined
     const message = `the other side calls itself node ${nodeId}, and its certificate is not that of node-${nodeId}`

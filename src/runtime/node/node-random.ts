@@ -3,7 +3,7 @@ import type { Random } from '../random.ts'
 
 const POOL_WORDS = 1024
 
-/** Numbers from the operating system, fetched 4 KiB at a time. */
+/** Random numbers from the operating system, fetched 4 KiB at a time. */
 export class NodeRandom implements Random {
   readonly #pool = new Uint32Array(POOL_WORDS)
   #used = POOL_WORDS

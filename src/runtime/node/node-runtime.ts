@@ -16,14 +16,14 @@ export interface NodeRuntimeOptions {
   /** The data directory; every path of the disk is relative to it. Created by `disk.lock`. */
   readonly directory: string
   readonly network: NodeNetworkOptions
-  /** Draws repeatable numbers instead of the operating system's. For tests. */
+  /** Seeds a repeatable generator instead of using the operating system's. For tests. */
   readonly seed?: number
-  /** Ends the process, after `reason` was written to stderr. Exit code 70 unless said. */
+  /** Ends the process. By default, writes `reason` to stderr and exits with code 70. */
   readonly abort?: (reason: Error) => void
 }
 
 /**
- * The real world: Node's clock, timers, files and sockets.
+ * The production runtime: Node's clock, timers, files and sockets.
  *
  * ```ts
  * const runtime = await createNodeRuntime({
@@ -33,7 +33,7 @@ export interface NodeRuntimeOptions {
  * await runtime.close()
  * ```
  *
- * Throws a `DureError` when it cannot listen. Connections that come before `network.onMessage` was called wait.
+ * Throws a `DureError` when it cannot listen. Incoming connections wait until `network.onMessage` is called.
  */
 export async function createNodeRuntime(options: NodeRuntimeOptions): Promise<NodeRuntime> {
   const runtime = new NodeRuntime(options)
@@ -82,7 +82,7 @@ export class NodeRuntime implements Runtime {
     throw reason
   }
 
-  /** Hangs up, drops every timer and lets go of the directory. Nothing fires afterwards. */
+  /** Closes all connections, cancels every timer and releases the directory. No callback fires afterwards. */
   async close(): Promise<void> {
     this.#closed = true
     for (const timer of this.#timers.all()) timer.cancel()

@@ -10,7 +10,7 @@ import { stderrLogger } from './stderr-logger.ts'
 
 const timers = new IndexedSet<NodeTimer>()
 
-/** Node's clock, timers, chance and HTTP, for blocks. */
+/** Node's clock, timers, random numbers and HTTP, for blocks. */
 export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
   readonly logger: Logger

@@ -1,7 +1,7 @@
 import type { Indexed, IndexedSet } from '../../foundation/indexed-set.ts'
 import type { Timer } from '../runtime.ts'
 
-/** Node fires at once when it is asked for more; a longer wait takes several of them. */
+/** Node fires a longer timeout immediately, so longer waits are chained. */
 const DELAY_MS_MAX = 2 ** 31 - 1
 
 const isCancelled = (): void => {}
@@ -13,7 +13,7 @@ export class NodeTimer implements Timer, Indexed {
   readonly #dueMs: number
   #timeout: NodeJS.Timeout
 
-  /** `all` holds it until it has fired or was cancelled. */
+  /** `all` holds the timer until it fires or is cancelled. */
   constructor(delayMs: number, fire: () => void, all: IndexedSet<NodeTimer>) {
     this.#fire = fire
     this.#all = all
@@ -26,7 +26,7 @@ export class NodeTimer implements Timer, Indexed {
   cancel(): void {
     if (!this.#all.delete(this)) return
     clearTimeout(this.#timeout)
-    // Node may hold the timeout for long, and with it this.
+    // Node may retain the timeout, and with it this object, for a long time. Release the callback.
     this.#fire = isCancelled
   }
 

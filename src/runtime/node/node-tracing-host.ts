@@ -3,7 +3,9 @@ import { randomBytes } from 'node:crypto'
 const INTERVAL_MS = 1_000
 const TIMEOUT_MS = 5_000
 const RANDOM_BYTES = 1_024
-/** The wall clock has whole milliseconds. A larger difference means that it was set, or that the machine slept. */
+/**
+ * The wall clock has millisecond resolution. A larger difference means that it was adjusted, or that the machine slept.
+ */
 const DRIFT_MS_MAX = 5
 
 /** The clock, the random ids and the HTTP that a tracer needs. */
@@ -43,7 +45,7 @@ async function post(url: URL, given: Readonly<Record<string, string>>, body: str
       response.on('error', reject).resume()
       resolve(response.statusCode!)
     })
-    // Where a name has several addresses, the error of the connection has a code but no message.
+    // If a host name has several addresses, the connection error has a code but no message.
     sent.on('error', (error: NodeJS.ErrnoException) => reject(new Error(error.message || error.code)))
     sent.once('timeout', () => sent.destroy(new Error('no answer in time')))
     sent.end(body)

@@ -1,19 +1,19 @@
-/** Connections that others may have to one port. */
+/** Limits on incoming connections to one port. */
 export interface ConnectionLimits {
   readonly clients: number
-  /** Beyond these: members, and those who are told that there is no room. */
+  /** Additional connections, for members and for refusing excess clients. */
   readonly others: number
 }
 
-/** For the files of the log and the tables, and the connections to members. A node begins with some 50. */
+/** File descriptors reserved for the log, the tables and connections to members. A node starts with about 50. */
 const RESERVED_MIN = 80
 const RESERVED_MAX = 512
-/** Where the system states no limit, as Windows does. */
+/** Used if the system reports no limit, as on Windows. */
 const UNLIMITED = 65_536
 
 /**
- * For each of the two ports of a node, out of the files that its process may have open: what is left when it has what it needs for
- * itself. A node that cannot open the next file of its log has to end, and its clients would take it down by their number.
+ * The limits for each of a node's two ports: what remains of the open file limit after the node's own reserve. A node
+ * that cannot open its next log file must exit, so unlimited clients could take it down.
  */
 export function connectionLimits(openFilesMax = readOpenFilesMax()): ConnectionLimits {
   const reserved = Math.min(Math.max(Math.floor(openFilesMax / 4), RESERVED_MIN), RESERVED_MAX)

@@ -2,9 +2,10 @@ import { closeSync, openSync, readSync } from 'node:fs'
 import { DureError } from '../../foundation/errors.ts'
 
 /**
- * A file's bytes in order, a chunk at a time, without a promise: for tools that read one file to its end.
+ * Reads a file synchronously in chunks, for tools that read one file to its end.
  *
- * Each chunk is valid until the next is asked for: they share one buffer. The file is closed when the reader stops.
+ * The chunks share one buffer, so each is valid only until the next is requested. The file is closed when iteration
+ * stops.
  */
 export function* readChunks(file: string | URL, chunkBytes = 1 << 18): Generator<Uint8Array> {
   const buffer = new Uint8Array(chunkBytes)

@@ -11,22 +11,28 @@ import {
 } from 'node:tls'
 import { DureError } from '../../foundation/errors.ts'
 
-/** Who may sign for others, and who this process is; all in PEM. A client that shows a token needs no certificate. */
+/**
+ * The certificate authority, and this process's certificate and key, all in PEM. A client with a token needs no
+ * certificate.
+ */
 export interface TlsIdentity {
   readonly ca: string | Buffer
   readonly cert?: string | Buffer | undefined
   readonly key?: string | Buffer | undefined
 }
 
-/** An identity that may be renewed while the process runs. The same object stands for the same certificates. */
+/**
+ * An identity that may be renewed while the process runs. `current` returns the same object until the certificates
+ * change.
+ */
 export interface TlsSource {
   current(): TlsIdentity
 }
 
-/** How often files are looked at. */
+/** How often the files are checked for changes. */
 const POLL_MS = 10_000
 
-/** Of the files of an identity. */
+/** The paths of an identity's files. */
 type Paths = Readonly<{ ca: string; cert?: string; key?: string }>
 
 /** Certificates in files, read again when they have changed. */
@@ -36,7 +42,7 @@ class TlsFiles implements TlsSource {
   #changes: string
   #polledAtMs = performance.now()
 
-  /** Throws `invalid` when one cannot be read. */
+  /** Throws `invalid` if a file cannot be read. */
   constructor(paths: Paths) {
     this.#paths = paths
     this.#changes = this.#lastChanges()
@@ -53,12 +59,12 @@ class TlsFiles implements TlsSource {
         this.#changes = changes
       }
     } catch {
-      // They are being replaced: the old ones are good until the new ones are there.
+      // The files are being replaced. Keep using the old certificates until the new ones are complete.
     }
     return this.#identity
   }
 
-  /** Of each file: one that is put in place may be older than the others. */
+  /** The modification time of every file, because a newly installed file may be older than the others. */
   #lastChanges(): string {
     return Object.values(this.#paths)
       .map((path) => this.#readOrThrow(path, () => statSync(path).mtimeMs))
@@ -72,7 +78,7 @@ class TlsFiles implements TlsSource {
       cert === undefined || key === undefined
         ? { ca: read(ca) }
         : { ca: read(ca), cert: read(cert), key: read(key) }
-    // Of two files one is replaced first: a certificate with the key of another one must not come into use.
+    // The two files are not replaced atomically, so check that the certificate matches the key.
     this.#readOrThrow(cert ?? ca, () => createSecureContext(tlsOptions(identity)))
     return identity
   }
@@ -91,7 +97,7 @@ class TlsFiles implements TlsSource {
   }
 }
 
-/** In a directory as `dure certificates create` makes it: of `node-1`, or of a client. */
+/** The identity `name`, such as `node-1` or `client`, in a directory created by `dure certificates create`. */
 export const certificatesIn = (directory: string, name: string): TlsSource =>
   new TlsFiles({
     ca: join(directory, 'authority.crt'),
@@ -99,34 +105,34 @@ export const certificatesIn = (directory: string, name: string): TlsSource =>
     key: join(directory, `${name}.key`),
   })
 
-/** Of a program: it may have no certificate of its own, and show a token. */
+/** The identity of a client, which may have no certificate and use a token instead. */
 export const clientCertificatesIn = (directory: string): TlsSource =>
   existsSync(join(directory, 'client.crt'))
     ? certificatesIn(directory, 'client')
     : new TlsFiles({ ca: join(directory, 'authority.crt') })
 
-/** The host names that a certificate was made for. */
+/** The DNS names in a certificate. */
 export function hostNamesOf(identity: TlsIdentity | undefined): string[] {
   if (identity?.cert === undefined) return []
   const names = new X509Certificate(identity.cert).subjectAltName?.split(', ') ?? []
   return names.flatMap((name) => /^DNS:([\w.-]+)$/.exec(name)?.[1] ?? [])
 }
 
-/** Old versions of the protocol are refused. */
+/** Requires TLS 1.3. */
 export const tlsOptions = ({ ca, cert, key }: TlsIdentity): SecureContextOptions => ({
   ca,
   ...(cert !== undefined && { cert, key }),
   minVersion: 'TLSv1.3',
 })
 
-/** Clients show a certificate or a token: who has neither is refused once it has spoken. */
+/** Clients present a certificate or a token. One with neither is refused after its greeting. */
 export const serverOptions = (source: TlsSource): TlsOptions => ({
   ...tlsOptions(source.current()),
   requestCert: true,
   rejectUnauthorized: false,
 })
 
-/** Who comes next is shown the certificate that is there by then. */
+/** Makes each new connection use the current certificate. */
 export function renewCertificates(server: Server, source: TlsSource): void {
   let identity = source.current()
   // Before the server's own listener, which begins the handshake.
@@ -150,21 +156,21 @@ export function nodeOfName(name: string): number | undefined {
   return found === null ? undefined : Number(found[1])
 }
 
-/** The number of the node whose certificate this is; undefined for that of a client. */
+/** The ID of the node that a certificate identifies; undefined for a client certificate. */
 export const nodeOf = (certificate: PeerCertificate): number | undefined =>
   nodeOfName(nameOf(certificate) ?? '')
 
-/** The name in the certificate at the other end of a connection; undefined where our authority has signed none. */
+/** The name in the peer's certificate; undefined unless our authority signed it. */
 export function peerNameOf(socket: object): string | undefined {
   if (!('getPeerCertificate' in socket)) return undefined
   const { authorized, getPeerCertificate } = socket as TLSSocket
   return authorized ? nameOf(getPeerCertificate.call(socket)) : undefined
 }
 
-/** The number of the node at the other end of a connection; undefined for a client, and where there is no TLS. */
+/** The node ID of the peer; undefined for a client, or without TLS. */
 export const peerNodeOf = (socket: object): number | undefined => nodeOfName(peerNameOf(socket) ?? '')
 
-/** What a person should hear of a handshake that failed; undefined for a connection that merely broke. */
+/** The error to report for a failed TLS handshake; undefined for an ordinary broken connection. */
 export function tlsProblem(address: string, error: Error | undefined): DureError | undefined {
   const code = String((error as { readonly code?: unknown } | undefined)?.code ?? '')
   if (!/^(ERR_SSL|ERR_TLS|CERT_|SELF_SIGNED|DEPTH_ZERO|UNABLE_TO)/.test(code)) return undefined

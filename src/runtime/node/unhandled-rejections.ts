@@ -1,6 +1,6 @@
 const { setImmediate: breathe } = globalThis
 
-/** Catches promises of simulated code that were rejected and that nobody listened to. */
+/** Catches unhandled promise rejections in simulated code. */
 export class UnhandledRejections {
   #first: { readonly reason: unknown } | undefined
   readonly #listen = (reason: unknown): void => {
@@ -15,7 +15,7 @@ export class UnhandledRejections {
     process.on('unhandledRejection', this.#listen)
   }
 
-  /** Node tells of them when a turn of its event loop ends, so one is awaited. */
+  /** Node reports rejections at the end of an event-loop iteration, so this waits for one. */
   async stop(): Promise<void> {
     await new Promise<void>((resolve) => breathe(resolve))
     process.off('unhandledRejection', this.#listen)

@@ -1,2 +1,2 @@
-/** Tells whoever runs this process of a problem that nothing else hears of. */
+/** Emits a process warning for a problem that has no other listener. */
 export const warn = (problem: Error): void => process.emitWarning(problem)

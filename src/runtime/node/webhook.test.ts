@@ -9,7 +9,7 @@ test('trouble is posted as text for people and as data for programs', async () =
   const server = createServer(async (request, response) => {
     let body = ''
     for await (const chunk of request) body += chunk
-    // The first answer is an error, so that it is sent again.
+    // The first response is an error, which causes a retry.
     response.statusCode = bodies.push(body) === 1 ? 503 : 204
     response.end()
   }).listen(0, '127.0.0.1')
@@ -23,15 +23,15 @@ test('trouble is posted as text for people and as data for programs', async () =
   await expect.poll(() => bodies.length, { timeout: 10_000 }).toBe(3)
   server.close()
   expect(JSON.parse(bodies[2]!).text).toBe(
-    'Dure: saga trip/o-1 cannot go on by itself. Last error: `no undo`',
+    'Dure: saga trip/o-1 cannot continue without intervention. Last error: `no undo`',
   )
   expect(bodies[1]).toBe(bodies[0])
   expect(JSON.parse(bodies[0]!)).toEqual({
-    text: 'Dure: group payment of topic orders gave up an event. Last error: `Error: &lt;!channel&gt; no `',
+    text: 'Dure: group payment of topic orders dead-lettered an event. Last error: `Error: &lt;!channel&gt; no `',
     troubles: [{ kind: 'dead-letter', where, error: 'Error: <!channel> `no`', count: 1 }],
   })
 })
 
 test.each(['hooks.example.com', 'ftp://hooks.example.com', ''])('%j is refused', (url) => {
-  expect(() => webhook(url)).toThrow('give a URL of http or https')
+  expect(() => webhook(url)).toThrow('pass an http or https URL')
 })

@@ -4,11 +4,11 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Trouble } from '../../foundation/trouble.ts'
 import { warn } from './warn.ts'
 
-/** After a message the next one waits so long, and tells all that came meanwhile. */
+/** The minimum interval between messages. The next one reports everything that happened meanwhile. */
 const THROTTLE_MS = 60_000
 const TIMEOUT_MS = 10_000
 const RETRY_MS = [1_000, 5_000, 25_000]
-/** Of an error, in the line that people read. */
+/** The maximum length of an error in the human-readable line. */
 const ERROR_CHARACTERS_MAX = 300
 
 interface Counted extends Trouble {
@@ -16,8 +16,8 @@ interface Counted extends Trouble {
 }
 
 /**
- * Tells an administrator of trouble by a POST with JSON. Its `text` is what Slack, Mattermost and Google Chat show; `troubles` is for
- * programs. The first trouble is told at once, and what follows within a minute in one message.
+ * Reports trouble to an operator with a JSON POST. Slack, Mattermost and Google Chat display its `text`; `troubles` is
+ * for programs. The first trouble is sent at once, and those that follow within a minute are batched into one message.
  *
  * ```ts
  * await orders.subscribe('payment', charge, { onTrouble: webhook('https://hooks.example.com/payments') })
@@ -28,7 +28,7 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
   if (target === undefined || !/^https?:$/.test(target.protocol)) {
     throw new DureError(
       'invalid',
-      `the webhook is ${described(url instanceof URL ? url.href : url)}: give a URL of http or https`,
+      `the webhook is ${described(url instanceof URL ? url.href : url)}: pass an http or https URL`,
     )
   }
   const waiting = new Map<string, Counted>()
@@ -41,17 +41,17 @@ export function webhook(url: string | URL): (trouble: Trouble) => void {
     setTimeout(send, THROTTLE_MS).unref()
   }
   return ({ kind, where, error }) => {
-    // A node says each thing once, so no report may replace another.
+    // A node reports each condition only once, so its reports must not replace each other.
     const name = `${kind} ${where} ${kind === 'cluster' ? error : ''}`
     const count = (waiting.get(name)?.count ?? 0) + 1
-    // The latest news stands last.
+    // Reinsert, so that the most recent trouble comes last.
     waiting.delete(name)
     waiting.set(name, { kind, where, error, count })
     if (!isQuiet) send()
   }
 }
 
-/** The arguments of `fetch`. It refuses a URL with a password, so that becomes a header. */
+/** The arguments for `fetch`. It rejects a URL with a password, so the credentials become a header. */
 export function requestOf(target: URL, troubles: readonly Counted[]): readonly [string, RequestInit] {
   const url = new URL(target)
   const user = Buffer.from(percentDecoded(`${url.username}:${url.password}`)).toString('base64')
@@ -67,18 +67,18 @@ export function requestOf(target: URL, troubles: readonly Counted[]): readonly [
 function lineOf({ kind, where, error, count }: Counted): string {
   const [one, noun] = where.startsWith('queue ') ? ['a job', 'job'] : ['an event', 'event']
   const what = {
-    'dead-letter': `gave up ${count === 1 ? one : `${count} ${noun}s`}. Last error`,
-    resting: `rests for a while, because one ${noun} after another fails. Last error`,
-    stuck: 'cannot go on by itself. Last error',
+    'dead-letter': `dead-lettered ${count === 1 ? one : `${count} ${noun}s`}. Last error`,
+    resting: `is paused by its circuit breaker, because one ${noun} after another fails. Last error`,
+    stuck: 'cannot continue without intervention. Last error',
     failed: 'has a permanent error',
     'handler-error': 'has a handler that failed',
-    unusual: 'is not as usual',
+    unusual: 'shows unusual activity',
     cluster: 'reports',
   }[kind]
   return `Dure: ${where} ${what}: \`${escapeMarkup(error)}\``
 }
 
-/** What these services would take for a link, a mention or the end of the quotation stays text. */
+/** Escapes what these services would interpret as a link, a mention or the end of the quotation. */
 const escapeMarkup = (text: string): string =>
   text
     .slice(0, ERROR_CHARACTERS_MAX)
@@ -102,5 +102,5 @@ async function post(url: URL, troubles: readonly Counted[]): Promise<void> {
       problem = String(error)
     }
   }
-  warn(new DureError('unavailable', `the webhook at ${url.host} could not be told of trouble: ${problem}`))
+  warn(new DureError('unavailable', `could not report trouble to the webhook at ${url.host}: ${problem}`))
 }

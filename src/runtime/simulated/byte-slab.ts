@@ -1,10 +1,10 @@
 const SLAB_BYTES = 64 << 10
-/** A larger one gets memory of its own, so that little of a slab is left over. */
+/** Larger strings get their own allocation, so that little of a slab is wasted. */
 const SHARED_BYTES_MAX = SLAB_BYTES / 8
 
 /**
- * Copies of small byte strings, many in one piece of memory: one of its own for each would cost more than the bytes do.
- * Nothing is written twice; a slab goes when nobody holds a copy in it any more.
+ * Allocates copies of small byte strings from shared slabs, because separate allocations would cost more than the
+ * bytes. Space is never reused; a slab is garbage-collected once none of its copies is referenced.
  */
 export class ByteSlab {
   #slab: Uint8Array<ArrayBuffer> | undefined

@@ -1,13 +1,16 @@
 import { checksum } from '../../foundation/checksum.ts'
 import type { ByteSlab } from './byte-slab.ts'
 
-/** What bytes were: a copy of few, a checksum of many, or that all of them were zero. */
+/** A record of a buffer's content: a copy if it is small, otherwise a checksum, or a marker if it is all zeros. */
 export type BytesFingerprint = Uint8Array | number | 'zeros'
 
 const COPIED_BYTES_MAX = 4_096
 const zeros = new Uint8Array(COPIED_BYTES_MAX)
 
-/** To tell later whether somebody wrote into them: comparing with a copy is faster than two checksums. */
+/**
+ * For detecting later whether the buffer was modified. For a small one, comparing with a copy is faster than two
+ * checksums.
+ */
 export function fingerprintBytes(bytes: Uint8Array, slab: ByteSlab): BytesFingerprint {
   if (bytes.length <= COPIED_BYTES_MAX) return slab.copy(bytes)
   return isZeros(bytes) ? 'zeros' : checksum(bytes)

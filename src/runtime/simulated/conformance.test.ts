@@ -6,7 +6,7 @@ import { networkCases } from '../testing/network-cases.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 import { Simulation } from './simulation.ts'
 
-/** Runs a test of promises to its end in virtual time. */
+/** Runs an async test to completion in virtual time. */
 async function inWorld(world: Simulation, body: () => Promise<void>): Promise<void> {
   let result: Promise<void> | undefined
   let isOver = false

@@ -13,7 +13,7 @@ interface Machine {
   readonly world: Simulation
   readonly process: SimulatedProcess
   readonly runtime: Runtime
-  /** Asks for something, and runs the world until it has ended. */
+  /** Issues a request, and runs the simulation until it completes. */
   ask<Value>(request: (done: (error: DiskError | undefined, value: Value) => void) => void): Value
   refused(request: (done: (error: DiskError | undefined) => void) => void): DiskError
   open(path: string): DiskFile
@@ -51,7 +51,7 @@ function machine(seed: number, faults: Partial<DiskFaults> = {}): Machine {
 
 const filled = (length: number, value: number): Uint8Array => new Uint8Array(length).fill(value)
 
-/** What a crash makes of a file: synced ones, then twos that were not synced. */
+/** The content of a file after a crash. It held synced ones, overwritten by unsynced twos. */
 function afterCrash(seed: number, faults: Partial<DiskFaults>): Uint8Array {
   const { ask, open, runtime, process } = machine(seed, faults)
   const file = open('a')
@@ -128,7 +128,7 @@ describe('a crash', () => {
       open('here')
       ask((done) => {
         runtime.disk.syncDirectory('', done)
-        // Asked for after the sync, and so not covered by it.
+        // Requested after the sync, so not covered by it.
         runtime.disk.open('late', { create: true }, () => {})
       })
       process.crash()

@@ -8,7 +8,7 @@ interface EventOwner {
   readonly process: { readonly number: number; readonly usesPromises: boolean }
 }
 
-/** Something that will happen. `incarnation` undefined: it happens to the world. */
+/** A scheduled event. Without an `incarnation`, it belongs to the simulation itself. */
 export class SimulationEvent {
   timeUs: number
   sequence: number
@@ -37,8 +37,8 @@ export class SimulationEvent {
 const SWEEP_MIN = 1024
 
 /**
- * A binary heap by time, then by the order of scheduling, so that the order never depends on the heap's shape.
- * Cancelled events stay until they surface, or until they are the larger half.
+ * A binary heap ordered by time and then by scheduling order, so that the order never depends on the heap's shape.
+ * Cancelled events stay until they reach the top, or make up more than half of the heap.
  */
 export class EventQueue {
   #times = new Float64Array(1024)

@@ -14,19 +14,19 @@ export interface FaultPlan {
 }
 
 export interface NetworkFaults {
-  /** Each link draws its usual delay from here, once. */
+  /** Each link draws its base delay from this range, once. */
   readonly delayMs: Span
-  /** Added to each message, mostly little of it. */
+  /** The maximum extra delay per message. Most messages get only a small part of it. */
   readonly jitterMs: number
   readonly lossProbability: number
   readonly duplicateProbability: number
   /** A message overtakes or falls behind by up to `reorderMs`. When 0, a link keeps its order. */
   readonly reorderProbability: number
   readonly reorderMs: number
-  /** A cut of a random shape about this often. */
+  /** The mean interval between network partitions of random shape. */
   readonly partitionEveryMs: number
   readonly partitionForMs: Span
-  /** One direction of one link holds everything back for a while. */
+  /** The mean interval between clogs, in which one direction of a link delays all messages for a while. */
   readonly clogEveryMs: number
   readonly clogForMs: Span
 }
@@ -35,25 +35,25 @@ export interface DiskFaults {
   readonly readLatencyMs: Span
   readonly writeLatencyMs: Span
   readonly syncLatencyMs: Span
-  /** A crash loses what was not synced, all or part of it; off, it is as if only the process had died. */
+  /** Whether a crash loses some or all unsynced data. If false, only the process crashes, not the machine. */
   readonly loseUnsynced: boolean
-  /** What a crash keeps of unsynced writes is decided for each sector of 512 bytes. */
+  /** Whether a crash keeps or loses each 512-byte sector of unsynced writes independently (torn writes). */
   readonly tear: boolean
   readonly syncErrorProbability: number
-  /** Of a sync: it and all that follows stands still for `stallMs`. */
+  /** Per sync: it and all later requests stall for `stallMs`. */
   readonly stallProbability: number
   readonly stallMs: Span
-  /** Writes that need more fail as `full`. */
+  /** Writes that exceed this capacity fail with `full`. */
   readonly capacityBytes: number
-  /** Of a read: one bit of it is, from now on, the other way around. */
+  /** Per read: one of its bits is flipped permanently. */
   readonly readCorruptionProbability: number
-  /** Of a write: it lands on another sector of the same file. */
+  /** Per write: it lands on another sector of the same file. */
   readonly misdirectedWriteProbability: number
-  /** Of a write: it never reaches the medium, though it and its sync succeed. */
+  /** Per write: it never reaches the medium, although it and its sync succeed. */
   readonly lostWriteProbability: number
   /**
-   * The last three damage at most this many processes' disks in one simulation, so that good copies survive where the
-   * protocol promises that they do.
+   * The last three faults damage the disks of at most this many processes per simulation, so that enough intact
+   * replicas survive for the protocol's guarantees.
    */
   readonly damagedProcessesMax: number
 }
@@ -63,21 +63,21 @@ export interface ProcessFaults {
   readonly downForMs: Span
   readonly pauseEveryMs: number
   readonly pauseForMs: Span
-  /** So many processes are down or paused at a time, at most. */
+  /** The maximum number of processes that are down or paused at once. */
   readonly disturbedMax: number
 }
 
 export interface ClockFaults {
-  /** Wall clocks begin up to this far off. */
+  /** The maximum initial offset of a wall clock. */
   readonly offsetMsMax: number
-  /** Clocks, the monotonic one too, run up to so many millionths too fast or too slow. */
+  /** The maximum drift of a clock, including the monotonic one, in parts per million. */
   readonly driftPpmMax: number
-  /** A wall clock jumps either way about this often. */
+  /** The mean interval between wall clock jumps, in either direction. */
   readonly jumpEveryMs: number
   readonly jumpMsMax: number
 }
 
-/** Delays as of a good network and a good disk, and nothing goes wrong. */
+/** The latencies of a healthy network and disk, without faults. */
 export function noFaults(): FaultPlan {
   return {
     network: {
@@ -119,19 +119,19 @@ export function noFaults(): FaultPlan {
 }
 
 export interface SwarmLimits {
-  /** Damage (bit flips, misdirected and lost writes) only where this is above 0. */
+  /** Bit flips, misdirected writes and lost writes are enabled only if this is above 0. */
   readonly damagedProcessesMax?: number
-  /** 1 unless said. */
+  /** Defaults to 1. */
   readonly disturbedMax?: number
 }
 
 /**
- * A random subset of all faults, each at a random strength: a fault that is always on can hide what another would show
- * ("swarm testing", Groce et al., 2012).
+ * A random subset of all faults, each at a random strength. A fault that is always on can mask a bug that another would
+ * reveal ("swarm testing", Groce et al., 2012).
  */
 export function swarmFaults(random: SeededRandom, limits: SwarmLimits = {}): FaultPlan {
   const sometimes = (strength: () => number): number => {
-    // Both are drawn, so that switching one fault leaves the others as they were.
+    // Both are always drawn, so that toggling one fault does not change the others.
     const on = random.next() < 0.5
     const value = strength()
     return on ? value : 0

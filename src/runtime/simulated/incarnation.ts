@@ -9,15 +9,15 @@ export interface ProcessIdentity {
   readonly usesPromises: boolean
 }
 
-/** One life of a process, from its start to its crash. Everything it holds is gone afterwards. */
+/** One run of a process, from its start to its crash. All its state is lost afterwards. */
 export class Incarnation {
   readonly process: ProcessIdentity
   readonly number: number
   isDead = false
   isPaused = false
-  /** Drawn at the crash: what it had sent is lost too. */
+  /** Drawn at the crash: whether its in-flight messages are lost too. */
   outputLost = false
-  /** What happened to it while it was paused. */
+  /** The events that were deferred while it was paused. */
   backlog: SimulationEvent[] = []
 
   onMessage: ((from: Endpoint, message: Uint8Array) => void) | undefined
@@ -27,11 +27,11 @@ export class Incarnation {
   readonly clientLinks = new Map<Endpoint, ClientLink>()
   /** Opened by clients. */
   readonly connections = new Map<Endpoint, Connection>()
-  /** Where it was told that members are; undefined until it was, and then everybody is known. */
+  /** The member addresses from `setPeers`. Until that is called, every member is reachable. */
   peers: ReadonlyMap<number, readonly string[]> | undefined
-  /** Members whose messages reached it, and that live: they can be answered, known or not. */
+  /** Running members that have sent it a message. It can respond to them even without an address. */
   readonly heardFrom = new Set<number>()
-  /** Bytes on their way to it, by the number of the sending process. */
+  /** The bytes in flight to it, indexed by the number of the sending process. */
   readonly inboundBytes: number[] = []
 
   constructor(process: ProcessIdentity, number: number, nextEndpoint: number) {
@@ -41,7 +41,7 @@ export class Incarnation {
   }
 }
 
-/** A client's connection to a node; it dies with either side. */
+/** A client's connection to a node. It closes when either side crashes. */
 export interface Connection {
   readonly client: Incarnation
   readonly clientEndpoint: Endpoint
@@ -50,11 +50,11 @@ export interface Connection {
   isOpen: boolean
 }
 
-/** What a client holds for an address: at most one connection, made by its next send. */
+/** A client's link to an address: at most one connection, opened by its next send. */
 export interface ClientLink {
   readonly endpoint: Endpoint
   readonly nodeId: number
   connection: Connection | undefined
-  /** After a refusal nothing is tried before this. */
+  /** The earliest time to redial after a refusal. */
   retryAtUs: number
 }

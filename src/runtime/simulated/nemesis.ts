@@ -6,7 +6,7 @@ import type { SimulatedProcess } from './simulated-process.ts'
 
 const SHAPES = ['halves', 'isolate one', 'deafen one', 'mute one', 'majority ring', 'bridge'] as const
 
-/** How often each thing was done. */
+/** How many faults of each kind were injected. */
 export interface NemesisCounts {
   crashes: number
   pauses: number
@@ -17,12 +17,12 @@ export interface NemesisCounts {
 
 export interface NemesisOptions {
   readonly untilMs: number
-  /** It goes on beyond `untilMs` until this holds, but no longer than `atMostMs`. */
+  /** The nemesis continues past `untilMs` until this holds, but no longer than `atMostMs`. */
   readonly enough?: (counts: NemesisCounts) => boolean
   readonly atMostMs?: number
 }
 
-/** How often it looks whether it was enough. */
+/** How often `enough` is checked. */
 const EXTENSION_MS = 1_000
 
 /** The part of `Simulation` that the nemesis uses. */
@@ -35,8 +35,8 @@ interface NemesisHost extends Pick<Scheduler, 'faults' | 'record'> {
 }
 
 /**
- * Does the plan's worst to processes, links and clocks until its time is over; then mends everything and starts what
- * it had stopped, so that progress can be asked for.
+ * Injects the plan's faults into processes, links and clocks until its time is up. Then it heals all faults and
+ * restarts the processes it stopped, so that liveness can be checked.
  */
 export class Nemesis {
   readonly counts: NemesisCounts = { crashes: 0, pauses: 0, partitions: 0, clogs: 0, clockJumps: 0 }
@@ -63,12 +63,12 @@ export class Nemesis {
     this.#endLater()
   }
 
-  /** Whether everything was mended. */
+  /** Whether the fault phase has ended and all faults are healed. */
   get isOver(): boolean {
     return this.#isOver
   }
 
-  /** A process ended itself: somebody starts it again. */
+  /** Schedules the restart of a process that has aborted. */
   aborted(process: SimulatedProcess): void {
     if (!process.isDisturbed) return
     const { min, max } = this.#world.faults.process.downForMs
@@ -96,7 +96,7 @@ export class Nemesis {
     if (victim !== undefined) this.#crashOne(victim, forMs)
   }
 
-  /** One crash more of the plan's kind, at a moment that chance would seldom meet. */
+  /** Schedules an extra crash, at a moment that random timing would rarely hit. */
   crashSoon(process: SimulatedProcess, delayMs: number): void {
     this.#world.after(delayMs, () => {
       if (this.#isOver || !process.isRunning || process.isPaused || !this.#mayDisturbOneMore) return
@@ -112,7 +112,7 @@ export class Nemesis {
   }
 
   #restart(process: SimulatedProcess): void {
-    // A retired one is disturbed no more, and stays where it is.
+    // A retired process is not restarted.
     if (!process.isRunning && process.isDisturbed) process.restart()
   }
 
@@ -167,7 +167,7 @@ export class Nemesis {
     const one = members[0]!
     switch (shape) {
       case 'halves': {
-        // Clients fall to either side, or keep seeing both.
+        // Each client joins one side, or stays connected to both.
         const clients = shuffled(
           processes.filter((process) => !process.isDisturbed),
           random,
@@ -227,7 +227,7 @@ export class Nemesis {
 
   #end(): void {
     this.#isOver = true
-    this.#world.record('world', -1, 'all is mended')
+    this.#world.record('world', -1, 'all faults are healed')
     this.#world.network.heal()
     this.#world.calm()
     for (const process of this.#victims()) {

@@ -7,7 +7,7 @@ import { Simulation } from './simulation.ts'
 
 const COUNT = 1_000
 
-/** Numbers sent from 1 to 2, one each millisecond, as they arrive. */
+/** Sends one number per millisecond from 1 to 2, and returns them in arrival order. */
 function transmission(faults: Partial<NetworkFaults>): { numbers: number[]; delaysMs: number[] } {
   const world = new Simulation({ seed: 5, faults: onlyFaults({ network: faults }) })
   const one = listener(world, 1)
@@ -65,7 +65,7 @@ describe('links', () => {
   const three = (): { world: Simulation; nodes: ReturnType<typeof listener>[]; tell: () => string[] } => {
     const world = new Simulation({ seed: 2 })
     const nodes = [1, 2, 3, 4, 5].map((id) => listener(world, id))
-    /** Everybody tells everybody; who heard whom. */
+    /** Every node sends to every other; returns which messages arrived. */
     const tell = (): string[] => {
       for (const node of nodes) {
         node.heard.length = 0

@@ -1,14 +1,14 @@
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Scheduler } from './scheduler.ts'
 
-/** Virtual worlds begin here: 2024-01-01T00:00:00Z. */
+/** The initial wall time of every simulation: 2024-01-01T00:00:00Z. */
 const WALL_START_MS = 1_704_067_200_000
 
-/** What one process believes the time to be. */
+/** The clocks of one process. */
 export class ProcessClock {
   readonly #world: Scheduler
   readonly #random: SeededRandom
-  /** Arbitrary, and another one for each process: nobody may compare them. */
+  /** Arbitrary and different for each process, so that code cannot rely on comparing them. */
   readonly #monotonicStartMs: number
   readonly #rate: number
   #wallOffsetMs: number
@@ -30,7 +30,7 @@ export class ProcessClock {
     return WALL_START_MS + Math.floor((this.#world.nowUs / 1_000) * this.#rate + this.#wallOffsetMs)
   }
 
-  /** Moves the wall clock; the monotonic one does not notice. */
+  /** Moves the wall clock without affecting the monotonic one. */
   jump(byMs: number): void {
     this.#wallOffsetMs += byMs
   }
@@ -39,7 +39,7 @@ export class ProcessClock {
     this.jump(this.#random.between(-mostMs, mostMs))
   }
 
-  /** How long the world takes for so many milliseconds of this clock; never too short, for all the rounding. */
+  /** Converts a duration on this clock to virtual time, rounding up so that it is never too short. */
   worldUs(localMs: number): number {
     return Math.max(0, Math.ceil((localMs * 1_000) / this.#rate + 0.001))
   }

@@ -25,7 +25,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ kind: 'sync' as const }) },
 )
 
-/** A file as everybody imagines it. */
+/** The reference model of a file. */
 function applyTo(model: Uint8Array, step: Step): Uint8Array {
   switch (step.kind) {
     case 'write': {
@@ -99,7 +99,7 @@ describe('the sectors of a simulated file', () => {
         for (let start = 0; start + SECTOR_BYTES <= found.length; start += SECTOR_BYTES) {
           expect(since.map((past) => sectorOf(past, start))).toContain(sectorOf(found, start))
         }
-        // Settled is settled.
+        // A second crash changes nothing.
         sectors.settle(new SeededRandom(seed + 1), true)
         expect(content(sectors).equals(found)).toBe(true)
       }),

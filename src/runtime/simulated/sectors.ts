@@ -5,13 +5,13 @@ import { isZeros } from './bytes-fingerprint.ts'
 export const SECTOR_BYTES = 512
 const PAGE_BYTES = 4096
 const SECTORS_PER_PAGE = PAGE_BYTES / SECTOR_BYTES
-/** Stands for any page that was written and holds zeros only; nothing is ever written into it. */
+/** Shared by all written pages that hold only zeros. It is never modified. */
 const zeroPage = new Uint8Array(PAGE_BYTES)
 
 /** What a sector held before it was changed; undefined for zeros. */
 type Before = Uint8Array | undefined
 
-/** Changes between two syncs, kept so that a crash can take them back. */
+/** The changes between two syncs, kept so that a crash can undo them. */
 interface Generation {
   readonly number: number
   readonly sectors: Map<number, Before>
@@ -19,11 +19,12 @@ interface Generation {
 }
 
 /**
- * The bytes of one file on a disk with a cache: pages of memory as the process sees them, and for each sector that was
- * not synced what it held before.
+ * The bytes of one file on a disk with a cache: the pages as the process sees them, and the previous content of each
+ * unsynced sector.
  *
- * A sync that began seals a generation; when it ends well, that generation and all before it are safe. When it fails
- * they can never be made safe again, whatever later syncs say: the operating system has dropped them from its cache.
+ * Starting a sync seals a generation. If the sync succeeds, that generation and all earlier ones are durable. If it
+ * fails, they can never become durable, even if later syncs succeed, because the operating system has dropped them from
+ * its cache.
  */
 export class Sectors {
   sizeBytes = 0
@@ -33,12 +34,12 @@ export class Sectors {
   #doomed: Generation = { number: -1, sectors: new Map(), sizeBefore: undefined }
   readonly #slab: ByteSlab
 
-  /** What it remembers of sectors is copied into the slab, which many files may share. */
+  /** Previous sector contents are copied into the slab, which many files may share. */
   constructor(slab: ByteSlab = new ByteSlab()) {
     this.#slab = slab
   }
 
-  /** Memory on the medium. */
+  /** The space that the file occupies on the medium. */
   get allocatedBytes(): number {
     return this.#pageCount * PAGE_BYTES
   }
@@ -95,13 +96,13 @@ export class Sectors {
     this.#resize(size)
   }
 
-  /** Changes the medium itself: no sync and no crash takes it back. */
+  /** Corrupts the medium itself, so neither a sync nor a crash undoes it. */
   flipBit(offset: number, bit: number): void {
     const number = Math.floor(offset / PAGE_BYTES)
     if (this.#pages[number] !== undefined) this.#page(number)[offset % PAGE_BYTES]! ^= 1 << bit
   }
 
-  /** A sync begins: answers the number to end it with. */
+  /** Starts a sync. Returns the number to pass to `synced` or `syncFailed`. */
   seal(): number {
     const open = this.#generations.at(-1)!
     if (isEmpty(open)) return open.number - 1
@@ -124,7 +125,7 @@ export class Sectors {
     this.synced(number)
   }
 
-  /** A crash: takes back what was not synced, all, none or some sectors of it. Answers whether anything was lost. */
+  /** Simulates a crash, which undoes all, none or some of the unsynced sectors. Returns whether anything was lost. */
   settle(random: SeededRandom, tear: boolean): boolean {
     if (this.isClean) return false
     let isLost = false
@@ -157,7 +158,7 @@ export class Sectors {
     return isLost || size !== written
   }
 
-  /** All is as if it had been synced. */
+  /** Treats all changes as synced. */
   forget(): void {
     const number = this.#generations.at(-1)!.number + 1
     this.#generations = [{ number, sectors: new Map(), sizeBefore: undefined }]
@@ -213,7 +214,7 @@ export class Sectors {
     this.#pages[number] = zeroPage
   }
 
-  /** To be written into. */
+  /** Returns a writable page, allocating it if necessary. */
   #page(number: number): Uint8Array {
     const page = this.#pages[number]
     if (page !== undefined && page !== zeroPage) return page

@@ -59,7 +59,7 @@ describe('during a simulation', () => {
         await world.sleep(10)
       }),
     )
-    // Even swallowed it ends the run, at the time it happened.
+    // Even if the error is caught, it ends the run at the time of the call.
     expect(thrown).toBe(failure.cause)
     expect(failure.message).toContain(`${name} was called during a simulation`)
     expect(failure.message).toContain(replacement)
@@ -208,7 +208,7 @@ describe('a world', () => {
           times.push(Math.floor(runtime.clock.monotonicMs() - startMs))
         }
       })
-      // Ticks in between, which must not overtake.
+      // Another process's ticks, which must not overtake the promise callbacks.
       world.spawn('other', (runtime) => {
         const tick = (): void => void runtime.timer(0.5, tick)
         tick()

@@ -11,16 +11,16 @@ import { Simulation } from './simulation.ts'
 export interface SimulateOptions {
   /** The one seed to run, for example to replay a failure. */
   readonly seed?: number
-  /** The seeds to run one after the other, or how many from 1. 1 unless said. */
+  /** The seeds to run in sequence, or their count starting from seed 1 (default 1). */
   readonly seeds?: number | readonly number[]
-  /** How long faults happen, in virtual time; 10,000 ms unless said. The scenario may end before or go on after. */
+  /** The length of the fault phase in virtual time (default 10,000 ms). The scenario may end earlier or later. */
   readonly durationMs?: number
-  /** A scenario that has not ended by then has failed; the fault phase and 60,000 ms more unless said. */
+  /** A scenario that has not ended by this time fails (default: the fault phase plus 60,000 ms). */
   readonly limitMs?: number
-  /** `swarm`, the default: each seed draws which faults happen, and how badly. */
+  /** With `swarm`, the default, each seed determines which faults occur and how severe they are. */
   readonly faults?: 'none' | 'swarm' | FaultPlan
   readonly describeMessage?: (message: Uint8Array) => string
-  /** Says how a failing seed is run again, for example by a command. */
+  /** Returns instructions for replaying a failing seed, for example a command. */
   readonly replay?: (seed: number) => string
 }
 
@@ -36,7 +36,7 @@ const optionNames: Names<SimulateOptions> = {
 
 export interface SimulatedRun {
   readonly seed: number
-  /** Two runs of one seed that differ here depend on something that does not come from the seed. */
+  /** If two runs of one seed have different hashes, they depend on something other than the seed. */
   readonly traceHash: string
   readonly eventCount: number
   readonly virtualMs: number
@@ -58,8 +58,8 @@ let isRunning = false
  * ```
  *
  * Throws a `SimulationError` for the first seed that fails: the scenario threw, a service threw, a rejection was not
- * handled, time ran out, or the code reached for the real world (`Date.now`, timers, `Math.random`, `fetch` …), which
- * throws there and then and names the replacement. The error holds the seed, the virtual time, and the last events.
+ * handled, time ran out, or the code called a nondeterministic API (`Date.now`, timers, `Math.random`, `fetch` …),
+ * which throws immediately and names the replacement. The error holds the seed, the virtual time, and the last events.
  */
 export async function simulate(
   options: SimulateOptions,
@@ -86,9 +86,9 @@ function seedsOf(options: SimulateOptions): readonly number[] {
   if (options.seed !== undefined) return [options.seed]
   const seeds = options.seeds ?? 1
   if (typeof seeds === 'object') return seeds
-  // No number is a run of no seed at all, which passes; a text would be read letter by letter.
+  // NaN would run no seeds and pass, and a string would be iterated character by character.
   if (Number.isSafeInteger(seeds) && seeds >= 0) return Array.from({ length: seeds }, (_, i) => i + 1)
-  throw new DureError('invalid', `seeds is ${described(seeds)}: give a whole number, or a list of seeds`)
+  throw new DureError('invalid', `seeds is ${described(seeds)}: pass a whole number, or an array of seeds`)
 }
 
 async function runSeed(
@@ -113,7 +113,7 @@ async function runSeed(
   let end: { readonly error?: unknown } | undefined
 
   simulation.after(0, () => {
-    // An async wrapper, so that a scenario that throws at once ends in the same place.
+    // An async wrapper, so that a synchronous throw is handled like a rejection.
     const run = async (): Promise<void> => scenario(new SimulatedWorld(simulation, faultsOver))
     run().then(
       () => {
@@ -130,7 +130,7 @@ async function runSeed(
   try {
     await simulation.runAwaiting(over, { withinMs: limitMs }, doors)
   } catch (error) {
-    // The cause of what a service threw is often the call that was refused.
+    // A service's error is often caused by a forbidden call.
     throw simulation.failure(error)
   } finally {
     await rejections.stop()
@@ -162,6 +162,6 @@ function planOf(faults: 'none' | 'swarm' | FaultPlan, seed: number): FaultPlan {
 function unfinished(simulation: Simulation, limitMs: number): DureError {
   return new DureError(
     'timeout',
-    `the scenario did not end within ${limitMs} ms of virtual time; it stands at ${simulation.nowMs.toFixed(3)} ms. It may await a call of a process that crashed (such a call never settles), or something outside the simulation`,
+    `the scenario did not end within ${limitMs} ms of virtual time; the time is now ${simulation.nowMs.toFixed(3)} ms. It may await a call of a process that crashed (such a call never settles), or something outside the simulation`,
   )
 }

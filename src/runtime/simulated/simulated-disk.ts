@@ -24,13 +24,13 @@ interface DiskOwner {
   mayDamage(processesMax: number): boolean
 }
 
-/** The disk of one process. It outlives crashes; what a crash leaves of it is drawn from the seed. */
+/** The disk of one process. It survives crashes, and the seed determines which unsynced data is lost. */
 export class SimulatedDisk {
   readonly #world: DiskHost
   readonly #process: DiskOwner
   readonly #random: SeededRandom
   readonly #names = new SimulatedNames()
-  /** For copies that outlive no crash of the world. */
+  /** Allocates the temporary copies that this disk's files keep. */
   readonly slab = new ByteSlab()
   #stalledUntilUs = 0
   #holder: Incarnation | undefined
@@ -47,17 +47,17 @@ export class SimulatedDisk {
     return this.#ownFaults ?? this.#world.faults.disk
   }
 
-  /** From now on this disk alone behaves so. */
+  /** Overrides the faults for this disk only. */
   setFaults(faults: Partial<DiskFaults>): void {
     this.#ownFaults = { ...this.faults, ...faults }
   }
 
-  /** Nothing on this disk ends before so long from now. */
+  /** Delays all requests to this disk until `forMs` from now. */
   stall(forMs: number): void {
     this.#stalledUntilUs = Math.max(this.#stalledUntilUs, this.#world.nowUs + forMs * 1_000)
   }
 
-  /** Damages the medium under a file. */
+  /** Flips one bit of a file on the medium. */
   flipBit(path: string, offsetBytes: number, bit = 0): void {
     this.#names.get(normalPath(path))?.flipBit(offsetBytes, bit)
   }
@@ -95,7 +95,7 @@ export class SimulatedDisk {
     if (isLost) this.#world.diskFaultStruck()
   }
 
-  // For the files of this disk.
+  // The methods below serve this disk's files.
 
   /** Whether a fault of this probability strikes now. */
   strikes(probability: number): boolean {
@@ -104,7 +104,7 @@ export class SimulatedDisk {
     return struck
   }
 
-  /** As `strikes`, for faults that destroy data: only so many processes may have any. */
+  /** Like `strikes`, for faults that destroy data. Only a limited number of processes may suffer them. */
   damages(probability: number): boolean {
     const struck =
       this.#random.chance(probability) && this.#process.mayDamage(this.faults.damagedProcessesMax)
@@ -116,7 +116,7 @@ export class SimulatedDisk {
     return this.#random.integer(min, max)
   }
 
-  /** Ends a request later: `work` decides the outcome at that time. */
+  /** Completes a request after a random latency. `work` determines the outcome at that time. */
   later(incarnation: Incarnation, latency: Span, sizeBytes: number, work: () => void): void {
     if (incarnation.isDead) return
     const takesUs =
@@ -140,7 +140,7 @@ export class SimulatedDisk {
     )
   }
 
-  // For the runtime.
+  // The `Disk` for the runtime of one incarnation.
 
   openFor(incarnation: Incarnation): Disk {
     const open = (path: string, sectors: Sectors): DiskFile =>

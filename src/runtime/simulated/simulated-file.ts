@@ -19,7 +19,7 @@ interface FileDevice {
   hasRoomFor(growthBytes: number): boolean
 }
 
-/** An open file of one incarnation. Bytes reach the cache when a write is asked for, its callback comes later. */
+/** An open file of one incarnation. A write reaches the cache immediately, and its callback comes later. */
 export class SimulatedFile implements DiskFile {
   readonly path: string
   readonly #sectors: Sectors
@@ -126,7 +126,7 @@ export class SimulatedFile implements DiskFile {
     this.#disk.later(this.#incarnation, latency, sizeBytes, work)
   }
 
-  // Both spelled out, so that the words are put together only when they are needed.
+  // These two checks avoid `assert`, so that the message is built only on failure.
 
   #assertOpen(): void {
     if (!this.#isClosed || this.#incarnation.isDead) return

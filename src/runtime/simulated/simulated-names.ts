@@ -1,7 +1,7 @@
 import type { SeededRandom } from '../seeded-random.ts'
 import type { Sectors } from './sectors.ts'
 
-/** A name that appeared, moved or went; durable once its directory was synced. */
+/** The creation, renaming or removal of a name. It is durable once its directory is synced. */
 interface Change {
   readonly directory: string
   readonly number: number
@@ -9,13 +9,13 @@ interface Change {
 }
 
 /**
- * The names of one disk: as the process sees them, and as they are on the medium. A crash keeps a random number of the
- * oldest changes that were not synced, as a file system with a journal would.
+ * The file names of one disk, both as the process sees them and as they are on the medium. A crash keeps a random
+ * prefix of the unsynced changes, as a journaling file system would.
  */
 export class SimulatedNames {
   #visible = new Map<string, Sectors>()
   #durable = new Map<string, Sectors>()
-  /** Made for good at once: losing a whole directory shows no more than losing its files does. */
+  /** Directories are durable at once, because losing one would test nothing more than losing its files. */
   readonly directories = new Set<string>([''])
   #pending: Change[] = []
   #changes = 0
@@ -50,7 +50,7 @@ export class SimulatedNames {
     return [...found].sort()
   }
 
-  /** A directory sync begins: answers the number to end it with. */
+  /** Starts a directory sync. Returns the number to pass to `synced`. */
   mark(): number {
     return this.#changes
   }
@@ -63,7 +63,7 @@ export class SimulatedNames {
     })
   }
 
-  /** A crash: some changes are lost, or none when `lose` is false. Answers whether any was. */
+  /** Simulates a crash, which loses some changes unless `lose` is false. Returns whether any were lost. */
   settle(random: SeededRandom, lose: boolean): boolean {
     const kept = lose ? random.integer(0, this.#pending.length) : this.#pending.length
     const isLost = kept < this.#pending.length
@@ -81,7 +81,7 @@ export class SimulatedNames {
     this.directories.add('')
   }
 
-  /** Every file that is still there under some name. */
+  /** Every file that still has a visible or durable name. */
   files(): Set<Sectors> {
     return new Set([...this.#visible.values(), ...this.#durable.values()])
   }
@@ -96,7 +96,7 @@ export function parentOf(path: string): string {
   return path.slice(0, Math.max(0, path.lastIndexOf('/')))
 }
 
-/** One spelling for each path: no `./`, no doubled or trailing slashes. */
+/** Normalizes a path: no `./`, and no doubled or trailing slashes. */
 export function normalPath(path: string): string {
   return path
     .split('/')

@@ -9,7 +9,7 @@ import type { ClientLink, Connection, Incarnation, ProcessIdentity } from './inc
 import type { Scheduler } from './scheduler.ts'
 import type { SimulatedProcess } from './simulated-process.ts'
 
-/** As the Node network: a connection refused is not tried again for this long. */
+/** As in the Node network, a refused connection is not redialed for this long. */
 const REDIAL_US = 20_000
 const QUEUE_BYTES_MAX = 32 << 20
 const MESSAGE_BYTES_MAX = 8 << 20
@@ -32,7 +32,7 @@ interface NetworkHost extends Scheduler {
   recordMessage(process: number, from: number, check: number, message: Uint8Array): void
 }
 
-/** All links of the world, and what is wrong with them. */
+/** All links of the simulation, and their faults. */
 export class SimulatedNetwork {
   readonly #world: NetworkHost
   readonly #random: SeededRandom
@@ -45,9 +45,9 @@ export class SimulatedNetwork {
     this.#random = random
   }
 
-  // What can be wrong: for tests, and for the nemesis.
+  // Fault injection, for tests and for the nemesis.
 
-  /** Cuts one direction: messages vanish, those on their way too. */
+  /** Cuts one direction of a link. Messages in flight are lost too. */
   cutOneWay(from: SimulatedProcess, to: SimulatedProcess): void {
     this.#setCut(from, to, true)
   }
@@ -62,7 +62,7 @@ export class SimulatedNetwork {
     this.#setCut(right, left, false)
   }
 
-  /** Cuts every link between different groups, and mends those within one. Processes in no group stay as they are. */
+  /** Cuts every link between different groups, and heals those within a group. Processes in no group are unaffected. */
   partition(groups: readonly (readonly SimulatedProcess[])[]): void {
     for (const group of groups) {
       for (const other of groups) {
@@ -79,7 +79,7 @@ export class SimulatedNetwork {
     for (const other of this.#world.processes) if (other !== process) this.cut(process, other)
   }
 
-  /** Two halves that share one member: it hears both sides, which do not hear each other. */
+  /** Two halves that cannot reach each other, and one member that reaches both. */
   bridge(members: readonly SimulatedProcess[]): void {
     const middle = members.length >>> 1
     for (const left of members.slice(0, middle)) {
@@ -87,7 +87,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Each member hears only so many neighbours to either side that it sees a majority, each another one. */
+  /** Each member reaches just enough neighbours on either side to see a majority, and each sees a different one. */
   majorityRing(members: readonly SimulatedProcess[]): void {
     const count = members.length
     const reach = Math.ceil(((count >>> 1) + 1 - 1) / 2)
@@ -99,13 +99,13 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Holds everything of one direction back for so long; then it arrives at once. */
+  /** Delays all messages in one direction for `forMs`; they then arrive together. */
   clog(from: SimulatedProcess, to: SimulatedProcess, forMs: number): void {
     const link = this.#link(from, to)
     link.cloggedUntilUs = Math.max(link.cloggedUntilUs, this.#world.nowUs + forMs * 1_000)
   }
 
-  /** Mends every link. */
+  /** Heals every link. */
   heal(): void {
     for (const link of this.#links.values()) {
       link.isCut = false
@@ -118,7 +118,7 @@ export class SimulatedNetwork {
     return this.#isCut(from, to)
   }
 
-  // What a runtime's network does.
+  // The methods below implement a runtime's `Network`.
 
   send(from: Incarnation, to: Endpoint, message: Uint8Array): SendOutcome {
     if (message.length > MESSAGE_BYTES_MAX) {
@@ -201,7 +201,7 @@ export class SimulatedNetwork {
     return !this.#isCut(from.process, target) && !this.#isCut(target, from.process)
   }
 
-  /** A process died: the other sides of its connections will notice. */
+  /** Closes the connections of a crashed process, and notifies their other ends. */
   hangUp(dead: Incarnation): void {
     for (const { incarnation } of this.#world.processes) incarnation?.heardFrom.delete(dead.process.nodeId)
     for (const connection of dead.connections.values()) this.#close(connection, dead)
@@ -252,7 +252,7 @@ export class SimulatedNetwork {
         to.inboundBytes[from.process.number]! -= size
         if (link.isCut || (from.isDead && from.outputLost)) return
         if (connection !== undefined && !connection.isOpen) return
-        // Spelled out, so that the words are put together only when they are needed.
+        // Avoids `assert`, so that the message is built only on failure.
         if (checksum(message) !== check) {
           throw new AssertionError(`${from.process.name} left the bytes of a message alone after sending it`)
         }
@@ -268,7 +268,7 @@ export class SimulatedNetwork {
   #delayUs(link: Link): number {
     const faults = this.#world.faults.network
     const now = this.#world.nowUs
-    // Squared: mostly little, sometimes much.
+    // Squared, so that the jitter is usually small and occasionally large.
     const luck = link.random.next()
     let arrival = now + link.delayUs + Math.ceil(luck * luck * faults.jitterMs * 1_000)
     if (link.random.chance(faults.reorderProbability)) {
@@ -306,7 +306,7 @@ export class SimulatedNetwork {
   }
 }
 
-/** As on real sockets: what has an address, and what has dialed us. */
+/** As with real sockets, a node is reachable if its address is known or it has dialed us. */
 function knows({ peers, heardFrom }: Incarnation, node: number): boolean {
   if (peers === undefined || heardFrom.has(node)) return true
   return peers.get(node)?.includes(`node/${node}`) ?? false

@@ -8,13 +8,14 @@ import { type DiskHost, SimulatedDisk } from './simulated-disk.ts'
 import { type RuntimeHost, SimulatedRuntime } from './simulated-runtime.ts'
 
 export interface ProcessOptions {
-  /** Makes it a member: others send to this endpoint, clients connect to `node/<id>`. Without it, a client. */
-  readonly nodeId?: number
   /**
-   * False when its code uses callbacks only: `runAwaiting` then saves the wait for promises after each of its events.
+   * Makes the process a member: other members send to this endpoint, and clients connect to `node/<id>`. Without it,
+   * the process is a client.
    */
+  readonly nodeId?: number
+  /** Set to false if its code uses only callbacks. `runAwaiting` then skips the wait for promises after its events. */
   readonly promises?: boolean
-  /** Whether the nemesis may crash, pause, cut off and confuse it: members unless said otherwise. */
+  /** Whether the nemesis may crash, pause or partition it and move its clock. By default, true for members. */
   readonly disturbed?: boolean
 }
 
@@ -26,7 +27,7 @@ interface ProcessHost extends RuntimeHost, DiskHost {
 }
 
 /**
- * A process of the simulated world. Its disk and its clock outlive a crash; what it held in memory does not.
+ * A simulated process. Its disk and its clock survive a crash; its memory does not.
  *
  * ```ts
  * const node = world.spawn('node 1', { nodeId: 1 })
@@ -38,7 +39,7 @@ interface ProcessHost extends RuntimeHost, DiskHost {
  */
 export class SimulatedProcess {
   readonly name: string
-  /** Its place in the world, from 0. */
+  /** Its index among the simulation's processes, from 0. */
   readonly number: number
   /** 0 for a client. */
   readonly nodeId: number
@@ -67,7 +68,7 @@ export class SimulatedProcess {
     this.clock = new ProcessClock(world, this.#random.fork('clock'))
   }
 
-  /** Whether the nemesis counts and disturbs it. */
+  /** Whether the nemesis may inject faults into it. */
   get isDisturbed(): boolean {
     return this.#isDisturbed && !this.#isRetired
   }
@@ -85,17 +86,17 @@ export class SimulatedProcess {
     return this.#incarnations
   }
 
-  /** The life it leads now. */
+  /** The running incarnation, if any. */
   get incarnation(): Incarnation | undefined {
     return this.#incarnation
   }
 
-  /** Why it last ended itself; undefined when it was started since. */
+  /** Why it last aborted; undefined if it has been started since. */
   get abortReason(): Error | undefined {
     return this.#abortReason
   }
 
-  /** Runs `main` as the next event, at this very moment of virtual time, with a runtime of its own. */
+  /** Runs `main` with a new runtime, as the next event at the current virtual time. */
   start(main: (runtime: Runtime) => void): void {
     const [incarnation, runtime] = this.#begin(main)
     this.#world.schedule('start', incarnation, 0, () => {
@@ -104,7 +105,7 @@ export class SimulatedProcess {
     })
   }
 
-  /** As `start`, but `main` has run when this returns: for code that is an event itself. */
+  /** Like `start`, but runs `main` synchronously. For code that already runs inside an event. */
   startNow(main: (runtime: Runtime) => void): void {
     const [, runtime] = this.#begin(main)
     this.#world.record('start', this.number)
@@ -121,7 +122,10 @@ export class SimulatedProcess {
     return [incarnation, new SimulatedRuntime(this.#world, this, incarnation, this.#random.fork(number))]
   }
 
-  /** Ends it without warning: memory and what was in flight to it are lost, unsynced bytes by the plan. */
+  /**
+   * Kills the process. Its memory and the messages in flight to it are lost; the fault plan decides about unsynced
+   * bytes.
+   */
   crash(): void {
     const incarnation = this.#incarnation
     if (incarnation === undefined) return
@@ -134,7 +138,7 @@ export class SimulatedProcess {
     this.disk.crash()
   }
 
-  /** Starts it again with the `main` that it had, after a crash if it is running. */
+  /** Starts it again with the same `main`, crashing it first if it is running. */
   restart(): void {
     assert(this.#main !== undefined, `${this.name} was started before it is restarted`)
     assert(!this.#isRetired, `${this.name} is gone for good`)
@@ -142,7 +146,7 @@ export class SimulatedProcess {
     this.start(this.#main)
   }
 
-  /** Nothing happens to it until `resume`; then everything that did happens at once, late. */
+  /** Defers all its events until `resume`, when they run in a burst. */
   pause(): void {
     const incarnation = this.#incarnation
     if (incarnation === undefined || incarnation.isPaused) return
@@ -162,19 +166,19 @@ export class SimulatedProcess {
     }
   }
 
-  /** Its machine is gone for good: the nemesis counts it no more, and nobody may start it again. */
+  /** Removes its machine permanently. The nemesis ignores it, and it cannot be restarted. */
   retire(): void {
     this.crash()
     this.#isRetired = true
   }
 
-  /** An empty directory, as of a machine that was replaced. */
+  /** Empties its disk, as if the machine were replaced. */
   wipeDisk(): void {
     assert(this.#incarnation === undefined, `${this.name} is stopped when its disk is wiped`)
     this.disk.wipe()
   }
 
-  /** For the runtime: the process ends itself. */
+  /** Called by the runtime when the process aborts. */
   abort(incarnation: Incarnation, reason: Error): void {
     if (incarnation.isDead) return
     this.#abortReason = reason

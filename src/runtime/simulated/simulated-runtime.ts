@@ -10,10 +10,10 @@ import type { ProcessClock } from './process-clock.ts'
 import type { Scheduler } from './scheduler.ts'
 import type { SimulatedDisk } from './simulated-disk.ts'
 
-/** A turn of the event loop takes up to this long: what arrives meanwhile is gathered by `soon`. */
+/** The maximum duration of an event-loop iteration. `soon` batches what arrives meanwhile. */
 const TURN_US_MAX = 40
 
-/** Thrown by `abort` to leave the code of a process that has just ended; the world catches it. */
+/** Thrown by `abort` to unwind the code of the aborted process. The simulation catches it. */
 export class ProcessEnded extends Error {
   override readonly name = 'ProcessEnded'
 }
@@ -39,7 +39,7 @@ interface RuntimeProcess {
   abort(incarnation: Incarnation, reason: Error): void
 }
 
-/** The world as one incarnation of a process sees it. After its death nothing here does anything. */
+/** The runtime of one incarnation of a process. After the crash, all its methods do nothing. */
 export class SimulatedRuntime implements Runtime {
   readonly clock: Clock
   readonly random: Random
@@ -129,7 +129,7 @@ class IncarnationNetwork implements Network {
     if (!this.#incarnation.isDead) this.#world.network.disconnect(this.#incarnation, endpoint)
   }
 
-  /** Nobody is refused here: one that was removed may speak, and is not heard by the protocol. */
+  /** Removed members are not refused here. They may send, and the protocol ignores them. */
   setPeers(peers: ReadonlyMap<number, readonly string[]>): void {
     this.#incarnation.peers = peers
   }

@@ -5,11 +5,11 @@ import type { SimulatedNetwork } from './simulated-network.ts'
 import type { ProcessOptions, SimulatedProcess } from './simulated-process.ts'
 import type { Simulation } from './simulation.ts'
 
-/** A world as a scenario sees it: services instead of processes, promises instead of callbacks. */
+/** The simulation as a scenario sees it: services instead of processes, promises instead of callbacks. */
 export class SimulatedWorld {
-  /** The world below: for faults by hand, for what happens at which time. */
+  /** The underlying simulation, for injecting faults manually and scheduling events. */
   readonly simulation: Simulation
-  /** Draws for the scenario itself, from the seed. */
+  /** Seeded random numbers for the scenario itself. */
   readonly random: Random
   readonly #faultsOver: Promise<void>
 
@@ -35,7 +35,7 @@ export class SimulatedWorld {
    * Starts a process that runs one service. The factory is called again, with a new runtime, each time the process is
    * restarted; whatever the service should remember has to be on the runtime's disk.
    *
-   * With a `nodeId` others reach it as `node/<id>`, and the faults of the plan happen to it. Without one it is a client,
+   * With a `nodeId` others reach it as `node/<id>`, and it is subject to the plan's faults. Without one it is a client,
    * which faults leave alone.
    */
   spawn<Service>(
@@ -45,7 +45,7 @@ export class SimulatedWorld {
   ): SimulatedService<Service> {
     const process = this.simulation.spawn(name, options)
     const service = new SimulatedService<Service>(process)
-    // At once rather than as an event, so that the service can be used by the next line.
+    // Started synchronously, so that the caller's next line can use the service.
     process.startNow((runtime) => service.replace(factory(runtime)))
     return service
   }
@@ -56,7 +56,7 @@ export class SimulatedWorld {
     })
   }
 
-  /** Looks every millisecond until the condition holds. */
+  /** Polls every millisecond until the condition holds. */
   async until(condition: () => boolean, options: { readonly withinMs: number }): Promise<void> {
     const endMs = this.nowMs + options.withinMs
     while (!condition()) {
@@ -70,17 +70,19 @@ export class SimulatedWorld {
     }
   }
 
-  /** Settles when the fault phase is over: cuts are mended, processes run again, and progress can be asked for. */
+  /**
+   * Resolves when the fault phase is over: partitions are healed and processes are running, so liveness can be checked.
+   */
   faultsOver(): Promise<void> {
     return this.#faultsOver
   }
 
-  /** Called after every event; what it throws ends the run. */
+  /** Runs `check` after every event. If it throws, the run fails. */
   afterEvent(check: () => void): void {
     this.simulation.afterEvent(check)
   }
 
-  /** A word in the picture of a failure. */
+  /** Adds a note to the diagram that a failure prints. */
   note(words: string): void {
     this.simulation.note(words)
   }

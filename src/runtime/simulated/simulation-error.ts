@@ -6,7 +6,7 @@ export interface SimulationErrorOptions {
   readonly cause: unknown
 }
 
-/** A run that failed, with all that is needed to see it again. */
+/** A failed run, with everything needed to replay it. */
 export class SimulationError extends Error {
   override readonly name = 'SimulationError'
   readonly seed: number

@@ -17,19 +17,19 @@ import { type EventKind, Trace } from './trace.ts'
 
 export interface SimulationOptions {
   readonly seed: number
-  /** No faults unless said. */
+  /** No faults by default. */
   readonly faults?: FaultPlan
-  /** How many of the last events a picture shows; 40 unless said. */
+  /** How many of the last events a failure's diagram shows (default 40). */
   readonly pictureEvents?: number
-  /** Says in a few words what a message holds. Called for pictures only. */
+  /** Describes a message in a few words. Called only when a diagram is drawn. */
   readonly describeMessage?: (message: Uint8Array) => string
-  /** How to see this failure again, for example a command. */
+  /** How to replay a failure, for example a command. */
   readonly replay?: string
 }
 
 /**
- * A world in one thread: processes, the network between them and their disks, on virtual time. Everything that happens
- * follows from the seed.
+ * A single-threaded simulation of processes, their network and their disks, on virtual time. The seed determines
+ * everything that happens.
  *
  * ```ts
  * const world = new Simulation({ seed: 1 })
@@ -68,12 +68,12 @@ export class Simulation {
     this.#trace = new Trace(options.pictureEvents ?? 40)
   }
 
-  /** What may go wrong now. */
+  /** The faults that may be injected now. */
   get faults(): FaultPlan {
     return this.#faults
   }
 
-  /** From now on nothing goes wrong any more; what was lost stays lost, and slow links stay slow. */
+  /** Turns off all further faults. Lost data stays lost, and slow links stay slow. */
   calm(): void {
     this.#faults = noFaults()
   }
@@ -86,12 +86,14 @@ export class Simulation {
     return this.#nowUs
   }
 
-  /** Events that have happened. */
+  /** The number of events that have run. */
   get eventCount(): number {
     return this.#eventCount
   }
 
-  /** Disk faults that struck: stalls, failed syncs, damage, and crashes that lost or tore what was not synced. */
+  /**
+   * The number of injected disk faults: stalls, failed syncs, corruption, and crashes that lost or tore unsynced data.
+   */
   get diskFaultCount(): number {
     return this.#diskFaultCount
   }
@@ -118,29 +120,32 @@ export class Simulation {
     return this.#members.get(nodeId)
   }
 
-  /** Calls `run` at that time, whatever happens to processes. */
+  /** Calls `run` after the delay, regardless of process crashes and pauses. */
   after(delayMs: number, run: () => void): SimulationEvent {
     return this.schedule('world', undefined, Math.ceil(delayMs * 1_000), run)
   }
 
-  /** Called after every event: the place for invariants. What it throws ends the simulation. */
+  /** Runs `check` after every event, to verify invariants. If it throws, the simulation fails. */
   afterEvent(check: () => void): void {
     this.#afterEvent = check
   }
 
-  /** Called when a process ended itself. */
+  /** Sets the handler that is called when a process aborts. */
   onAbort(handler: (process: SimulatedProcess, reason: Error) => void): void {
     this.#onAbort = handler
   }
 
-  /** Lets the plan's crashes, pauses, cuts and jumps loose until then; afterwards everything is mended and running. */
+  /**
+   * Starts the nemesis, which injects the plan's crashes, pauses, partitions and clock jumps until `untilMs`, and then
+   * heals everything.
+   */
   unleash(options: NemesisOptions): Nemesis {
     assert(this.#nemesis === undefined, 'the nemesis is unleashed once')
     this.#nemesis = new Nemesis(this, this.random.fork('nemesis'), options)
     return this.#nemesis
   }
 
-  /** Puts a word of the caller into the picture and the trace. */
+  /** Adds a note to the trace and its diagram. */
   note(words: string, process?: SimulatedProcess): void {
     const bytes = utf8(words)
     this.#trace.record(this.#nowUs, 'note', process?.number ?? -1, -1, bytes.length, checksum(bytes), words)
@@ -148,14 +153,14 @@ export class Simulation {
 
   // Running.
 
-  /** Runs up to this time, in one go. */
+  /** Runs synchronously up to this virtual time. */
   run(options: { readonly untilMs: number }): void {
     const untilUs = options.untilMs * 1_000
     while (this.#queue.nextTimeUs <= untilUs) this.#step()
     if (untilUs > this.#nowUs) this.#nowUs = untilUs
   }
 
-  /** Runs until the condition holds after some event, at most so long; answers whether it does. */
+  /** Runs until the condition holds after an event, for at most `withinMs`. Returns whether it holds. */
   runUntil(condition: () => boolean, options: { readonly withinMs: number }): boolean {
     const untilUs = this.#nowUs + options.withinMs * 1_000
     while (!condition()) {
@@ -169,8 +174,8 @@ export class Simulation {
   }
 
   /**
-   * As `runUntil`, and after each event of a process that uses promises waits until all of them have settled what they
-   * can: code behind an `await` runs at the time of the event that it awaited.
+   * Like `runUntil`, but drains the microtask queue after each event of a process that uses promises. Code after an
+   * `await` thus runs at the virtual time of the awaited event.
    */
   async runAwaiting(
     condition: () => boolean,
@@ -192,7 +197,7 @@ export class Simulation {
     return held
   }
 
-  /** Runs the next event; answers whether promises may have to settle after it. */
+  /** Runs the next event. Returns whether promises may need to settle afterwards. */
   #step(): boolean {
     const event = this.#queue.pop()
     if (event === undefined) return false
@@ -207,7 +212,8 @@ export class Simulation {
     }
     this.#eventCount++
     const { kind } = event
-    // Here and not by the event itself: these are most of all, and a function around each would cost more than the record.
+    // Recorded here instead of by the event: these are the most frequent events, and a wrapper for each would cost more
+    // than the record.
     if (kind === 'timer' || kind === 'soon') this.record(kind, incarnation!.process.number)
     try {
       event.run()
@@ -218,7 +224,7 @@ export class Simulation {
     return incarnation === undefined || incarnation.process.usesPromises
   }
 
-  // For the parts of the world.
+  // The methods below serve the simulation's clocks, disks and network.
 
   schedule(
     kind: EventKind,
@@ -231,7 +237,7 @@ export class Simulation {
     return event
   }
 
-  /** An event that was held back happens now. */
+  /** Queues a deferred event for the current time. */
   reschedule(event: SimulationEvent): void {
     event.timeUs = this.#nowUs
     event.sequence = this.#sequence++
@@ -259,7 +265,7 @@ export class Simulation {
     this.#diskFaultCount++
   }
 
-  /** Whether a fault may damage this process's disk, when so many may be damaged in all. */
+  /** Whether a fault may damage this process's disk, given that at most `processesMax` disks may be damaged. */
   mayDamage(process: SimulatedProcess, processesMax: number): boolean {
     if (this.#damaged.has(process)) return true
     if (this.#damaged.size >= processesMax) return false
@@ -267,7 +273,7 @@ export class Simulation {
     return true
   }
 
-  // When something went wrong.
+  // Failure reporting.
 
   /** The last events as text, a column for each process. */
   picture(): string {

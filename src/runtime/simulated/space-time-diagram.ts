@@ -5,8 +5,8 @@ const COLUMN = 4
 const LEGEND_WIDTH_MAX = 90
 
 /**
- * Time goes down, each process is a column: `●` where something happened, an arrow from the sender of a message. Above
- * the last events stand the crashes, pauses and cuts that came before them.
+ * Draws a space-time diagram. Time runs down, and each process is a column: `●` marks an event, and an arrow comes from
+ * the sender of a message. Earlier crashes, pauses and partitions are listed above the last events.
  *
  * ```
  *      time ms  0   1   2
@@ -31,7 +31,7 @@ export function drawSpaceTimeDiagram(
   return [...legend(columns, processes), `${'time ms'.padStart(12)}  ${head}`.trimEnd(), ...rows].join('\n')
 }
 
-/** Processes to which nothing happened take no room. */
+/** Processes without events get no column. */
 function shownColumns(events: readonly TracedEvent[], processes: readonly ProcessIdentity[]): number[] {
   const seen = new Set(events.flatMap(({ process, from }) => [process, from]))
   return processes.map((_, number) => number).filter((number) => seen.has(number))

@@ -1,4 +1,4 @@
-/** What an event was, as the trace and the picture know it. The first ones are the frequent ones. */
+/** The kinds of events in the trace, the frequent ones first. */
 const eventKinds = [
   'timer',
   'soon',
@@ -20,21 +20,21 @@ const FIRST_MILESTONE = eventKinds.indexOf('start')
 export interface TracedEvent {
   readonly timeUs: number
   readonly kind: EventKind
-  /** The number of the process that it happened to, -1 for the world. */
+  /** The number of the process in which it ran, or -1 for the simulation itself. */
   readonly process: number
   /** The process that a message came from, -1 for none. */
   readonly from: number
   readonly sizeBytes: number
-  /** What is needed to describe it, looked at only when a picture is drawn. */
+  /** Data for describing the event, read only when a diagram is drawn. */
   readonly detail: unknown
 }
 
-/** Rare events that explain what comes long after them; so many of the last are kept for the picture. */
+/** How many milestones are kept for the diagram. They are rare events that explain much later behaviour. */
 const MILESTONES_MAX = 24
 
 /**
- * A running hash of all that happened, and the last events for a picture. The hash is cheap, not cryptographic: two
- * lanes of multiply and rotate. Details are references; they become text only when something failed.
+ * A running hash of all events, and the most recent events for a diagram. The hash is cheap, not cryptographic: two
+ * lanes of multiply and rotate. Details are kept as references, and formatted only after a failure.
  */
 export class Trace {
   readonly #capacity: number
@@ -59,7 +59,7 @@ export class Trace {
     this.#details = new Array(capacity).fill(undefined)
   }
 
-  /** Events so far. */
+  /** The number of events so far. */
   get count(): number {
     return this.#count
   }
@@ -80,7 +80,7 @@ export class Trace {
     detail: unknown,
   ): void {
     const number = eventKinds.indexOf(kind)
-    // The end of a turn tells a reader nothing that the messages before and after it do not.
+    // `soon` events add nothing to the diagram that the surrounding messages do not show.
     if (kind !== 'soon') this.#keep(timeUs, number, process, from, sizeBytes, detail)
     if (number >= FIRST_MILESTONE) {
       this.#milestones.push({ timeUs, kind, process, from, sizeBytes, detail })
@@ -114,7 +114,7 @@ export class Trace {
     this.#right = (((b << 17) | (b >>> 15)) + a) | 0
   }
 
-  /** The last milestones that `last` does not hold any more, oldest first. */
+  /** The recent milestones that are no longer in `last`, oldest first. */
   milestones(): readonly TracedEvent[] {
     const oldest = this.last()[0]
     return oldest === undefined ? [] : this.#milestones.filter(({ timeUs }) => timeUs < oldest.timeUs)

@@ -11,7 +11,7 @@ export interface DiskCase {
 const isMissing = (error: unknown): boolean =>
   error instanceof DiskError && error.reason === 'missing' && error.message.includes(error.path)
 
-/** What every disk does, the real one and the simulated one. */
+/** Conformance cases for the real and the simulated disk. */
 export const diskCases: readonly DiskCase[] = [
   {
     name: 'reads back what was written, with zeros in the gap before it',

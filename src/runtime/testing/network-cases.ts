@@ -10,13 +10,13 @@ export interface NetworkUnderTest {
   readonly client: Network
   /** What `connect` takes to reach node 1. */
   readonly addressOfOne: string
-  /** Where nobody is. */
+  /** An address at which nothing listens. */
   readonly addressOfNobody: string
-  /** Waits until it holds. */
+  /** Waits until the condition holds. */
   until(condition: () => boolean): Promise<void>
-  /** Ends node 1 without a word. */
+  /** Stops node 1 abruptly. */
   stopOne(): Promise<void> | void
-  /** Starts node 1 again; answers its network. */
+  /** Restarts node 1, and returns its network. */
   startOne(): Promise<Network> | Network
 }
 
@@ -39,7 +39,7 @@ function receivedBy(network: Network): Received[] {
 const ONE = endpoint(1)
 const TWO = endpoint(2)
 
-/** What every network does, the real one and the simulated one. */
+/** Conformance cases for the real and the simulated network. */
 export const networkCases: readonly NetworkCase[] = [
   {
     name: 'carries messages between members, whole, of every size',

@@ -1,6 +1,6 @@
 import type { Disk, DiskCallback, DiskFile } from '../disk.ts'
 
-/** One callback as a promise: tests read better so. */
+/** Wraps a callback-style request in a promise. */
 export function promised<Value = void>(ask: (done: DiskCallback<Value>) => void): Promise<Value> {
   return new Promise((resolve, reject) => {
     ask((error, value) => (error === undefined ? resolve(value) : reject(error)))

@@ -8,7 +8,7 @@ import { Simulation } from '../simulated/simulation.ts'
 
 type PartialPlan = { readonly [Part in keyof FaultPlan]?: Partial<FaultPlan[Part]> }
 
-/** No faults but these. */
+/** A fault plan with only these faults. */
 export function onlyFaults(faults: PartialPlan): FaultPlan {
   const calm = noFaults()
   return {
@@ -25,7 +25,7 @@ export interface Heard {
   readonly atMs: number
 }
 
-/** A running member that keeps what it hears. */
+/** A running member that records the messages it receives. */
 export interface Listener {
   readonly process: SimulatedProcess
   readonly runtime: Runtime
@@ -43,7 +43,7 @@ export function listener(world: Simulation, nodeId: number): Listener {
   return { process, runtime: runtime!, heard }
 }
 
-/** Five nodes that write to their disks, tell each other and live through everything: five minutes in one of chaos. */
+/** Five nodes that write to their disks and exchange messages under all kinds of faults. */
 export function busyWorld(seed: number): Simulation {
   const faults = swarmFaults(new SeededRandom(seed).fork('faults'), {
     damagedProcessesMax: 2,

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type Context, type ContextManager, ROOT_CONTEXT } from '@opentelemetry/api'
 
-/** Follows the active span through awaits and callbacks. It binds functions, but no emitters. */
+/** Propagates the active span across awaits and callbacks. It binds functions, but not event emitters. */
 export function activeContext(): ContextManager {
   const storage = new AsyncLocalStorage<Context>()
   return {

@@ -1,6 +1,7 @@
 import type { Attributes } from '@opentelemetry/api'
 
-// OTLP's JSON is written as text: a tree of objects for `JSON.stringify` costs more than the span did.
+// OTLP JSON is built by string concatenation, because a tree of objects for `JSON.stringify` would cost more than the
+// span.
 
 /** The limit for the attributes, the events and the links of a span, and for the items of a list. */
 export const COUNT_MAX = 128
@@ -11,7 +12,7 @@ export const stringJson = (text: string): string => JSON.stringify(String(text).
 /** Nanoseconds do not fit a number, so the last three digits are zeros. */
 export const timeJson = (ms: number): string => `"${Math.round(ms * 1_000)}000"`
 
-/** Leaves out values other than texts, numbers, booleans and lists of them. */
+/** Omits values other than strings, numbers, booleans and arrays of them. */
 export function attributesJson(attributes: Attributes = {}): string {
   let json = ''
   let count = 0

@@ -139,7 +139,7 @@ export class RecordedSpan implements Span {
     const { host } = this.scope
     if (time === undefined) return host.nowMs()
     if (Array.isArray(time)) return time[0] * 1e3 + time[1] / 1e6
-    // The API takes a number since 1970, or since the process began.
+    // The API accepts milliseconds since the Unix epoch, or since the process started.
     const agoMs = host.monotonicMs() - Number(time)
     return agoMs >= 0 ? host.nowMs() - agoMs : Number(time)
   }

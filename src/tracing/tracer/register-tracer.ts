@@ -14,13 +14,13 @@ import { RecordedSpan, type Scope } from './recorded-span.ts'
 import { SpanBatches } from './span-batches.ts'
 import type { TracingHost } from './tracing-host.ts'
 
-/** Disposing of it ends tracing, and sends the spans that wait. */
+/** Disposing of it stops tracing, and sends the buffered spans. */
 export interface TraceSender extends AsyncDisposable {
-  /** Spans that found no room to wait, that the collector refused, or that were not sent when tracing ended. */
+  /** Spans that overflowed the buffer, were rejected by the collector, or were unsent when tracing stopped. */
   readonly droppedSpans: number
 }
 
-/** Makes our tracer that of the process. Throws `invalid` when the process has one. */
+/** Registers Dure's tracer as the global one. Throws `invalid` if the process already has one. */
 export function registerTracer(host: TracingHost, service: string): TraceSender {
   const batches = new SpanBatches(host, service)
   const tracers = new Map<string, Tracer>()
@@ -34,7 +34,7 @@ export function registerTracer(host: TracingHost, service: string): TraceSender 
   if (!trace.setGlobalTracerProvider(provider)) {
     throw new DureError(
       'invalid',
-      'asked to send traces, but this process has a tracer already: call sendTraces once, and not beside an SDK of OpenTelemetry',
+      'cannot send traces, because this process has a tracer already: call sendTraces once, and not together with an OpenTelemetry SDK',
     )
   }
   const ownsContext = context.setGlobalContextManager(activeContext())

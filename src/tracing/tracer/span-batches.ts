@@ -3,17 +3,17 @@ import type { RecordedSpan } from './recorded-span.ts'
 import type { TracingHost } from './tracing-host.ts'
 
 const BATCH_SPANS = 512
-/** A node takes 8 MiB, and a character needs up to three bytes. */
+/** A node accepts 8 MiB, and a character needs up to three bytes. */
 const BATCH_CHARACTERS = 1 << 20
 const WAITING_MAX = 10_000
 /** A request keeps the process alive. Without a pause after one that timed out, the process might never end. */
 const PAUSE_MS = 500
-/** OTLP allows another try after these statuses. */
+/** OTLP allows a retry after these statuses. */
 const RETRYABLE = [429, 502, 503, 504]
 
 type EndedSpan = Pick<RecordedSpan, 'scope' | 'json'>
 
-/** Sends ended spans, one request at a time. While the collector is away, they wait up to a limit. */
+/** Exports ended spans, one request at a time. While the collector is unreachable, they are buffered up to a limit. */
 export class SpanBatches {
   readonly #host: TracingHost
   readonly #service: string
@@ -44,7 +44,10 @@ export class SpanBatches {
     if (this.#flushes === 0 && this.#host.monotonicMs() >= this.#pausesUntilMs) void this.flush()
   }
 
-  /** Tries once to send the spans that have ended so far. It gives up when a request fails, also one of an earlier flush, and never rejects. */
+  /**
+   * Makes one attempt to send the spans that have ended so far. It stops when a request fails, even one of an earlier
+   * flush, and never rejects.
+   */
   flush(): Promise<void> {
     this.#flushes++
     const failedBefore = this.#failedAttempts
@@ -64,14 +67,14 @@ export class SpanBatches {
     return this.#sending
   }
 
-  /** After a last try, the spans that still wait and those that end later count as dropped. */
+  /** After a final flush, the remaining spans and those that end later count as dropped. */
   async close(): Promise<void> {
     this.#isClosed = true
     await this.flush()
     this.dropped += this.#waiting.splice(0).length
   }
 
-  /** Resolves to the number of spans that need no further try. */
+  /** Resolves to the number of spans that need no retry. */
   async #sendBatch(): Promise<number | undefined> {
     const scopes = new Map<string, string[]>()
     let [count, characters] = [0, 0]
@@ -99,7 +102,10 @@ export class SpanBatches {
   }
 }
 
-/** The text of a span is cut to the limits, but its attributes may be of any size. */
+/**
+ * Serializes a span early to bound its memory: the JSON is truncated to the limits, whereas the attributes may be of
+ * any size.
+ */
 function serializeSpan(span: RecordedSpan): EndedSpan {
   const json = span.json()
   return { scope: span.scope, json: () => json }

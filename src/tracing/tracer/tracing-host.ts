@@ -1,6 +1,6 @@
 /** What the tracer needs of its process. */
 export interface TracingHost {
-  /** Milliseconds since 1970, with fractions. */
+  /** Milliseconds since the Unix epoch, with fractions. */
   nowMs(): number
   /** The time since the process began. */
   monotonicMs(): number

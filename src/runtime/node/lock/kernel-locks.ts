@@ -2,10 +2,13 @@ import { getSystemErrorName } from 'node:util'
 import { DiskError } from '../../disk.ts'
 import { nativePackage } from '../native-package.ts'
 
-/** Locks that belong to an open file. They throw an error with the system's code, `EAGAIN` when another process holds it. */
+/**
+ * Locks owned by an open file. They throw an error with the system's code, which is `EAGAIN` if another process holds
+ * the lock.
+ */
 export interface KernelLocks {
   lockDirectory(descriptor: number): void
-  /** Also keeps out those who lock the file by `fcntl`, as SQLite does. */
+  /** Also excludes processes that lock the file with `fcntl`, as SQLite does. */
   lockFile(descriptor: number): void
 }
 
@@ -42,7 +45,7 @@ export interface SystemCalls {
 
 export function kernelLocks(platform: NodeJS.Platform, { flock, fcntl }: SystemCalls): KernelLocks {
   const lockWhole = (descriptor: number): void => flock(descriptor, LOCK_EX | LOCK_NB)
-  // On the BSDs and macOS the locks of `flock` and `fcntl` keep each other out; on Linux they do not know of each other.
+  // On the BSDs and macOS, `flock` and `fcntl` locks exclude each other; on Linux they are independent.
   if (platform !== 'linux') return { lockDirectory: lockWhole, lockFile: lockWhole }
   return {
     lockDirectory: lockWhole,
@@ -51,14 +54,18 @@ export function kernelLocks(platform: NodeJS.Platform, { flock, fcntl }: SystemC
         fcntl(descriptor, F_OFD_SETLK, wholeFile())
       } catch (error) {
         if ((error as NodeJS.ErrnoException).code !== 'EINVAL') throw error
-        // gVisor has only the locks that belong to a process. The directory's own lock lasts longer than this one may.
+        // gVisor supports only process-owned locks. Such a lock can be lost early, but the lock on the directory still
+        // holds.
         fcntl(descriptor, F_SETLK, wholeFile())
       }
     },
   }
 }
 
-/** A `struct flock` for writing, from 0 to the end: all its other fields are 0, wherever they are on this machine. */
+/**
+ * A `struct flock` for a write lock on the whole file. All other fields are 0, so their platform-specific layout does
+ * not matter.
+ */
 function wholeFile(): Int16Array {
   const range = new Int16Array(16)
   range[0] = F_WRLCK

@@ -8,13 +8,14 @@ import { inUse } from './in-use.ts'
 const SQLITE_BUSY = 5
 
 /**
- * Locks the file `lock` by an exclusive SQLite transaction that writes nothing. On Windows such a lock belongs to the open
- * file, not to the process, and the file can be neither removed nor replaced meanwhile. Returns what gives it up.
+ * Locks the file `lock` with an exclusive SQLite transaction that writes nothing. On Windows such a lock belongs to the
+ * open file instead of the process, and the file cannot be removed or replaced meanwhile. Returns a function that
+ * releases it.
  */
 export async function lockOnWindows(directory: string): Promise<() => void> {
   const path = join(directory, 'lock')
   try {
-    // SQLite opens a read-only file, too, and its lock then keeps nobody out.
+    // Check for write access first: SQLite would also open a read-only file, and its lock would then exclude no one.
     closeSync(openSync(path, 'a'))
   } catch (error) {
     throw diskError('lock', path, error as NodeJS.ErrnoException)
@@ -36,7 +37,7 @@ export async function lockOnWindows(directory: string): Promise<() => void> {
 async function loadSqlite(path: string): Promise<typeof import('node:sqlite')> {
   const { emitWarning } = process
   try {
-    // Some versions of Node warn that its SQLite is experimental. Only its locks are used, and they are not.
+    // Some Node versions warn that `node:sqlite` is experimental. Only SQLite's locking is used, which is stable.
     process.emitWarning = ((...args: Parameters<typeof emitWarning>) => {
       if (!String(args[0]).startsWith('SQLite is an experimental')) emitWarning.apply(process, args)
     }) as typeof emitWarning
