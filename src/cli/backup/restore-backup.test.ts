@@ -137,7 +137,7 @@ describe('nothing is left of a restore that is refused', () => {
 
 test('on what a crash left half done nobody starts, and no restore builds', async () => {
   mkdirSync(join(into, UNFINISHED_RESTORE), { recursive: true })
-  const unfinished = /did not come to its end: remove that directory and restore again/
+  const unfinished = /did not finish: remove that directory and restore again/
   expect((await refusal()).message).toMatch(unfinished)
   expect(() => readClusterFile(into)).toThrow(unfinished)
   await expect(openDirectory(into)).rejects.toThrow(unfinished)

@@ -3,11 +3,14 @@ import { readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** A path of a socket has 104 bytes on macOS and 108 on Linux, with the zero that ends it. */
+/** A socket path is limited to 104 bytes on macOS and 108 on Linux, including the terminating zero. */
 const SOCKET_PATH_BYTES_MAX = 103
 const RECORD = 'control.path'
 
-/** Where a supervisor of this directory listens; it must exist. A directory too deep for a socket gets one elsewhere. */
+/**
+ * The address at which this directory's supervisor listens. The directory must exist. If its path is too long for a
+ * socket, the socket is placed elsewhere.
+ */
 export function chooseControlAddress(
   directory: string,
   platform: NodeJS.Platform = process.platform,
@@ -19,7 +22,7 @@ export function chooseControlAddress(
   return Buffer.byteLength(inside) <= SOCKET_PATH_BYTES_MAX ? inside : join(tmpdir(), `${name}.sock`)
 }
 
-/** Tells the command line where to look: a temporary directory may differ between two terminals. */
+/** Records the address for the CLI, because the temporary directory may differ between terminals. */
 export function recordControlAddress(directory: string, address: string): void {
   writeFileSync(join(directory, RECORD), `${address}\n`)
 }
@@ -28,7 +31,7 @@ export function forgetControlAddress(directory: string): void {
   rmSync(join(directory, RECORD), { force: true })
 }
 
-/** Undefined when no supervisor recorded one. */
+/** Undefined if no supervisor has recorded an address. */
 export function findControlAddress(directory: string): string | undefined {
   try {
     return readFileSync(join(directory, RECORD), 'utf8').trim()

@@ -7,7 +7,7 @@ import { type ControlRequest, controlResponse, type ProcessInfo } from './contro
 /** Starting a node replays its log. */
 const RESPONSE_TIMEOUT_MS = 60_000
 
-/** Asks the supervisor of a directory. Errors: `unavailable` when none runs there. */
+/** Sends a request to the supervisor of a directory. Errors: `unavailable` if none is running. */
 export async function askSupervisor(directory: string, request: ControlRequest): Promise<ProcessInfo[]> {
   const address = findControlAddress(directory)
   if (address === undefined) throw nobody(directory)

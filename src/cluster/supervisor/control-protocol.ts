@@ -1,8 +1,9 @@
 import * as z from 'zod'
 
 /**
- * What the command line asks of a supervisor: one line of JSON, answered by one line. `restart` stops a node in good order
- * and starts it; `stop` ends the whole cluster so; `add` and `remove` follow what the cluster has agreed on.
+ * A request from the CLI to a supervisor: one line of JSON, answered by one line. `restart` stops a node gracefully and
+ * starts it, and `stop` stops the whole cluster gracefully. `add` and `remove` follow a membership change that the
+ * cluster has committed.
  */
 export const controlRequest = z.discriminatedUnion('command', [
   z.object({
@@ -21,9 +22,9 @@ const processInfo = z.object({
   node: z.int(),
   state: z.enum(processStates),
   pid: z.int().nullable(),
-  /** How it ended, for a node that is dead. */
+  /** For a dead node: how its process ended. */
   ending: z.string().nullable(),
-  /** What it said last, when it could not go on. */
+  /** The fatal error that the node reported, if any. */
   reason: z.string().nullable().default(null),
 })
 export type ProcessInfo = z.output<typeof processInfo>
@@ -34,5 +35,5 @@ export const controlResponse = z.union([
 ])
 export type ControlResponse = z.output<typeof controlResponse>
 
-/** Requests are small; who sends more speaks something else. */
+/** Requests are small, so a larger one is not this protocol. */
 export const REQUEST_BYTES_MAX = 4_096

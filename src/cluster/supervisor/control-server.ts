@@ -9,8 +9,7 @@ import {
 } from './control-protocol.ts'
 
 /**
- * Listens for the command line. The directory is locked by then, so a socket that lies there is what a supervisor left that
- * died.
+ * Listens for the CLI. The directory is already locked, so an existing socket is a leftover of a crashed supervisor.
  */
 export async function listenForControl(
   address: string,
@@ -26,7 +25,7 @@ export async function listenForControl(
         }),
       )
     })
-    // The socket is for its owner alone, from its first moment.
+    // The umask restricts the socket to its owner from the moment it is created.
     const before = process.umask(0o077)
     server.listen(address, resolve)
     process.umask(before)
@@ -37,7 +36,7 @@ export async function listenForControl(
 function serve(socket: Socket, handle: (request: ControlRequest) => Promise<ControlResponse>): void {
   let received = ''
   socket.setEncoding('utf8')
-  // Whoever asked and went away hears nothing; that harms nobody.
+  // A client that disconnects early just misses its response.
   socket.on('error', () => socket.destroy())
   socket.on('data', (text: string) => {
     received += text

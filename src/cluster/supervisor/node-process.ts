@@ -8,17 +8,17 @@ import type { ProcessInfo, ProcessState } from './control-protocol.ts'
 export interface NodeCommand {
   readonly file: string
   readonly args: readonly string[]
-  /** The environment of this process unless said. */
+  /** Defaults to the environment of this process. */
   readonly env?: NodeJS.ProcessEnv
 }
 
 export interface NodeProcessOptions {
   readonly node: number
-  /** What runs the node, as it stands when it is started. */
+  /** Returns the command that runs the node. Called on every start. */
   readonly command: () => NodeCommand
-  /** Its log; what it says goes to the end of it. */
+  /** The log file to which the node's output is appended. */
   readonly logPath: string
-  /** It ended, and nobody had asked for it. */
+  /** Called when the process exits unexpectedly. */
   readonly onDeath: (ending: string, reason: string | null) => void
 }
 
@@ -26,8 +26,8 @@ export interface NodeProcessOptions {
 const READY_TIMEOUT_MS = 60_000
 
 /**
- * One node as a child process. It runs in a process group of its own, so that Ctrl-C in the terminal reaches the supervisor alone;
- * its stdin is a pipe that ends with the supervisor, however that ends, and the node with it.
+ * One node as a child process. It has its own process group, so that Ctrl-C in the terminal reaches only the
+ * supervisor. Its stdin is a pipe that closes when the supervisor exits for any reason, which makes the node exit too.
  */
 export class NodeProcess {
   readonly node: number
@@ -54,7 +54,7 @@ export class NodeProcess {
     }
   }
 
-  /** Resolves once the node serves. Errors: `unavailable`, with the node's own words. */
+  /** Resolves once the node is serving. Errors: `unavailable`, with the node's own message. */
   async start(): Promise<void> {
     this.#require('start', 'dead')
     const { command, logPath } = this.#options
@@ -72,10 +72,10 @@ export class NodeProcess {
     this.#state = 'starting'
     this.#ending = null
     this.#reason = null
-    // A write to a node that died is answered by its end, not by this.
+    // A write to a dead node is reported through its exit, so this error is ignored.
     child.stdin!.on('error', () => {})
     this.#exited = new Promise((resolve) => {
-      // All it said has been read by then.
+      // By `close`, all of its output has been read.
       child.once('close', (code, signal) => {
         if (this.#child === child) this.#ended(code, signal, resolve)
       })
@@ -84,7 +84,7 @@ export class NodeProcess {
     await this.#whenReady(child)
   }
 
-  /** Errors: `unavailable`, when it ends within this time: what stopped it the last time may be there still. */
+  /** Throws `unavailable` if the node exits within this time. The cause of its last failure may still be present. */
   async requireToStay(timeMs: number): Promise<void> {
     let timer: NodeJS.Timeout | undefined
     const stays = new Promise<void>((resolve) => {
@@ -96,7 +96,7 @@ export class NodeProcess {
       throw this.#unready(`served, and died at once: ${this.#reason ?? this.#ending}`)
   }
 
-  /** Ends it at once, as a power cut would. */
+  /** Kills the process immediately, with SIGKILL. */
   async kill(): Promise<void> {
     this.#require('kill', 'starting', 'running', 'paused', 'stopping')
     this.#state = 'stopping'
@@ -104,7 +104,7 @@ export class NodeProcess {
     await this.#exited
   }
 
-  /** It keeps its memory and its connections, and does nothing. */
+  /** Suspends the process. It keeps its memory and connections. */
   pause(): void {
     this.#require('pause', 'running')
     this.#signal('SIGSTOP')
@@ -117,7 +117,7 @@ export class NodeProcess {
     this.#state = 'running'
   }
 
-  /** Lets it hand leadership over and close its files; kills it after `timeoutMs`. */
+  /** Lets the node transfer leadership and close its files, and kills it after `timeoutMs`. */
   async stop(timeoutMs: number): Promise<void> {
     if (this.#state === 'dead') return
     if (this.#state === 'paused') this.resume()
@@ -158,7 +158,7 @@ export class NodeProcess {
       lines.on('line', (line) => {
         const { event, message } = parseEvent(line)
         if (event === 'failed') this.#reason = message ?? null
-        // It ends by itself, as it should.
+        // A removed node exits on its own, which is not a failure.
         if (event === 'removed' && this.#state === 'running') this.#state = 'stopping'
         if (event !== 'ready' || this.#state !== 'starting') return
         clearTimeout(timer)

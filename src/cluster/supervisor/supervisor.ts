@@ -6,33 +6,36 @@ import { listenForControl } from './control-server.ts'
 import { type NodeCommand, NodeProcess } from './node-process.ts'
 
 export interface SupervisorOptions {
-  /** Locked by the caller, and in existence. */
+  /** Must exist, and be locked by the caller. */
   readonly directory: string
   readonly nodes: readonly number[]
   readonly command: (node: number) => NodeCommand
   readonly logPath: (node: number) => string
   readonly onEvent: (event: SupervisorEvent) => void
-  /** Before a node that came is started, and after one that went has ended. */
+  /** Called before an added node is started, and after a removed node has exited. */
   readonly onMembers?: (nodes: readonly number[]) => void
 }
 
 export type SupervisorEvent =
   | { readonly event: 'ready' | 'killed' | 'paused' | 'resumed' | 'removed'; readonly node: number }
-  /** By itself, or by somebody else's hand. */
+  /** The process exited on its own, or was killed by something other than the supervisor. */
   | { readonly event: 'died'; readonly node: number; readonly ending: string; readonly reason?: string }
 
-/** How long a node may take to hand over and close its files. */
+/** How long a node may take to transfer leadership and close its files. */
 const STOP_TIMEOUT_MS = 10_000
-/** A node that lacks disk space notices when the others send it what it missed. */
+/** How long a restarted node must stay up. One that lacks disk space fails only when its peers send what it missed. */
 const STAY_MS = 500
 
-/** The processes of a local cluster. Restarts nothing by itself: a node that died is for a person to look at. */
+/**
+ * Runs the processes of a local cluster. It never restarts a node automatically, because a dead node needs an
+ * operator's attention.
+ */
 export class Supervisor {
   readonly #options: SupervisorOptions
   readonly #processes: Map<number, NodeProcess>
   #control: Server | undefined
   #isStopping = false
-  /** Settles when somebody else has stopped the cluster: `dure down`. */
+  /** Resolves when `dure down` has stopped the cluster. */
   readonly stoppedByCommand: Promise<void>
   #notifyStopped: () => void = () => {}
 
@@ -59,7 +62,7 @@ export class Supervisor {
     return [...this.#processes.values()].map(({ info }) => info)
   }
 
-  /** Starts all nodes and listens to the command line. When one cannot start, none is left running. */
+  /** Starts all nodes and listens for the CLI. If one cannot start, none is left running. */
   async start(): Promise<void> {
     const { directory } = this.#options
     const address = chooseControlAddress(directory)
@@ -72,14 +75,14 @@ export class Supervisor {
     throw failed.reason
   }
 
-  /** Ends all nodes in good order. */
+  /** Stops all nodes gracefully. */
   async stop(): Promise<void> {
     this.#isStopping = true
     await Promise.all([...this.#processes.values()].map((node) => node.stop(STOP_TIMEOUT_MS)))
     this.#closeControl()
   }
 
-  /** Ends all nodes at once. */
+  /** Kills all nodes immediately. */
   async kill(): Promise<void> {
     this.#isStopping = true
     const alive = [...this.#processes.values()].filter(({ info }) => info.state !== 'dead')
@@ -92,7 +95,7 @@ export class Supervisor {
     this.#options.onEvent({ event: 'ready', node: node.node })
   }
 
-  /** What `control-protocol.ts` knows. Errors: `invalid` and `unavailable`, in the words of the node. */
+  /** Handles a request of `control-protocol.ts`. Errors: `invalid` and `unavailable`, with the node's message. */
   async control(request: ControlRequest): Promise<ControlResponse> {
     if (request.command === 'nodes') return { ok: true, nodes: this.nodes }
     if (request.command === 'stop') {
@@ -102,7 +105,7 @@ export class Supervisor {
     }
     if (request.command === 'add') return { ok: true, nodes: [await this.#add(request.node)] }
     const node = this.#processes.get(request.node)
-    // Asked for again, it is as it should be.
+    // `remove` is idempotent.
     if (node === undefined && request.command === 'remove') return { ok: true, nodes: [] }
     if (node === undefined) {
       const known = [...this.#processes.keys()].join(', ')

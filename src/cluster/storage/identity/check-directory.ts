@@ -9,13 +9,13 @@ export interface DirectoryClaim {
   readonly found: FoundIdentity
   readonly hasLog: boolean
   readonly hasTables: boolean
-  /** Whether an empty directory may be made into this node's: true once in a node's life. */
+  /** Whether an empty directory may be initialized for this node. True only on a node's first start. */
   readonly initialize: boolean
 }
 
 export type DirectoryVerdict =
   | { readonly verdict: 'use' }
-  /** As `use`, once the identity is written anew: a version that does not know what we write must not start on it. */
+  /** Like `use`, after rewriting the identity, so that a release which cannot read our data refuses to start on it. */
   | { readonly verdict: 'upgrade'; readonly identity: Identity }
   /** Write the identity, then use it. */
   | { readonly verdict: 'create' }
@@ -28,10 +28,10 @@ export type DirectoryVerdict =
  * | --- | --- | --- | --- |
  * | ours | a log, or nothing yet | any | use |
  * | ours, of an older format | a log, or nothing yet | any | upgrade |
- * | ours | tables, no log | any | refuse, `forgotten`: tables are made after the log, so it had one, with a vote |
+ * | ours | tables, no log | any | refuse, `forgotten`: tables are created after the log, so a log with a vote was lost |
  * | none | nothing | yes | create |
  * | none | nothing | no | refuse, `forgotten`: it had data once, and a vote |
- * | none | log or tables | any | refuse: whose data it is cannot be told |
+ * | none | log or tables | any | refuse: the owner of the data is unknown |
  * | another node's or cluster's | any | any | refuse |
  * | newer, damaged | any | any | refuse |
  */

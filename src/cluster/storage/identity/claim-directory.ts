@@ -14,14 +14,14 @@ export interface ClaimOptions {
   readonly disk: Disk
   readonly clusterId: string
   readonly nodeId: NodeId
-  /** Whether an empty directory may be made into this node's: true once in a node's life. */
+  /** Whether an empty directory may be initialized for this node. True only on a node's first start. */
   readonly initialize: boolean
 }
 
 const LOG = 'log'
 const TABLES = 'tables'
 /**
- * Locks a node's data directory and makes sure that it is this node's.
+ * Locks a node's data directory and verifies that it belongs to this node.
  *
  * ```ts
  * claimDirectory({ disk, clusterId, nodeId, initialize: false }, (error) => (error ? refuse(error) : openLog(…)))
@@ -66,7 +66,8 @@ export function claimDirectory(
         case 'refuse':
           return done(judged.error)
         case 'use':
-          // It may have been read from memory, after a process was killed between renaming it and syncing that.
+          // The name may exist only in the page cache, if a process was killed between the rename and the directory
+          // sync.
           return disk.syncDirectory('.', (error) => {
             if (error !== undefined) return failed(error)
             done(undefined, found.kind === 'valid' ? found.identity : undefined)

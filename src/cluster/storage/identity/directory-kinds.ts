@@ -1,11 +1,11 @@
 // A directory belongs to a single process, to one node, or to a local cluster that `dure up` runs. It must never serve as two of these.
 
-/** The cluster id of a single process's directory begins with this. */
+/** The prefix of the cluster ID of a single process's directory. */
 export const EMBEDDED = 'embedded'
 
 export const isSingleProcessDirectory = (clusterId: string): boolean => clusterId.split('-')[0] === EMBEDDED
 
-/** Whether a directory with these entries is one of `dure up`. */
+/** Whether a directory with these entries belongs to `dure up`. */
 export const holdsLocalCluster = (names: readonly string[]): boolean =>
   names.includes('cluster.json') && names.some((name) => /^node-\d+$/.test(name))
 

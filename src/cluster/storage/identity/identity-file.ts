@@ -2,10 +2,10 @@ import type { Disk } from '../../../runtime/disk.ts'
 
 export const IDENTITY_NAME = 'identity'
 const TEMPORARY = 'identity.new'
-/** More than an identity has: a file that is longer is not one. */
+/** An upper bound: a longer file is not an identity. */
 const IDENTITY_BYTES_MAX = 4096
 
-/** Undefined when it is not there. */
+/** Yields undefined if the file does not exist. */
 export function readIdentity(
   disk: Disk,
   exists: boolean,
@@ -21,11 +21,11 @@ export function readIdentity(
   })
 }
 
-/** All of it or nothing survives a crash: written aside, synced, renamed, the name synced. */
+/** Replaces the file atomically: writes a temporary file, syncs it, renames it, and syncs the directory. */
 export function writeIdentity(disk: Disk, bytes: Uint8Array, done: (error: Error | undefined) => void): void {
   disk.open(TEMPORARY, { create: true }, (openError, file) => {
     if (openError !== undefined) return done(openError)
-    // A longer one may be left from an earlier attempt.
+    // An earlier attempt may have left a longer file.
     file.truncate(0, (truncateError) => {
       if (truncateError !== undefined) return done(truncateError)
       file.writeSynced(0, bytes, (writeError) => {

@@ -2,42 +2,45 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { checksum } from '../../../foundation/checksum.ts'
 import { type NodeId, nodeId } from '../../../foundation/ids.ts'
 
-/** Whose data directory it is. */
+/** The owner of a data directory. */
 export interface Identity {
   readonly clusterId: string
   readonly nodeId: NodeId
-  /** Clusters that its data came from, oldest first: a recovery without a majority gives what is left a new name. */
+  /**
+   * The clusters that its data came from, oldest first. Recovery from the loss of a majority gives the cluster a new
+   * ID.
+   */
   readonly formerClusterIds?: readonly string[] | undefined
 }
 
 /**
- * Of the directory, log and tables with it: it is told before they are opened. Who finds a larger one than its own starts
- * nothing.
+ * The format of the directory, including its log and tables. It is checked before they are opened, and a release that
+ * finds a higher format than it knows does not start.
  *
- * | format | what came with it |
+ * | format | introduced |
  * | --- | --- |
  * | 1 | sessions, commits, snapshots |
  * | 2 | leases, times to live, the change feed, members: commands and rows that format 1 does not know |
  * | 3 | rows of the change feed that refer to the log |
  * | 4 | protocol version 3 is in use (`cluster/wire/protocol-version.ts`) |
  * | 5 | protocol version 4 is in use |
- * | 6 | protocol version 5 is in use; the log and the tables may hold copies of keyspaces without a leader |
+ * | 6 | protocol version 5 is in use; the log and the tables may hold replicas of leaderless keyspaces |
  * | 7 | protocol version 6 is in use; the log and the tables may hold partitions |
  * | 8 | protocol version 7 is in use; there may be logs and tables of keyspaces with a primary |
  * | 9 | protocol version 8 is in use; a key may have several siblings from one node |
  * | 10 | protocol version 9 is in use; partitions may hold keys of leases |
  * | 11 | protocol version 10 is in use; the log and the change feed may hold claims |
  *
- * A directory gets format 3 from its first start on, and a later one only when its cluster raises its protocol version: until then
- * the release before can still start on it.
+ * A directory gets format 3 from its first start on, and a later one only when its cluster raises its protocol version:
+ * until then the previous release can still start on it.
  */
 export const IDENTITY_FORMAT = 3
 export const IDENTITY_FORMAT_MAX = 11
 
-/** Of a directory whose cluster uses this protocol version. */
+/** The format of a directory whose cluster uses this protocol version. */
 export const formatForProtocol = (protocolVersion: number): number => protocolVersion + 1
 
-/** What a file `identity` may hold, or not. */
+/** The result of parsing the file `identity`. */
 export type FoundIdentity =
   | { readonly kind: 'none' }
   | { readonly kind: 'valid'; readonly identity: Identity; readonly format: number }
@@ -45,7 +48,7 @@ export type FoundIdentity =
   | { readonly kind: 'damaged' }
 
 /**
- * Three lines of text, so that a person can read them: format, identity, checksum of the two before.
+ * Three human-readable lines: the format, the identity, and a checksum of those two.
  *
  * ```
  * dure data directory, format 3

@@ -3,7 +3,7 @@ import { decodeIdentity, encodeIdentity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity, writeIdentity } from './identity-file.ts'
 
 /**
- * Notes in a claimed directory that it holds, or soon will, what came with this format: releases that do not know it refuse to
+ * Raises the format of a claimed directory before data of that format is written, so that older releases refuse to
  * start on it.
  */
 export function raiseFormat(disk: Disk, format: number, done: (error: Error | undefined) => void): void {

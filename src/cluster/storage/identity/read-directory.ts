@@ -5,9 +5,9 @@ import { decodeIdentity, type Identity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity } from './identity-file.ts'
 
 /**
- * Whose directory it is, without claiming it.
+ * Reads a directory's identity without claiming it.
  *
- * Errors: `data-directory` when it is nobody's or of a newer version, `corrupt` when its file is damaged, `disk`.
+ * Errors: `data-directory` if it has no identity or a newer format, `corrupt` if the file is damaged, `disk`.
  */
 export function readDirectory(
   disk: Disk,
@@ -24,7 +24,10 @@ export function readDirectory(
         case 'valid':
           return done(undefined, found.identity)
         case 'none':
-          return refuse('data-directory', 'there is no file "identity": this is no data directory of a node')
+          return refuse(
+            'data-directory',
+            'there is no file "identity": this is not the data directory of a node',
+          )
         case 'newer':
           return refuse(
             'data-directory',

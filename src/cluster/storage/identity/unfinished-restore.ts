@@ -1,8 +1,8 @@
 /**
- * What a restore makes first in a directory and removes last: while it is there, what lies beside it is half of something,
- * and nobody may start on it.
+ * A marker that a restore creates first and removes last. While it exists, the directory is incomplete and no node may
+ * start on it.
  */
 export const UNFINISHED_RESTORE = 'unfinished-restore'
 
 export const unfinishedRestore = (directory: string): string =>
-  `a restore into ${directory} did not come to its end: remove that directory and restore again`
+  `a restore into ${directory} did not finish: remove that directory and restore again`

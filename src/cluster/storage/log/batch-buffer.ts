@@ -1,12 +1,12 @@
 import { BATCH_HEADER_BYTES } from './batch.ts'
 import { SECTOR_BYTES } from './segment.ts'
 
-/** Where the body of a batch begins in its buffer: room is left before it for a segment header and the batch's own. */
+/** The offset of a batch's body in its buffer, which leaves room for a segment header and the batch header. */
 export const BODY_AT = SECTOR_BYTES + BATCH_HEADER_BYTES
 
 /**
- * The bytes of one batch while it gathers and while it is written, laid out as they go to the disk, so that they leave
- * in one piece. Grows and is reused; two of them take turns.
+ * The bytes of one batch while it is filled and written, in their on-disk layout, so that one write suffices. The
+ * buffer grows and is reused; the log alternates between two.
  */
 export class BatchBuffer {
   #bytes: Uint8Array
@@ -30,7 +30,7 @@ export class BatchBuffer {
     return this.#length - BODY_AT
   }
 
-  /** Gives memory back that one large batch needed. */
+  /** Empties the buffer, and releases the extra memory of an unusually large batch. */
   clear(keepBytesMax: number): void {
     this.#length = BODY_AT
     if (this.#bytes.length > keepBytesMax) {
@@ -39,7 +39,7 @@ export class BatchBuffer {
     }
   }
 
-  /** Makes room for so many more bytes; the writers below do not check. */
+  /** Makes room for this many more bytes. The write methods below do not check the capacity. */
   reserve(bytes: number): void {
     const needed = this.#length + bytes
     if (needed <= this.#bytes.length) return
@@ -53,7 +53,7 @@ export class BatchBuffer {
     this.#bytes[this.#length++] = value
   }
 
-  /** 1 to 8 bytes, seven bits in each, the lowest first: whole numbers up to 2^53. */
+  /** Writes a varint of 1 to 8 bytes, seven bits each, least significant first. Supports integers up to 2^53. */
   integer(value: number): void {
     const bytes = this.#bytes
     let at = this.#length
@@ -74,7 +74,7 @@ export class BatchBuffer {
     this.#length += data.length
   }
 
-  /** Fills up to a sector with zeros; answers where that ends. */
+  /** Pads with zeros to a sector boundary, and returns the end offset. */
   pad(): number {
     const end = Math.ceil(this.#length / SECTOR_BYTES) * SECTOR_BYTES
     this.reserve(end - this.#length)

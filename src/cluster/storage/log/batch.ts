@@ -2,8 +2,8 @@ import { checksum } from '../../../foundation/checksum.ts'
 import { getSafeInteger, SECTOR_BYTES, setSafeInteger } from './segment.ts'
 
 /**
- * The head of a batch: what one write and one sync carried. It names its own place (segment, offset), so a batch that
- * the disk put elsewhere is told from one that was torn.
+ * The header of a batch, which is the unit of one write and one sync. It records its own position (segment, offset), so
+ * that a misdirected write can be distinguished from a torn one.
  *
  * | at | bytes | |
  * | --- | --- | --- |
@@ -12,7 +12,7 @@ import { getSafeInteger, SECTOR_BYTES, setSafeInteger } from './segment.ts'
  * | 8 | 4 | bytes of the body |
  * | 12 | 4 | salt of the segment |
  * | 16 | 8 | sequence of the segment |
- * | 24 | 8 | sequence of the batch, growing by one over all segments |
+ * | 24 | 8 | sequence of the batch, consecutive across segments |
  * | 32 | 4 | offset in the segment, in sectors |
  * | 36 | 4 | zero |
  */
@@ -34,7 +34,7 @@ export interface Batch extends BatchHeader {
   readonly endBytes: number
 }
 
-/** Writes the head of a batch that begins at `at`, its body of `bodyBytes` right behind it. */
+/** Writes the header of a batch that starts at `at`. Its body of `bodyBytes` follows directly. */
 export function writeBatchHeader(
   bytes: Uint8Array,
   view: DataView,
@@ -52,7 +52,7 @@ export function writeBatchHeader(
   view.setUint32(at + 4, checksum(bytes.subarray(at + COVERED_FROM, at + BATCH_HEADER_BYTES + bodyBytes)))
 }
 
-/** The batch that begins at `at` in `bytes`, intact though perhaps not where it belongs; undefined when there is none. */
+/** Parses the intact batch at `at`, without checking that it belongs there. Undefined if there is none. */
 export function readBatch(bytes: Uint8Array, view: DataView, at: number): Batch | undefined {
   if (at + BATCH_HEADER_BYTES > bytes.length || view.getUint32(at) !== MAGIC) return undefined
   const bodyBytes = view.getUint32(at + 8)
@@ -69,7 +69,7 @@ export function readBatch(bytes: Uint8Array, view: DataView, at: number): Batch 
   }
 }
 
-/** Bytes of the batch that claims to begin at `at`, read from its head alone; undefined when nothing claims to. */
+/** The length of the batch at `at` according to its header, unverified. Undefined if no header is there. */
 export function batchLength(bytes: Uint8Array, view: DataView, at: number): number | undefined {
   if (at + BATCH_HEADER_BYTES > bytes.length || view.getUint32(at) !== MAGIC) return undefined
   return BATCH_HEADER_BYTES + view.getUint32(at + 8)

@@ -4,7 +4,7 @@ import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { LogRecord, RecoveredGroup } from './log.ts'
 
-/** Consecutive entries of one group that live in one segment. `segment` 0: in the batch that gathers. */
+/** Consecutive live entries of one group in one segment. `segment` 0 means the batch that is being filled. */
 export interface Run {
   segment: number
   first: number
@@ -13,10 +13,10 @@ export interface Run {
 }
 
 const GATHERING = 0
-/** What an entry takes besides its data, roughly: its head, and its share of records and sectors. */
+/** The approximate overhead of an entry: its header, and its share of record headers and padding. */
 const ENTRY_BYTES = 16
 
-/** What the log must keep of one group, and where it is. Entries themselves are not held. */
+/** What the log must keep of one group, and where it is stored. The entries themselves are not held in memory. */
 class GroupRecords {
   readonly group: GroupId
   hardState: HardState = { term: term(0), vote: undefined, commitIndex: logIndex(0) }
@@ -30,14 +30,14 @@ class GroupRecords {
   }
 }
 
-/** Which segments still hold something that is needed, over all groups. */
+/** Tracks which segments still hold live entries, across all groups. */
 export class LiveRecords {
   readonly groups = new Map<GroupId, GroupRecords>()
   readonly #runsOf = new Map<number, number>()
   #gathering: { readonly records: GroupRecords; readonly run: Run }[] = []
   #liveBytes = 0
 
-  /** Bytes of entries that are needed, rounded: where part of a run went, its share is taken off. */
+  /** The approximate size of the live entries. When part of a run is dropped, its proportional share is subtracted. */
   get liveBytes(): number {
     return this.#liveBytes
   }
@@ -91,7 +91,7 @@ export class LiveRecords {
     records.last = last
   }
 
-  /** Entries of `segment` that are needed still are about to be written again: moves them to the batch that gathers. */
+  /** Moves live entries of `segment` to the batch that is being filled, because they are about to be rewritten. */
   move(group: GroupId, segment: number, entries: readonly Entry[]): void {
     const records = this.#of(group)
     const first = entries[0]!.index
@@ -115,12 +115,12 @@ export class LiveRecords {
     this.#add(records, moved, place === -1 ? records.runs.length : place)
   }
 
-  /** The part of [first, last] of a group that lives in `segment`, as index ranges. */
+  /** The runs of a group's live entries in `segment`. */
   runsIn(group: GroupId, segment: number): readonly Run[] {
     return this.groups.get(group)?.runs.filter((run) => run.segment === segment) ?? []
   }
 
-  /** The batch that gathered is written to `segment`. */
+  /** Records that the filled batch is written to `segment`. */
   place(segment: number): void {
     for (const { records, run } of this.#gathering) {
       if (run.segment !== GATHERING || run.last < run.first) continue
@@ -154,7 +154,7 @@ export class LiveRecords {
     this.#liveBytes += run.bytes
   }
 
-  /** Joins a run to the one before it when both lie in one segment, so that runs stay few. */
+  /** Merges a run with the previous one if both are in the same segment, to keep the number of runs small. */
   #join(records: GroupRecords, run: Run): void {
     const at = records.runs.indexOf(run)
     const before = records.runs[at - 1]

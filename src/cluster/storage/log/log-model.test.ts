@@ -4,7 +4,7 @@ import { entries, group, hardState, openTestLog, place, type TestLog } from '../
 import { MemoryDisk } from '../testing/memory-disk.ts'
 import type { LogRecord, RecoveredGroup } from './log.ts'
 
-/** What a log holds of one group: plainly right. */
+/** The reference model of one group's log. */
 interface Model {
   hardState: RecoveredGroup['hardState']
   base: RecoveredGroup['base']
@@ -71,7 +71,7 @@ const show = (state: State): string => {
   )
 }
 
-/** More: `DURE_LOG_SEEDS=1000`. */
+/** For a longer run, set `DURE_LOG_SEEDS=1000`. */
 const SEEDS = Number(process.env.DURE_LOG_SEEDS ?? 50)
 
 test('whatever happens, recovery finds all that was acknowledged, and nothing but what was appended', async () => {
@@ -83,7 +83,7 @@ test('whatever happens, recovery finds all that was acknowledged, and nothing bu
       const segmentBytes = seed % 2 === 0 ? 8192 : 4096
       const opened = await openTestLog(disk, { segmentBytes })
       expect(show(plain(opened)), `seed ${seed}, life ${life}`).toBe(show(state))
-      /** The states that a crash may leave: from what was acknowledged on. */
+      /** The states that a crash may leave: the last acknowledged one and all later ones. */
       const history = [state]
       let acknowledged = 0
       const steps = random.integer(1, 60)

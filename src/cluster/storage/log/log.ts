@@ -6,36 +6,35 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 export interface LogRecord {
   readonly group: GroupId
   readonly hardState?: HardState | undefined
-  /** Drops the whole log of the group; it begins after this place. Applies before `entries`. */
+  /** Drops the group's whole log, which restarts after this position. Applied before `entries`. */
   readonly reset?: { readonly index: LogIndex; readonly term: Term } | undefined
-  /** Entries up to and including this place are needed no more. Applies before `entries`. */
+  /** Entries up to and including this position are no longer needed. Applied before `entries`. */
   readonly compacted?: { readonly index: LogIndex; readonly term: Term } | undefined
   /** Consecutive; the first one replaces everything at or after its index. */
   readonly entries?: readonly Entry[] | undefined
 }
 
-/** What recovery found of one group. */
+/** The recovered state of one group. */
 export interface RecoveredGroup {
   readonly group: GroupId
   readonly hardState: HardState
-  /** The place before the first entry: (0, 0) or where the log was compacted or reset. */
+  /** The position before the first entry: (0, 0), or where the log was compacted or reset. */
   readonly base: { readonly index: LogIndex; readonly term: Term }
   readonly entries: readonly Entry[]
 }
 
 /**
- * One segmented write-ahead log per node, for all of its Raft groups.
+ * One segmented write-ahead log per node, shared by all of its Raft groups.
  *
- * `append` takes effect in order. While one sync runs, records gather; the next sync carries all of them, so every
- * group that waits is served by one. `done` comes once the record is durable. A failed write or sync is final: it
- * reaches `Runtime.abort`, never `done`.
+ * Appends take effect in order. Records that arrive during a sync are batched into the next one (group commit). `done`
+ * is called once the record is durable. A failed write or sync is fatal: it goes to `Runtime.abort`, never to `done`.
  */
 export interface Log {
   append(record: LogRecord, done: () => void): void
-  /** Bytes of all segments that are kept. */
+  /** The total size of the retained segments. */
   readonly sizeBytes: number
-  /** Since when the oldest write has been waiting for its sync; undefined when none is. */
+  /** When the oldest unsynced record was appended; undefined if there is none. */
   readonly waitingSinceMs: number | undefined
-  /** Finishes what was appended and closes the files. */
+  /** Completes the pending appends and closes the files. */
   close(done: () => void): void
 }

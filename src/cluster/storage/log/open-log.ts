@@ -14,7 +14,7 @@ export interface OpenedLog {
 const SEGMENT_BYTES_MIN = 8 * SECTOR_BYTES
 
 /**
- * Opens the log of a node, or makes a new one.
+ * Opens a node's log, or creates it.
  *
  * ```ts
  * openLog({ disk, clock, random, abort, soon, directory: 'log', owner, segmentBytes }, (error, opened) => {
@@ -23,8 +23,8 @@ const SEGMENT_BYTES_MIN = 8 * SECTOR_BYTES
  * })
  * ```
  *
- * Refuses with `corrupt` when something that was synced is damaged or missing, with `data-directory` when it belongs to
- * somebody else or to a newer version, with `disk` when the disk does. Nothing is repaired but a torn tail.
+ * Fails with `corrupt` if synced data is damaged or missing, with `data-directory` if the log belongs to another node
+ * or a newer version, and with `disk` on an I/O error. Only a torn tail is repaired.
  */
 export function openLog(
   options: SegmentedLogOptions,

@@ -20,7 +20,7 @@ import {
   REWRITTEN,
 } from './record-encoder.ts'
 
-/** What the records of a batch say, one call for each part, in order. */
+/** Receives the records of a batch in order, with one call for each part. */
 export interface RecordVisitor {
   hardState(group: GroupId, hardState: HardState): void
   reset(group: GroupId, index: LogIndex, term: Term): void
@@ -33,7 +33,7 @@ export interface RecordVisitor {
 
 const kinds: readonly EntryKind[] = ['command', 'membership', 'no-op']
 
-/** The body passed its checksum and yet makes no sense: written by a faulty or a newer program. */
+/** The body passed its checksum but cannot be parsed, so a faulty or newer program wrote it. */
 export class MalformedBatchError extends Error {
   override readonly name = 'MalformedBatchError'
 }
@@ -105,7 +105,7 @@ class Reader {
   }
 
   byte(): number {
-    if (this.#at >= this.#bytes.length) throw new MalformedBatchError('a record ends before its time')
+    if (this.#at >= this.#bytes.length) throw new MalformedBatchError('a record is truncated')
     return this.#bytes[this.#at++]!
   }
 
@@ -118,12 +118,12 @@ class Reader {
       if (byte < 0x80) return value
       scale *= 128
     }
-    throw new MalformedBatchError('a number does not end')
+    throw new MalformedBatchError('a varint is too long')
   }
 
   data(length: number): Uint8Array {
     const end = this.#at + length
-    if (end > this.#bytes.length) throw new MalformedBatchError('an entry ends before its time')
+    if (end > this.#bytes.length) throw new MalformedBatchError('an entry is truncated')
     const data = this.#bytes.subarray(this.#at, end)
     this.#at = end
     return data

@@ -6,15 +6,15 @@ import type { LogRecord } from './log.ts'
 
 /**
  * A batch's body is a sequence of records; each begins with a byte of flags that says what follows, in this order.
- * Numbers are of variable length.
+ * Numbers are varints.
  *
- * - `RELEASED`: a segment sequence; all segments before it are needed no more. No group, nothing else.
+ * - `RELEASED`: a segment sequence; all segments before it are no longer needed. No group, nothing else.
  * - the group, then
  * - `HARD_STATE`: term, vote (0 for none), commit index
  * - `RESET`, `COMPACTED`: index, term
- * - `RESTATED`: base index, base term, last index: what a group stands at when a segment begins
+ * - `RESTATED`: base index, base term, last index: a group's state at the start of a segment
  * - `ENTRIES`: count, first index, entries; they replace everything at or after the first index
- * - `REWRITTEN`: the same, but they take the place of equal entries in an older segment and replace nothing
+ * - `REWRITTEN`: the same, but they supersede identical entries in an older segment and truncate nothing
  *
  * An entry is a byte (kind, and whether its term differs from the one before, 0 at first), the term if so, the length
  * and the data.
@@ -28,10 +28,10 @@ export const RESTATED = 32
 export const RELEASED = 64
 
 export const NEW_TERM = 4
-/** Numbers that stand for kinds in the log; never changed. */
+/** The stored codes of the entry kinds. They must never change. */
 const kindNumbers: Readonly<Record<EntryKind, number>> = { command: 0, membership: 1, 'no-op': 2 }
 
-/** No whole number takes more; the flags and the fields without entries stay below ten of them. */
+/** The maximum size of a varint. A record's flags and fields, without entries, fit in ten times this. */
 const INTEGER_BYTES_MAX = 8
 const FIELDS_BYTES_MAX = 10 * INTEGER_BYTES_MAX
 const ENTRY_HEAD_BYTES_MAX = 1 + 2 * INTEGER_BYTES_MAX

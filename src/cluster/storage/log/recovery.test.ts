@@ -182,7 +182,7 @@ describe('recovery', () => {
     await disk.idle()
     const [, first] = batchesOf(disk, 1)
     const stolen = disk.bytes(path(1)).slice(first, first! + SECTOR_BYTES)
-    // Aligned so that it begins a sector.
+    // Aligned so that it starts on a sector boundary.
     const head = 40 + 8
     const value = new Uint8Array(SECTOR_BYTES - head + SECTOR_BYTES)
     value.set(stolen, SECTOR_BYTES - head)
@@ -226,7 +226,7 @@ describe('recovery', () => {
     await whole.idle()
     const disk = whole.fork()
     await first.append({ group: group(1), entries: [entry(5, 1, new Uint8Array(SEGMENT - 4_000))] })
-    // The batch that begins segment 2 was in flight: its first sector arrived, with the header, and nothing else.
+    // The first batch of segment 2 was in flight, and only the sector with the segment header reached the disk.
     const header = whole.bytes(path(2)).slice(0, SECTOR_BYTES)
     disk.edit(path(2), (bytes) => {
       bytes.set(header)
@@ -235,7 +235,7 @@ describe('recovery', () => {
     disk.losePower()
     expect(used(disk)).toEqual([1, 2])
     const { append } = await open(disk)
-    // Segment 1 holds no entry that is needed, yet it alone says where the group stands.
+    // Segment 1 holds no live entry, but only it records the group's state.
     for (let i = 5; i <= 7; i++)
       await append({ group: group(1), entries: [entry(i, 7, new Uint8Array(2_000))] })
     await disk.idle()
@@ -337,7 +337,7 @@ describe('recovery', () => {
     await write(disk, 26)
     const fork = disk.fork()
     const { append } = await open(fork)
-    // Says that segments are given up which are needed: what no correct program writes.
+    // Releases segments that are still needed, which no correct program does.
     await append({ group: group(1), hardState: hardState(2, 1, 0) })
     await fork.idle()
     const { encodeReleased } = await import('./record-encoder.ts')

@@ -17,41 +17,41 @@ import {
 } from './segment.ts'
 
 /**
- * What recovery may find, and what it does.
+ * The cases that recovery distinguishes, and how it handles each.
  *
- * Two facts decide. One write is in flight at a time, so a batch that is followed by a later batch was synced: if it is
- * bad, the disk lost what it had promised. And a batch's sequence is one more than that of the batch before, over all
- * segments, so a batch that is gone without a trace is missed.
+ * It relies on two facts. Only one write is in flight at a time, so a batch that is followed by a later batch was
+ * synced; if it is bad, the disk has lost durable data. And batch sequence numbers are consecutive across all segments,
+ * so a batch that has vanished is detected.
  *
- * | case | found | what it means | what is done |
+ * | case | found | meaning | action |
  * | --- | --- | --- | --- |
- * | @A | no segment | a new log | the first segment is made |
- * | @B | valid batches, then zeros to the end of the last segment | stopped between two writes | goes on behind them |
- * | @C | in the last segment a bad batch that is not its first, nothing valid after it | torn: in flight at the crash, never acknowledged | cut: zeroed to the end, synced |
+ * | @A | no segment | a new log | the first segment is created |
+ * | @B | valid batches, then zeros to the end of the last segment | stopped between two writes | appending continues after them |
+ * | @C | in the last segment a bad batch that is not its first, nothing valid after it | torn: in flight at the crash, never acknowledged | truncated: zeroed to the end, synced |
  * | @D | a bad batch, a valid later one in the same segment | was synced, is damaged | refused |
  * | @E | a bad batch at the end of a segment, the next one begins after it | was synced, is damaged | refused |
- * | @F | zeros or a jump in sequence where a batch belongs, a later one after it | a write was lost | refused |
- * | @G | a valid batch where another belongs, or at another offset than its own | a write went astray | refused |
- * | @H | bytes of an older batch behind the last one | left over from a torn write that was cut | not taken: its place or sequence is not the next one's; zeroed as @C |
- * | @I | last segment without a valid header, or without a valid first batch, no valid batch behind the first | rolling was torn | the segment is made anew: its first batch says where all groups stand, so that older ones may go |
+ * | @F | zeros or a jump in sequence where a batch belongs, a later one after it | a lost write | refused |
+ * | @G | a valid batch where another belongs, or at an offset other than its own | a misdirected write | refused |
+ * | @H | bytes of an older batch after the last one | left over from a torn write that was truncated | ignored, because its position or sequence is not the next one; zeroed as in @C |
+ * | @I | last segment without a valid header, or without a valid first batch, no valid batch after the first | a torn segment roll | the segment is recreated: its first batch restates all groups, so that older segments can be removed |
  * | @J | a segment without a valid header, valid batches in it or a used segment after it | was synced, is damaged | refused |
- * | @K | a segment of the middle is missing | lost by the file system, or removed by hand | refused |
- * | @L | segments that were given up are still there, or some of them | crash while they were removed | removed |
- * | @M | a header with another cluster or node, or another sequence than its name | a foreign or renamed file | refused |
+ * | @K | a segment in the middle is missing | lost by the file system, or removed by hand | refused |
+ * | @L | some or all released segments still exist | a crash during their removal | removed |
+ * | @M | a header with another cluster or node, or a sequence that differs from the file name | a foreign or renamed file | refused |
  * | @N | a newer format | written by a later version | refused |
- * | @O | an unused segment, whole or in part, at the end | prepared ahead of its use | made anew |
- * | @P | entries are missing though all batches are there | a fault of ours | refused |
+ * | @O | an unused segment, whole or in part, at the end | preallocated | recreated |
+ * | @P | entries are missing although all batches are present | a bug in Dure | refused |
  *
- * What was read may have been written, yet not synced, by a process that was killed: the last segment is synced before
- * anything is answered (@B, @C). Its name needs no sync: it was made durable before the first write into it.
+ * A killed process may have written data without syncing it, so the last segment is synced before recovery returns (@B,
+ * @C). Its name needs no sync: it was made durable before the first write to it.
  *
- * The last batch of all, lost without a trace after its sync, cannot be told from a clean end (@B).
+ * If the very last batch vanishes after its sync, that is indistinguishable from a clean end (@B).
  */
 export interface RecoveredLog {
   readonly groups: readonly ReplayedGroup[]
   /** Sequences and sizes of the used segments, oldest first. */
   readonly segments: readonly { readonly sequence: number; readonly sizeBytes: number }[]
-  /** The segment to go on in; undefined for a new log. */
+  /** The segment to continue appending to; undefined for a new log. */
   readonly active:
     | { readonly header: SegmentHeader; readonly file: DiskFile; readonly endBytes: number }
     | undefined
@@ -79,12 +79,12 @@ class Recovery {
   readonly #replay = new Replay()
   readonly #found: FoundSegment[] = []
   readonly #sizes = new Map<number, number>()
-  /** Removed at the end, when nothing was refused. */
+  /** Files to remove at the end, if recovery succeeds. */
   readonly #unused: string[] = []
   #nextBatch = 1
-  /** The first segment of the unbroken sequence that was played. */
+  /** The first segment of the contiguous sequence that was replayed. */
   #playedFrom = 1
-  /** Where the batches of the last segment but one end. */
+  /** The end offset of the batches in the second-to-last segment. */
   #endBefore = SECTOR_BYTES
 
   constructor(disk: Disk, directory: string, owner: LogOwner, done: Done) {
@@ -148,7 +148,7 @@ class Recovery {
     }
   }
 
-  /** Segments at the end that have no header: prepared (@O), or torn while rolling (@I), or damaged (@J). */
+  /** Handles trailing segments without a header: preallocated (@O), torn during a roll (@I), or damaged (@J). */
   #dropUnused(): void {
     const last = this.#found.at(-1)
     if (last === undefined || last.header !== undefined) return this.#playFrom(0)
@@ -178,7 +178,7 @@ class Recovery {
       throw corrupt(path, 0, 'the header of the segment', 'none, though a later segment is in use') // @J
     const before = this.#found[at - 1]
     if (before === undefined || before.sequence + 1 !== sequence) {
-      // Either what came before was given up (@L) or it is lost (@K): the end of the log knows.
+      // The earlier segments were either released (@L) or lost (@K). The end of the log shows which.
       this.#replay.restart()
       this.#playedFrom = sequence
       this.#nextBatch = header.firstBatch
@@ -201,7 +201,7 @@ class Recovery {
     })
   }
 
-  /** Plays batches as long as they are the next ones; answers where they end. */
+  /** Replays batches while they are consecutive, and returns their end offset. */
   #playSegment(path: string, header: SegmentHeader, bytes: Uint8Array): number {
     const view = viewOf(bytes)
     let at = SECTOR_BYTES
@@ -224,7 +224,7 @@ class Recovery {
     }
   }
 
-  /** Between two segments nothing may be missing; after the last valid batch nothing valid may follow. */
+  /** Checks that no batch is missing between two segments, and that no valid batch follows the last replayed one. */
   #checkEnd(path: string, header: SegmentHeader, bytes: Uint8Array, end: number, next: FoundSegment): void {
     this.#refuseLaterBatch(path, header, bytes, end)
     const isGap = next.sequence !== header.sequence + 1
@@ -251,7 +251,10 @@ class Recovery {
     throw corrupt(path, end, `batch ${this.#nextBatch}`, `${describe(bytes, end)}; ${where}`) // @D, @F, @G
   }
 
-  /** What follows the last valid batch of all was never acknowledged (@C, @H): it goes, so that it never comes back. */
+  /**
+   * Bytes after the log's last valid batch were never acknowledged (@C, @H). They are zeroed, so that they cannot
+   * reappear.
+   */
   #cutTail(path: string, header: SegmentHeader, bytes: Uint8Array, end: number, file: DiskFile): void {
     this.#refuseLaterBatch(path, header, bytes, end)
     const done = (error: Error | undefined): void => {
@@ -269,12 +272,12 @@ class Recovery {
     }
   }
 
-  /** The last segment has its header and no first batch (@I): the log ends in the segment before. */
+  /** The last segment has a header but no first batch (@I), so the log ends in the previous segment. */
   #dropTorn(header: SegmentHeader, bytes: Uint8Array, file: DiskFile): void {
     const { path, sequence } = this.#found.pop()!
     this.#refuseLaterBatch(path, header, bytes, SECTOR_BYTES)
     const before = this.#found.at(-1)
-    // Only a batch that was torn could have given it up.
+    // The previous segment must exist: only the torn batch could have released it.
     if (before?.sequence !== sequence - 1 && sequence > 1) throw this.#isMissing(sequence - 1, sequence - 1)
     this.#unused.push(path)
     this.#close(file, () => {
@@ -300,7 +303,7 @@ class Recovery {
     }
     const { groups, missing } = this.#replay.finish()
     if (missing !== undefined)
-      throw new DureError('corrupt', `the log in ${this.#directory} is not whole: ${missing}. ${ADVICE}`) // @P
+      throw new DureError('corrupt', `the log in ${this.#directory} is incomplete: ${missing}. ${ADVICE}`) // @P
     const segments = this.#found.map(({ sequence }) => ({ sequence, sizeBytes: this.#sizes.get(sequence)! }))
     const recovered = { groups, segments, active, nextBatch: this.#nextBatch, oldestNeeded }
     this.#removeUnused(() => this.#done(undefined, recovered))
@@ -326,7 +329,7 @@ class Recovery {
     file.close((error) => (error === undefined ? then() : this.#fail(error)))
   }
 
-  /** Refusals are thrown where they are found. */
+  /** Passes a `DureError` thrown by `work` to the recovery's callback. */
   #guard(work: () => void): void {
     try {
       work()
@@ -379,7 +382,7 @@ const isAt = (batch: Batch, segment: number, offset: number): boolean =>
 
 const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 
-/** Where the bytes after `from` end that are not zero; `from` when there are none. */
+/** The end offset of the last non-zero byte after `from`, or `from` if there is none. */
 function lastNonZero(bytes: Uint8Array, from: number): number {
   const view = viewOf(bytes)
   let end = bytes.length

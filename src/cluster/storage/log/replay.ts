@@ -5,13 +5,13 @@ import type { RecoveredGroup } from './log.ts'
 import { decodeBatch, type RecordVisitor } from './record-decoder.ts'
 
 /**
- * Plays segments again, oldest first. The oldest segment that is left may begin in the middle of a group's history: what
- * came before is gone because something later made it needless. So holes are allowed on the way and judged at the end.
+ * Replays segments, oldest first. The oldest remaining segment may start in the middle of a group's history, because
+ * later records made the earlier part obsolete. So holes are tolerated during replay and checked at the end.
  */
 export class Replay implements RecordVisitor {
   readonly #groups = new Map<GroupId, ReplayedGroup>()
   #segment = 0
-  /** All segments before this one were given up. */
+  /** All segments before this one were released. */
   oldestNeeded = 1
 
   play(segment: number, body: Uint8Array): void {
@@ -58,12 +58,12 @@ export class Replay implements RecordVisitor {
     this.oldestNeeded = Math.max(this.oldestNeeded, segment)
   }
 
-  /** Forgets what was played: segments are missing after it, so all of it was given up. */
+  /** Discards what was replayed so far. A gap in the segments follows, so all of it must have been released. */
   restart(): void {
     this.#groups.clear()
   }
 
-  /** What the log holds of each group, and the first thing that is missing, in words. */
+  /** The recovered groups, and a description of the first missing entry, if any. */
   finish(): { readonly groups: readonly ReplayedGroup[]; readonly missing: string | undefined } {
     const groups = [...this.#groups.values()].sort((a, b) => a.group - b.group)
     let missing: string | undefined
@@ -123,7 +123,7 @@ export class ReplayedGroup implements RecoveredGroup {
     return this.slots[index - this.#first]!.segment
   }
 
-  /** Keeps what comes after the base; says in words what is missing. */
+  /** Collects the entries after the base. Returns a description of the first missing one, if any. */
   finish(): string | undefined {
     const entries: Entry[] = []
     for (let index = this.base.index + 1; index <= this.last; index++) {

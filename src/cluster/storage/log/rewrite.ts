@@ -6,14 +6,14 @@ import type { LiveRecords } from './live-records.ts'
 import { decodeBatch, type RecordVisitor } from './record-decoder.ts'
 import { alignToSector, SECTOR_BYTES, segmentName } from './segment.ts'
 
-/** Read at a time: parsing more would hold the event loop. */
+/** Bytes read at a time. Parsing more would block the event loop. */
 const PIECE_BYTES = 512 << 10
 
 export type NeededEntries = Map<GroupId, Map<number, Entry>>
 
 /**
- * Reads from an old segment the entries that are needed still, piece by piece so that nothing waits for it.
- * `done` gets them by group and index.
+ * Reads the live entries of an old segment in pieces, so that other work is not blocked. `done` receives them by group
+ * and index.
  */
 export function readNeededEntries(
   disk: Disk,
@@ -76,7 +76,7 @@ class Collector implements RecordVisitor {
           kept = new Map()
           this.needed.set(group, kept)
         }
-        // A later one in the same segment replaces it. The copy lets the piece go.
+        // A later entry in the same segment replaces this one. The copy lets the piece be garbage-collected.
         kept.set(entry.index, { ...entry, data: entry.data.slice() })
       }
     }

@@ -5,18 +5,18 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import { nodeId } from '../../../foundation/ids.ts'
 
 /**
- * What the log takes as the unit that a disk writes whole. Every batch begins on such a boundary, so a torn write never
- * touches a batch that was synced before, and recovery finds batches by looking at boundaries only.
+ * The unit that a disk is assumed to write atomically. Every batch starts on a sector boundary, so a torn write never
+ * touches an earlier synced batch, and recovery only has to look for batches at boundaries.
  */
 export const SECTOR_BYTES = 512
 
 const SEGMENT_FORMAT = 1
 
-/** Who writes a log: a segment of anybody else is refused. */
+/** The owner of a log. Segments of any other owner are refused. */
 export interface LogOwner {
   readonly clusterId: string
   readonly nodeId: NodeId
-  /** Segments may also carry these: see `Identity`. Never written. */
+  /** Cluster IDs that existing segments may also carry; see `Identity`. Never written. */
   readonly formerClusterIds?: readonly string[] | undefined
 }
 
@@ -27,13 +27,13 @@ export interface SegmentHeader {
   readonly sequence: number
   /** The sequence of the first batch: one more than the last batch of the segment before. */
   readonly firstBatch: number
-  /** Drawn at random for each segment and repeated in its batches: no value that a client stores can pass for one. */
+  /** Random for each segment and repeated in its batches, so that a client's value cannot be mistaken for a batch. */
   readonly salt: number
 }
 
 export type ParsedSegmentHeader =
   | { readonly kind: 'valid'; readonly header: SegmentHeader }
-  /** Prepared, never used. */
+  /** Preallocated, never used. */
   | { readonly kind: 'unused' }
   | { readonly kind: 'newer'; readonly format: number }
   | { readonly kind: 'damaged' }
@@ -47,7 +47,7 @@ export function segmentName(sequence: number): string {
   return `${sequence.toString().padStart(16, '0')}.log`
 }
 
-/** The sequence that a file name states; undefined for a file that is not a segment. */
+/** The sequence in a file name; undefined if the file is not a segment. */
 export function segmentSequence(name: string): number | undefined {
   return /^\d{16}\.log$/.test(name) ? Number(name.slice(0, 16)) : undefined
 }

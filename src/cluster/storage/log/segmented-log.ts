@@ -21,7 +21,7 @@ export interface SegmentedLogOptions {
   readonly clock: Clock
   readonly random: Random
   readonly abort: (reason: Error) => void
-  /** `Runtime.soon`: what a burst of messages asks for shares one write. */
+  /** `Runtime.soon`, so that the appends caused by a burst of messages share one write. */
   readonly soon: (run: () => void) => void
   readonly directory: string
   readonly owner: LogOwner
@@ -37,12 +37,12 @@ interface ActiveSegment {
 
 /** Memory that a batch buffer keeps between batches. */
 const BUFFER_BYTES_MAX = 4 << 20
-/** Entries of an old segment that are written again with one batch: little, so that no batch waits for it. */
+/** Maximum bytes of old entries rewritten per batch. Small, so that new appends are not delayed. */
 const REWRITE_BYTES_MAX = 256 << 10
-/** The log may be as large as twice what is needed and so many segments more; then old segments are written again. */
+/** The log may grow to twice its live data plus this many segments before old segments are rewritten. */
 const SLACK_SEGMENTS = 4
 
-/** See `Log` and DESIGN.md. Appends gather in one buffer while the other is written; one write is in flight at a time. */
+/** See `Log` and DESIGN.md. Appends fill one buffer while the other is written; one write is in flight at a time. */
 export class SegmentedLog implements Log {
   readonly #options: SegmentedLogOptions
   readonly #live = new LiveRecords()
@@ -51,9 +51,9 @@ export class SegmentedLog implements Log {
   #active: ActiveSegment | undefined
   #nextSegment: number
   #nextBatch: number
-  /** Segments before this one are given up, says a batch that was written, or is being written … */
+  /** A batch that is written or in flight states that the segments before this one are released. */
   #statedOldest: number
-  /** … and says the disk. */
+  /** A durable batch states that the segments before this one are released. */
   #releasedBefore: number
 
   #gathering = new BatchBuffer()
@@ -106,7 +106,7 @@ export class SegmentedLog implements Log {
     this.#pending(done)
   }
 
-  /** Writes the first segment of a new log: from then on a log is known to be there. */
+  /** Writes the first segment of a new log, which marks the log as existing. */
   begin(done: () => void): void {
     this.#pending(done)
   }
@@ -175,14 +175,16 @@ export class SegmentedLog implements Log {
     })
   }
 
-  /** A batch larger than a segment goes alone into one, beyond its prepared end. */
+  /** A batch larger than a segment gets its own segment, which grows beyond its preallocated size. */
   #fits(bodyBytes: number): boolean {
     if (this.#active === undefined) return false
     const capacity = Math.max(this.#active.file.sizeBytes, this.#options.segmentBytes)
     return this.#active.endBytes + BATCH_HEADER_BYTES + bodyBytes + RELEASED_BYTES_MAX <= capacity
   }
 
-  /** Goes on in the next segment, whose first batch says where every group stands: no older segment is needed for it. */
+  /**
+   * Rolls to the next segment. Its first batch restates every group's state, so no older segment is needed for that.
+   */
   #roll(batch: BatchBuffer): void {
     const { sequence, file } = this.#spare!
     this.#spare = undefined
@@ -200,7 +202,7 @@ export class SegmentedLog implements Log {
     this.#prepare()
   }
 
-  /** Says durably that segments are given up; only then are they removed, so that recovery can tell a lost one. */
+  /** Durably records that segments are released before they are removed, so that recovery can detect a lost one. */
   #stateReleased(batch: BatchBuffer): void {
     const oldest = this.#oldestNeeded()
     if (oldest === this.#statedOldest) return
@@ -243,7 +245,10 @@ export class SegmentedLog implements Log {
     })
   }
 
-  /** Old segments that little keeps are written again at the end, or one idle group would keep all that came after it. */
+  /**
+   * Rewrites the live entries of the oldest segment at the end of the log. Otherwise one idle group would pin every
+   * later segment.
+   */
   #rewriteOldest(): void {
     if (this.#isRewriting || this.#failed || this.#closed !== undefined) return
     const bound = 2 * this.#live.liveBytes + SLACK_SEGMENTS * this.#options.segmentBytes
@@ -267,7 +272,7 @@ export class SegmentedLog implements Log {
     let bytes = 0
     for (const [group, read] of needed) {
       for (const { first, last } of this.#live.runsIn(group, segment)) {
-        // What was read may have been replaced or compacted meanwhile: the runs say what is needed now.
+        // The entries read may have been replaced or compacted meanwhile. The runs show what is live now.
         const entries = takeEntries(read, first, last, REWRITE_BYTES_MAX - bytes)
         if (entries === undefined) return this.#missing(segment, group)
         if (entries.length === 0) break
@@ -303,7 +308,7 @@ export class SegmentedLog implements Log {
     if (open === 0) done()
   }
 
-  /** Final: what reached the disk can no longer be told. */
+  /** Fatal, because it is no longer known what reached the disk. */
   #abort(what: string, cause: Error): void {
     if (this.#failed) return
     this.#failed = true
@@ -318,7 +323,7 @@ export class SegmentedLog implements Log {
 
 const RELEASED_BYTES_MAX = 16
 
-/** Entries [first, last], as many as fit; undefined when one that is needed was not read. */
+/** As many of the entries [first, last] as fit; undefined if a needed one was not read. */
 function takeEntries(
   read: ReadonlyMap<number, Entry>,
   first: number,
@@ -331,7 +336,7 @@ function takeEntries(
     const entry = read.get(index)
     if (entry === undefined) return undefined
     entries.push(entry)
-    // One of no data counts too, or there would be no end.
+    // Empty entries count too, or the batch would be unbounded.
     bytes += entry.data.length + 1
   }
   return entries

@@ -6,12 +6,12 @@ export interface SpareSegment {
   readonly file: DiskFile
 }
 
-/** Written at a time: a sync of more would hold up the log's own for milliseconds. */
+/** Bytes written at a time. A larger sync would delay the log's own syncs by milliseconds. */
 const PIECE_BYTES = 1 << 20
 
 /**
- * Makes the file of a segment before it is needed: filled with zeros, its size and its name durable. A write into it
- * then changes no metadata, which makes its sync cheaper, and after a crash nothing but zeros lies behind the last one.
+ * Preallocates a segment: fills it with zeros, and makes its size and name durable. Later writes then change no
+ * metadata, which makes their syncs cheaper, and after a crash only zeros follow the last write.
  */
 export function prepareSegment(
   disk: Disk,

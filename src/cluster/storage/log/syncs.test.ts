@@ -6,8 +6,8 @@ import { entries, entry, group, hardState, openTestLog, place, type TestLog } fr
 import { MemoryDisk, type SyncRequest } from '../testing/memory-disk.ts'
 
 /**
- * A program that forgot one of its syncs, played on a disk that loses what was not synced. Each test names the sync,
- * sees that all is well with it, and that something acknowledged is lost without it.
+ * Omits one sync at a time, on a disk that loses unsynced data. Each test names the sync, checks that nothing is lost
+ * with it, and that acknowledged data is lost without it.
  */
 const SEGMENT = 8192
 const open = (disk: MemoryDisk): Promise<TestLog> => openTestLog(disk, { segmentBytes: SEGMENT })
@@ -26,7 +26,7 @@ async function isWhole(disk: MemoryDisk, last: number): Promise<boolean> {
   }
 }
 
-/** Runs a scenario as it is, and without the syncs that `forgets` picks. */
+/** Runs a scenario unchanged, and then without the syncs that `forgets` selects. */
 async function expectNeeded(
   scenario: (disk: MemoryDisk, forget: () => void) => Promise<boolean>,
   forgets: (sync: SyncRequest) => boolean,
@@ -67,7 +67,7 @@ describe('without this sync something acknowledged is lost', () => {
         disk.losePower()
         return isWhole(disk, 1)
       },
-      // The next segment's name is synced soon after, and the first one's with it: it comes too late.
+      // The sync of the next segment's name soon covers the first one too, but too late.
       (() => {
         let isFirst = true
         return ({ kind, path }) => kind === 'directory' && path === 'log' && isFirst && !(isFirst = false)
@@ -146,7 +146,7 @@ describe('without this sync something acknowledged is lost', () => {
         await disk.idle()
         const removed = disk.paths().every((path) => !path.endsWith('01.log'))
         expect(removed).toBe(true)
-        // The removals reach the disk by themselves.
+        // The removals reach the disk without an explicit sync.
         await new Promise<void>((resolve) => {
           disk.skipSync = () => false
           disk.syncDirectory('log', () => resolve())
@@ -271,7 +271,7 @@ test('one idle group and a dead follower do not make the log grow without bound'
     const appends: Promise<void>[] = []
     for (let id = 2; id < 64; id++) {
       const index = ++last[id]!
-      // Group 2 keeps all: a follower is dead. The others keep four.
+      // Group 2 keeps all its entries, as if a follower were down. The others keep four.
       if (id === 2 && index > 100) continue
       const compacted = id > 2 && index > 5 ? place(index - 5) : undefined
       appends.push(append({ group: group(id), compacted, entries: entries(index, index, 1, SIZE) }))
@@ -283,7 +283,7 @@ test('one idle group and a dead follower do not make the log grow without bound'
   }
   await disk.idle()
   const liveBytes = (5 + 100 + 61 * 5) * (SIZE + 16)
-  // Twice what is needed, four segments of slack, and what is written while old ones are written again.
+  // Twice the live data, four segments of slack, and what is appended while old segments are rewritten.
   const bound = 2 * liveBytes + (4 + 6) * segmentBytes
   expect(written).toBeGreaterThan(8 * bound)
   expect(sizeMax).toBeLessThan(bound)

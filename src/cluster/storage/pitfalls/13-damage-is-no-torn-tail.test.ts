@@ -15,7 +15,7 @@ async function logOfBatches(): Promise<MemoryDisk> {
   return disk
 }
 
-/** Flips bits in the so-manieth batch from the end. Answers where it begins. */
+/** Flips bits in the nth batch from the end, and returns its offset. */
 function damage(disk: MemoryDisk, fromEnd: number): number {
   const offset = batchOffsets(disk.bytes(PATH)).at(-fromEnd)!
   disk.edit(PATH, (bytes) => {

@@ -3,7 +3,7 @@ import type { GroupId, LogIndex, NodeId, Term } from '../../../foundation/ids.ts
 import type { Membership } from '../../../protocols/raft/membership.ts'
 
 /**
- * A backup: the rows of a cluster at one place of its log, in one file that is read from front to back.
+ * A backup: the rows of a cluster at one log position, in one file that is read sequentially.
  *
  * | what | bytes |
  * | --- | --- |
@@ -11,19 +11,20 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  * | format | 4, big endian: 1; 2 with partitions; 3 with quorum or primary keyspaces, or with missing data |
  * | records | a header, any number of chunks, a trailer; nothing after it |
  *
- * A record is its kind (1), the length of its payload (4), a CRC-32 (4), the payload. The CRC-32 covers kind, length and
- * payload, and begins with the number of the record: one that is missing, doubled or moved fails the check of the next.
+ * A record is its kind (1), the length of its payload (4), a CRC-32 (4), the payload. The CRC-32 covers kind, length
+ * and payload, and is seeded with the record's number, so a missing, duplicated or moved record is detected.
  *
  * | kind | payload |
  * | --- | --- |
  * | 1, header | `BackupHeader` as JSON |
  * | 2, chunk | rows, as a snapshot sends them (`chunk-codec.ts`), in the order of their keys |
- * | 3, trailer | `BackupTrailer` as JSON: how much there is, and a SHA-256 of every byte before this record |
+ * | 3, trailer | `BackupTrailer` as JSON: the counts, and a SHA-256 of every byte before this record |
  *
- * The rows are those of the table, all spaces of them: a backup loses nothing, a restore chooses.
+ * A backup holds every row of the table, from all its spaces; the restore selects among them.
  *
- * Rows of partitions follow those of the first group (`partition-rows.ts`), and the header says where each partition stood. The groups of
- * primary keyspaces follow in the same way, and the merged replicas of all quorum keyspaces come last, under the group id 0xffffffff.
+ * Rows of partitions follow those of the first group (`partition-rows.ts`), and the header records the position of each
+ * partition. The groups of primary keyspaces follow in the same way, and the merged replicas of all quorum keyspaces
+ * come last, under the group id 0xffffffff.
  */
 export const BACKUP_FORMAT = 1
 /** Older releases would restore it without its partitions. */
@@ -34,7 +35,7 @@ export const KEYSPACES_FORMAT = 3
 export const MAGIC: Uint8Array = utf8('dure backup\n')
 export const PREAMBLE_BYTES = MAGIC.length + 4
 export const RECORD_HEADER_BYTES = 9
-/** Far more than a chunk with the largest value: a length beyond it was not written by us. */
+/** Far more than a chunk with the largest value. A greater length means that the file is damaged. */
 export const RECORD_BYTES_MAX = 64 << 20
 
 export const HEADER_RECORD = 1
@@ -45,17 +46,17 @@ export interface BackupHeader {
   readonly clusterId: string
   /** The node that wrote it. */
   readonly nodeId: NodeId
-  /** Everything up to this place of the log is in it, nothing after. */
+  /** The backup contains everything up to this log index, and nothing after it. */
   readonly index: LogIndex
   readonly term: Term
   readonly membership: Membership
-  /** The cluster's own time at that place: leases and times to live count by it. */
+  /** The cluster's log time at that index, by which leases and TTLs expire. */
   readonly logTimeMs: number
   /** The version of Dure that wrote it. */
   readonly version: string
   /** By the wall clock of the node. */
   readonly createdAtMs: number
-  /** Of keyspaces that are split. */
+  /** The partitions of split keyspaces. */
   readonly partitions?: readonly PartitionHeader[]
   /** The keyspaces outside the first group and its partitions. Present exactly in format 3. */
   readonly keyspaces?: {
@@ -76,7 +77,7 @@ export interface MissingData {
   readonly reason: string
 }
 
-/** Where a partition stood. Its log and its time are its own. */
+/** A partition's position. Each has its own log and log time. */
 export interface PartitionHeader extends Pick<BackupHeader, 'index' | 'term' | 'logTimeMs'> {
   readonly id: GroupId
 }
@@ -84,14 +85,17 @@ export interface PartitionHeader extends Pick<BackupHeader, 'index' | 'term' | '
 export interface BackupTrailer {
   readonly chunks: number
   readonly rows: number
-  /** Keys and values. */
+  /** The total size of the keys and values. */
   readonly rowBytes: number
   readonly sha256: string
   /** In the trailer, because a replica can fail while the backup is read. Omitted when nothing is missing. */
   readonly missing?: readonly MissingData[]
 }
 
-/** A running SHA-256; `createHash('sha256')` of `node:crypto` is one. Passed in, as this folder has no such door. */
+/**
+ * An incremental SHA-256, such as `createHash('sha256')`. It is injected, because this folder may not import
+ * `node:crypto`.
+ */
 export interface Digest {
   update(bytes: Uint8Array): unknown
   digest(): Uint8Array

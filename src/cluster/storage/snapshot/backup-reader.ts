@@ -22,7 +22,7 @@ import {
 import { decodeChunk } from './chunk-codec.ts'
 
 /**
- * Reads a backup as its bytes come, and believes none of them before they are checked.
+ * Parses a backup incrementally, and verifies each record before returning its rows.
  *
  * ```ts
  * const reader = new BackupReader('./snapshot.dure', createHash('sha256'))
@@ -30,18 +30,18 @@ import { decodeChunk } from './chunk-codec.ts'
  * const { rows } = reader.end()
  * ```
  *
- * Errors: `invalid` (no backup at all), `data-directory` (of a newer format), `corrupt` (cut off or changed); each names
- * the source, the byte and what to do. Only after `end` is it known that all of it was there.
+ * Errors: `invalid` (not a backup), `data-directory` (a newer format), `corrupt` (truncated or modified); each names
+ * the source, the offset and what to do. Only `end` confirms that the backup was complete.
  */
 export class BackupReader {
   readonly #source: string
   readonly #digest: Digest
   #pending: Uint8Array = new Uint8Array(0)
-  /** Came after `#pending`; put together once the record that begins there is whole. */
+  /** Bytes received after `#pending`. They are concatenated once the record that starts there is complete. */
   #dependencies: Uint8Array[] = []
   #partBytes = 0
   #wantedBytes = PREAMBLE_BYTES
-  /** Of the first pending byte. */
+  /** The file offset of the first pending byte. */
   #offset = 0
   #records = 0
   #header: BackupHeader | undefined
@@ -56,12 +56,12 @@ export class BackupReader {
     this.#digest = digest
   }
 
-  /** Undefined until it has come. */
+  /** Undefined until the header has been read. */
   get header(): BackupHeader | undefined {
     return this.#header
   }
 
-  /** The chunks of rows that these bytes complete; they are views of `bytes` or of what came before. */
+  /** Returns the chunks of rows that these bytes complete. The rows are views of `bytes` or of earlier input. */
   push(bytes: Uint8Array): Row[][] {
     this.#dependencies.push(bytes)
     this.#partBytes += bytes.length
@@ -76,10 +76,10 @@ export class BackupReader {
     }
   }
 
-  /** Nothing more comes. Answers only when the backup was whole. */
+  /** Ends the input. Throws unless the backup was complete. */
   end(): { readonly header: BackupHeader; readonly trailer: BackupTrailer } {
     this.#gather()
-    // What is too short for a beginning may still be told from one.
+    // Even input shorter than the preamble may be recognizable as not being a backup.
     if (this.#offset === 0) this.#takePreamble()
     if (this.#header !== undefined && this.#trailer !== undefined && this.#pending.length === 0) {
       return { header: this.#header, trailer: this.#trailer }
@@ -112,12 +112,12 @@ export class BackupReader {
         `${this.#source} is a backup of format ${format}, and this version of Dure knows formats up to ${KEYSPACES_FORMAT}: use the version that wrote it, or a later one`,
       )
     }
-    if (format === 0) throw this.#corrupt(MAGIC.length, 'it has format 0, which never was')
+    if (format === 0) throw this.#corrupt(MAGIC.length, 'it has the invalid format 0')
     this.#take(PREAMBLE_BYTES)
     return true
   }
 
-  /** The rows of the next record, none for a header or trailer; undefined when it is not all there. */
+  /** The rows of the next record; none for a header or trailer. Undefined if the record is incomplete. */
   #takeRecord(): Row[] | undefined {
     this.#wantedBytes = RECORD_HEADER_BYTES
     if (this.#pending.length === 0) return undefined
@@ -201,7 +201,7 @@ export class BackupReader {
       value = undefined
     }
     if (is(value)) return value
-    throw this.#corrupt(this.#offset, 'a header or trailer says what makes no sense')
+    throw this.#corrupt(this.#offset, 'a header or trailer is malformed')
   }
 
   #take(count: number, isDigested = true): void {

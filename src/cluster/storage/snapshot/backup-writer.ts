@@ -20,7 +20,7 @@ import {
 import { chunkSize } from './chunk-codec.ts'
 
 /**
- * Makes the bytes of a backup, part by part; whoever calls it writes them one after another.
+ * Produces the bytes of a backup part by part. The caller writes them in order.
  *
  * ```ts
  * const writer = new BackupWriter(createHash('sha256'))
@@ -48,7 +48,7 @@ export class BackupWriter {
     return this.#digested(concatBytes([preamble, this.#record(HEADER_RECORD, utf8(JSON.stringify(header)))]))
   }
 
-  /** `bytes` as `encodeChunk` made them. */
+  /** `bytes` is the output of `encodeChunk`. */
   chunk(bytes: Uint8Array): Uint8Array {
     assert(this.#records > 0, 'chunks come after the header')
     const { rows, rowBytes } = chunkSize(bytes)
@@ -58,7 +58,7 @@ export class BackupWriter {
     return this.#digested(this.#record(CHUNK_RECORD, bytes))
   }
 
-  /** The end: a file without it is not whole. */
+  /** The last record. A file without it is incomplete. */
   trailer(missing: readonly MissingData[] = []): Uint8Array {
     assert(this.#records > 0, 'a backup has a header')
     const trailer: BackupTrailer = {

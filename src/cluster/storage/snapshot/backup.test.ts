@@ -36,7 +36,7 @@ function write(chunks: readonly (readonly Row[])[]): Uint8Array {
   ])
 }
 
-/** In pieces, as a file or a connection gives them. */
+/** Reads a backup in pieces, as a file or a connection delivers them. */
 function read(bytes: Uint8Array, pieceBytes = 64): { rows: Row[]; found: ReturnType<BackupReader['end']> } {
   const reader = new BackupReader('snapshot.dure', createHash('sha256'))
   const rows: Row[] = []

@@ -2,7 +2,7 @@ import { checksum } from '../../../foundation/checksum.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Row } from '../table/table.ts'
 
-/** Rows gather into a chunk until it is about this large. */
+/** The approximate target size of a chunk. */
 export const CHUNK_BYTES = 256 << 10
 
 const HEADER_BYTES = 8
@@ -32,13 +32,13 @@ export function encodeChunk(rows: readonly Row[]): Uint8Array {
   return bytes
 }
 
-/** How much a chunk holds, without a look at its rows. */
+/** The number and size of a chunk's rows, without parsing them. */
 export function chunkSize(bytes: Uint8Array): { readonly rows: number; readonly rowBytes: number } {
   const rows = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(4)
   return { rows, rowBytes: bytes.length - HEADER_BYTES - rows * ROW_HEADER_BYTES }
 }
 
-/** The rows, as views of `bytes`. Throws `corrupt` when the chunk is not what was written. */
+/** The rows, as views of `bytes`. Throws `corrupt` if the chunk is damaged. */
 export function decodeChunk(bytes: Uint8Array): Row[] {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
   if (bytes.length < HEADER_BYTES || view.getUint32(0) !== checksum(bytes.subarray(4))) throw damaged(bytes)

@@ -3,11 +3,11 @@ import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import type { Row } from '../table/table.ts'
 import { decodeChunk, encodeChunk } from './chunk-codec.ts'
 
-/** No row of a table begins so. */
+/** No table key starts with this byte. */
 const PARTITION = 0xff
 const PREFIX_BYTES = 5
 
-/** The rows of a partition as they lie in a backup: behind those of the first group, by the id of the partition. */
+/** Prefixes a partition's rows for a backup, so that they sort after those of the first group, by partition ID. */
 export function chunkOfPartition(id: GroupId, chunk: Uint8Array): Uint8Array {
   const prefix = new Uint8Array(PREFIX_BYTES)
   prefix[0] = PARTITION
@@ -15,7 +15,7 @@ export function chunkOfPartition(id: GroupId, chunk: Uint8Array): Uint8Array {
   return encodeChunk(decodeChunk(chunk).map(({ key, value }) => ({ key: concatBytes([prefix, key]), value })))
 }
 
-/** Whose row of a backup it is, and as it was in its table. */
+/** The group that a backup row belongs to, and the row with its original key. */
 export function rowOfGroup(row: Row): { readonly group: GroupId; readonly row: Row } {
   const { key, value } = row
   if (key[0] !== PARTITION || key.length < PREFIX_BYTES) return { group: groupId(0), row }

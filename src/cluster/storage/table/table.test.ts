@@ -23,7 +23,7 @@ const membership: Membership = {
 
 const at = (index: number): TablePosition => ({ index: logIndex(index), term: term(1), membership })
 
-/** One machine: its tables, which end without a flush and begin again. */
+/** One machine, whose tables can crash without a flush and restart. */
 interface Machine {
   start(): Promise<TableStore>
   /** Loses what was not flushed. */
@@ -91,7 +91,7 @@ const remove = (key: string): RowChange => ({ key: utf8(key), value: undefined }
 const pairs = (rows: Iterable<Row>): string[] =>
   [...rows].map(({ key, value }) => `${text(key)}=${text(value)}`)
 
-/** In order; backwards they are the same. */
+/** Scans forward, and checks that a reverse scan returns the same rows. */
 function bothWays(table: Table | FrozenTable, from: Uint8Array, to: Uint8Array | undefined): Row[] {
   const rows = [...table.scan(from, to)]
   expect([...table.scan(from, to, true)]).toEqual([...rows].reverse())
@@ -208,7 +208,7 @@ describe.each([
         table.commit([put('prepared', String(table.position.index))], table.position)
       }),
     )
-    // Applied after the flush was asked for, before it began.
+    // Applied after the flush was requested, but before it started.
     table.commit([put('late', 'x')], at(1))
     const durable = await flushed
     expect(seen).toEqual([durable.index])
@@ -221,7 +221,7 @@ describe.each([
   test('tables that flush at the same time keep their rows and positions apart', async () => {
     const tables = await machine().start()
     const [large, small] = [tables.open(group, membership), tables.open(groupId(2), membership)]
-    // Several pieces: the small table's flush comes to its end in between.
+    // Several pieces, so that the small table's flush finishes in between.
     for (let i = 0; i < 40; i++) large.commit([put(`row ${i}`, 'x'.repeat(32 << 10))], at(i + 1))
     small.commit([put('other', 'y')], at(1))
     const ofLarge = flush(large)

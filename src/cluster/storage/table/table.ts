@@ -1,7 +1,7 @@
 import type { GroupId, LogIndex, Term } from '../../../foundation/ids.ts'
 import type { Membership } from '../../../protocols/raft/membership.ts'
 
-/** Where the state of a table stands; changes in one step with its rows. */
+/** The log position that a table's state reflects. It changes atomically with the rows. */
 export interface TablePosition {
   readonly index: LogIndex
   readonly term: Term
@@ -22,40 +22,42 @@ export interface Row {
 /**
  * The rows of one group's state machine, ordered by key (`memcmp` order).
  *
- * `commit` makes a batch visible together with the position, at once and in memory; `flush` makes what is visible
- * durable in one step, off the event loop. After a crash a table stands at the position of its last finished flush,
- * rows and position together, never between.
+ * `commit` makes a batch and its position visible atomically, in memory. `flush` makes the visible state durable in one
+ * step, off the event loop. After a crash, a table has exactly the rows and position of its last finished flush.
  */
 export interface Table {
   readonly position: TablePosition
-  /** The position that survives a crash; the log may be cut up to it and no further. */
+  /** The position that survives a crash. The log may be truncated up to it and no further. */
   readonly durablePosition: TablePosition
   /** Bytes of committed rows that are not yet durable: what a flush would write. */
   readonly unflushedBytes: number
 
-  /** The current value, or at least so much of its beginning; undefined when absent. The bytes must not be changed. */
+  /** The current value, or at least its first `bytesMax` bytes; undefined if absent. The bytes must not be modified. */
   get(key: Uint8Array, bytesMax?: number): Uint8Array | undefined
   /**
-   * Rows in [from, to) in order, or from the last to the first; `to` undefined means to the end. Valid until the next `commit`; take what
-   * you need.
+   * The rows in [from, to), ascending or descending. An undefined `to` means no upper bound. The iterator is valid
+   * until the next `commit`.
    */
   scan(from: Uint8Array, to: Uint8Array | undefined, reverse?: boolean): Iterable<Row>
   commit(changes: readonly RowChange[], position: TablePosition): void
   /**
-   * Calls back with the durable position. Calls while one runs share the next.
+   * Flushes, and calls back with the durable position. Calls made during a flush share the next one.
    *
-   * A flush may begin later than it was asked for, and takes what was committed until then. `prepare` is called right
-   * before it takes it: what that commits is flushed at the very position it was made for.
+   * A flush may start later than requested, and includes everything committed by then. `prepare` is called right before
+   * it starts, so rows that `prepare` commits are flushed at exactly the position they were computed for.
    */
   flush(done: (durable: TablePosition) => void, prepare?: () => void): void
 
-  /** Tells of every change from now on, until the function that it returns is called. */
+  /** Notifies the observer of every later change, until the returned function is called. */
   observe(observer: TableObserver): () => void
-  /** A view that later commits do not change, for a range read in pages. Bounded in number; close it. */
+  /**
+   * A view that later commits do not change, for a paged range read. The number of views is limited, so close it after
+   * use.
+   */
   freeze(): FrozenTable
   /** A view of the durable state, to be sent to a follower; survives flushes until it is closed. */
   openSnapshot(): TableSnapshot
-  /** Takes a snapshot in. One at a time: a new one discards an unfinished one. */
+  /** Starts receiving a snapshot, and discards any unfinished one. */
   receiveSnapshot(position: TablePosition): SnapshotReceiver
 }
 
@@ -79,11 +81,14 @@ export interface TableSnapshot {
 }
 
 export interface SnapshotReceiver {
-  /** Chunks in order from 0; they are done in that order too. */
+  /** Writes chunks in order from 0. They also complete in that order. */
   write(chunk: number, bytes: Uint8Array, done: (error: Error | undefined) => void): void
-  /** Puts and removes rows among those received, in any order of keys. Their bytes must not be changed any more. */
+  /** Puts and removes rows in the received snapshot, in any key order. Their bytes must not be modified afterwards. */
   change(changes: readonly RowChange[], done: (error: Error | undefined) => void): void
-  /** Replaces the table's rows and position by what was received, durably and in one step. `position` replaces the one given at the beginning. */
+  /**
+   * Replaces the table's rows and position with the received snapshot, durably and atomically. `position` overrides the
+   * one given at the start.
+   */
   install(done: (error: Error | undefined) => void, position?: TablePosition): void
   discard(): void
 }

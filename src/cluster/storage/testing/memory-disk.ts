@@ -1,7 +1,7 @@
 import type { Disk, DiskCallback, DiskFile } from '../../../runtime/disk.ts'
 import { DiskError } from '../../../runtime/disk.ts'
 
-/** A sync that a disk was asked for: of a file's bytes, or of a directory's names. */
+/** A requested sync, of a file's bytes or of a directory's names. */
 export interface SyncRequest {
   readonly kind: 'file' | 'directory'
   readonly path: string
@@ -13,8 +13,8 @@ class Content {
 }
 
 /**
- * A disk that keeps what was not synced apart, for tests that decide themselves what a crash leaves. Calls end in
- * order, each as a task of its own, until `freeze`.
+ * A disk that tracks unsynced data separately, for tests that control what a crash leaves. Calls complete in order,
+ * each in its own task.
  */
 export class MemoryDisk implements Disk {
   #visible = new Map<string, Content>()
@@ -25,14 +25,14 @@ export class MemoryDisk implements Disk {
   #held: (() => void)[] = []
   #idle: (() => void)[] = []
   readonly syncs: SyncRequest[] = []
-  /** How many turns of the event loop a call takes more than others. */
+  /** The number of extra event-loop iterations that a call takes. */
   delayTurns: (action: string) => number = () => 0
-  /** Answers whether a sync only pretends: the mutant of a program that forgot it. */
+  /** Whether to skip a sync while reporting success, which simulates a program that forgot it. */
   skipSync: (sync: SyncRequest) => boolean = () => false
-  /** An error for what is about to be done, if it fails. */
+  /** Returns the reason with which an action should fail, if any. */
   refuse: (action: string, path: string) => DiskError['reason'] | undefined = () => undefined
 
-  /** The disk as the process that runs now has it: after a crash its calls do nothing. */
+  /** The disk as the current process sees it. After a crash its calls do nothing. */
   attach(): Disk {
     const epoch = this.#epoch
     return new Proxy<Disk>(this, {
@@ -41,7 +41,8 @@ export class MemoryDisk implements Disk {
   }
 
   /**
-   * Loses what was not synced: names, and bytes, of which `keeps` may save some sectors. Callbacks that wait never come.
+   * Loses the unsynced names and bytes, except the sectors for which `keeps` is true. Pending callbacks are never
+   * called.
    */
   losePower(keeps: () => boolean = () => false): void {
     this.#epoch++
@@ -59,13 +60,13 @@ export class MemoryDisk implements Disk {
     }
   }
 
-  /** The process ends, the machine goes on: nothing is lost yet. */
+  /** Kills the process but not the machine, so nothing is lost yet. */
   killProcess(): void {
     this.#epoch++
     this.#forgetWaiting()
   }
 
-  /** Requests wait from now on, their effects included, until `release`. */
+  /** Defers all further requests, including their effects, until `release`. */
   hold(): void {
     this.#isHeld = true
   }
@@ -75,7 +76,7 @@ export class MemoryDisk implements Disk {
     for (const run of this.#held.splice(0)) run()
   }
 
-  /** Resolves when nothing is under way. */
+  /** Resolves when no request is in flight. */
   async idle(): Promise<void> {
     await new Promise((resolve) => setImmediate(resolve))
     while (this.#pending > 0) {
@@ -88,7 +89,7 @@ export class MemoryDisk implements Disk {
     return this.#visible.get(path)!.visible
   }
 
-  /** Changes the medium. */
+  /** Modifies a file directly on the medium. */
   edit(path: string, change: (bytes: Uint8Array) => Uint8Array | undefined): void {
     const content = this.#visible.get(path)!
     const bytes = content.visible.slice()

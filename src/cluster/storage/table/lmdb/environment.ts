@@ -10,16 +10,16 @@ import { FORMAT_KEY } from './key.ts'
 export type Database = RootDatabase<Uint8Array, Uint8Array>
 
 /**
- * Address space, not disk: the file is as large as its rows need. LMDB maps more when this is used up, which it can do
- * only between transactions of all threads; so it is large from the start.
+ * Address space, not disk space: the file is only as large as its rows need. LMDB can grow the map only while no thread
+ * has a transaction, so it starts large.
  */
 const MAP_BYTES = 256 * 2 ** 30
 
 const FORMAT = 1
 
 /**
- * A commit returns after its sync (`overlappingSync: false`): what it answers is durable. Rows are bytes that we check
- * ourselves; a cache of decoded values would only cost memory.
+ * A commit returns only after its sync (`overlappingSync: false`), so it is durable. Rows are raw bytes with our own
+ * checksums; a cache of decoded values would only cost memory.
  */
 export function openDatabase(directory: string): Database {
   const { open } = nativePackage('lmdb') as typeof import('lmdb')
@@ -35,7 +35,7 @@ export function openDatabase(directory: string): Database {
   })
 }
 
-/** Opens what is there or makes it, and sees that it is ours to read. Throws a `DureError`. */
+/** Opens or creates the environment, and checks its format. Throws a `DureError`. */
 export function openEnvironment(directory: string): Database {
   let database: Database | undefined
   try {
@@ -62,10 +62,10 @@ function checkFormat(directory: string, found: string): void {
   )
 }
 
-/** By name from Node, by number from LMDB: no space, file too large, over quota. */
+/** No space, file too large and quota exceeded: as names from Node, and as numbers from LMDB. */
 const fullCodes: readonly unknown[] = ['ENOSPC', 'EFBIG', 'EDQUOT', 28, 27, 122]
 
-/** What LMDB or the operating system said, in our words. */
+/** Converts an error of LMDB or the operating system to a `DureError` with advice. */
 export function tableError(
   directory: string,
   cause: { readonly message: string; readonly code?: unknown },
@@ -95,7 +95,7 @@ export function tableError(
       { cause },
     )
   }
-  // LMDB says so too when the operating system took only a part of what it wrote, as at the end of a disk.
+  // LMDB also reports EIO for a partial write, as happens on a full disk.
   if (/EIO|Input\/output error/i.test(message)) {
     return new DureError(
       'disk',
@@ -114,7 +114,7 @@ export function tableError(
 }
 
 function syncName(directory: string): void {
-  // Windows has no such call; its file system journals names by itself.
+  // Windows has no such call; its file system journals names automatically.
   if (process.platform === 'win32') return
   const descriptor = openSync(directory, 'r')
   try {

@@ -10,10 +10,11 @@ interface CachedRow {
 }
 
 /**
- * Small rows of LMDB that are read again and again and never written, such as the guard that each lock of a process compares. The first read
- * of LMDB in a turn renews a transaction and sets a timer, which costs more than applying an entry.
+ * Caches small LMDB rows that are read repeatedly and never written, such as the fencing row that each lock of a
+ * process compares. The first LMDB read in an event-loop iteration renews a transaction and sets a timer, which costs
+ * more than applying an entry.
  *
- * A row is kept when it was the last one read in its slot, too. So reads all over a large table copy nothing.
+ * A row is cached only when it is read twice in a row in its slot, so reads scattered over a large table copy nothing.
  */
 export class HotRowCache {
   readonly #read: (key: Uint8Array) => Uint8Array | undefined

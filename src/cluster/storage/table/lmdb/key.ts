@@ -3,11 +3,12 @@ import type { GroupId } from '../../../../foundation/ids.ts'
 /**
  * Keys of the one LMDB database that holds all tables of a node:
  *
- * - `0`: the format of the whole, as text
- * - `1`, group (u32): where a table stands (`TableMeta`)
+ * - `0`: the format of the database, as a string
+ * - `1`, group (u32): a table's metadata (`TableMeta`)
  * - `2`, group (u32), generation (u32), key: a row
  *
- * A table's rows belong to a generation. A snapshot is received into a new one, which takes over in one step.
+ * A table's rows belong to a generation. A snapshot is received into a new one, which then replaces the old one
+ * atomically.
  */
 export const FORMAT_KEY: Uint8Array = Uint8Array.of(0)
 export const ROW_PREFIX_BYTES = 9
@@ -15,7 +16,7 @@ export const ROW_PREFIX_BYTES = 9
 const META = 1
 const ROW = 2
 
-/** LMDB takes keys of up to 1,978 bytes with its pages of 4 KiB. */
+/** With 4 KiB pages, LMDB accepts keys of up to 1,978 bytes. */
 export const KEY_BYTES_MAX = 1_900
 
 export function metaKey(group: GroupId): Uint8Array {
@@ -34,7 +35,7 @@ export function rowPrefix(group: GroupId, generation: number): Uint8Array {
   return prefix
 }
 
-/** The first key that is no longer of this generation. */
+/** The first key after this generation. */
 export const afterGeneration = (group: GroupId, generation: number): Uint8Array =>
   rowPrefix(group, generation + 1)
 
@@ -45,7 +46,7 @@ export function withPrefix(prefix: Uint8Array, key: Uint8Array): Uint8Array {
   return joined
 }
 
-/** A key as a string with one character for each byte: strings compare as the bytes do, and make keys of a `Map`. */
+/** A key as a Latin-1 string, which sorts like its bytes and can be a `Map` key. */
 export const rowName = (key: Uint8Array): string => latin1Slice.call(key, 0, key.length)
 
 const { latin1Slice } = Buffer.prototype as unknown as {

@@ -5,7 +5,7 @@ import type { ReadTransaction, StoredRows } from './stored-rows.ts'
 
 const START = new Uint8Array(0)
 
-/** Sends the durable rows, chunk by chunk, out of one read transaction. Remembers where chunks begin. */
+/** Reads the durable rows chunk by chunk from one read transaction, and remembers where each chunk starts. */
 export class LmdbSnapshot implements TableSnapshot {
   readonly position: TablePosition
   readonly #rows: StoredRows
@@ -38,7 +38,8 @@ export class LmdbSnapshot implements TableSnapshot {
     setImmediate(() => {
       if (this.#isClosed) return
       if (chunk < this.#starts.length || this.#isEndKnown) return this.#readKnown(chunk, done)
-      // Never asked for what comes before it: find where it begins, a chunk in each turn.
+      // The preceding chunks were never requested, so find this one's start by reading one chunk per event-loop
+      // iteration.
       this.read(this.#starts.length - 1, () => this.read(chunk, done))
     })
   }

@@ -13,12 +13,12 @@ import { WarmTables } from './warm-tables.ts'
 import { Writer } from './writer.ts'
 
 export interface LmdbTablesOptions {
-  /** Made when missing, and its name made durable. */
+  /** Created durably if it is missing. */
   readonly directory: string
-  /** A failed write or sync is final. */
+  /** Called on a failed write or sync, which is fatal. */
   readonly abort: (reason: Error) => void
   readonly chunkBytes?: number
-  /** Views and snapshots of one table that may be open at a time; 256 unless said. */
+  /** Maximum number of open views and snapshots per table (default 256). */
   readonly viewsMax?: number
 }
 
@@ -34,8 +34,8 @@ const VIEWS_MAX = 256
  * })
  * ```
  *
- * Refuses with `data-directory` when a newer version wrote them, with `corrupt` when LMDB finds them damaged, with
- * `disk` when the disk does.
+ * Fails with `data-directory` if a newer version wrote them, with `corrupt` if LMDB finds them damaged, and with `disk`
+ * on an I/O error.
  */
 export function openLmdbTables(
   options: LmdbTablesOptions,

@@ -175,7 +175,7 @@ test('a newer format, and a damaged position, are refused', async () => {
 
 test('a full disk stops the node with a sentence, and what was durable stays', async () => {
   const path = directory()
-  // A limit on the size of a file, which LMDB meets as it would meet the end of the disk.
+  // A file size limit, which affects LMDB like a full disk.
   const command = `ulimit -f 8192; exec "${process.execPath}" "${program}" "${path}" grow`
   const child = spawn('sh', ['-c', command], { stdio: ['ignore', 'pipe', 'inherit'] })
   const ended = new Promise((resolve) => child.on('exit', resolve))
@@ -221,7 +221,7 @@ test('rows of a table that a snapshot replaced are removed after a while', async
   await new Promise<void>((resolve) => receiver.write(0, chunk, () => resolve()))
   await new Promise<void>((resolve) => receiver.install(() => resolve()))
   expect([...table.scan(utf8(''), undefined)].length).toBe(1)
-  // What is asked for waits its turn behind a slice of the removal, so a few flushes see the end of it.
+  // Each flush waits behind one slice of the removal, so a few flushes outlast it.
   for (let i = 10; i < 20; i++) {
     table.commit([], at(i))
     await flush(table)

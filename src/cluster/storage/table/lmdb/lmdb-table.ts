@@ -35,13 +35,13 @@ export interface LmdbTableDependencies {
   readonly warm: WarmTables
   readonly abort: (reason: Error) => void
   readonly chunkBytes: number
-  /** Read transactions that may be held at a time: an old one keeps LMDB from using pages again. */
+  /** Maximum number of open read transactions. An old one keeps LMDB from reusing pages. */
   readonly viewsMax: number
   /** See `keyHash`. */
   readonly hashSeed: number
 }
 
-/** Rows that are removed of an old generation in one transaction. */
+/** Maximum rows of an old generation removed per transaction. */
 const REMOVED_ROWS_MAX = 2_000
 
 /**
@@ -63,15 +63,15 @@ export class LmdbTable implements Table {
   readonly #pool = new ChunkPool()
   #active = new Overlay(this.#pool)
   #flushing: Overlay | undefined
-  /** What the last flush wrote, the same as in LMDB: saves reading it from there. */
+  /** The rows of the last flush, which are also in LMDB. Keeping them saves reading them from there. */
   #warm: Overlay | undefined
-  /** For rows of snapshots that arrive. */
+  /** Memory for the rows of incoming snapshots. */
   readonly #receivingPool = new ChunkPool()
   #waiting: { readonly done: (durable: TablePosition) => void; readonly prepare: () => void }[] = []
   #views = 0
   #observers: readonly TableObserver[] = []
   #receiver: LmdbReceiver | undefined
-  /** What is to be written, one at a time, in order. */
+  /** Queued writes, which run one at a time, in order. */
   readonly #jobs: ((finished: () => void) => void)[] = []
   #isBusy = false
   #isClosed = false
@@ -115,7 +115,7 @@ export class LmdbTable implements Table {
 
   scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Iterable<Row> {
     const overlays = this.#flushing === undefined ? [this.#active] : [this.#active, this.#flushing]
-    // Taking a lock looks at a range that is empty as a rule.
+    // Acquiring a lock scans a range that is usually empty.
     const isEmpty =
       to !== undefined &&
       this.#stored.knownRows(from, to)?.length === 0 &&
@@ -182,7 +182,7 @@ export class LmdbTable implements Table {
     this.#takeView()
     const { database, chunkBytes, abort } = this.#dependencies
     const transaction = database.useReadTransaction()
-    // A flush may have become durable that we have not heard of: what the transaction sees is what counts.
+    // A flush may be durable before the main thread learns of it, so read the metadata inside the transaction.
     const found = database.get(metaKey(this.#group), { transaction })
     const { position, generation } = found === undefined ? this.#meta : decodeMeta(found)
     const rows = new StoredRows(database, this.#group, generation, transaction)
@@ -192,7 +192,7 @@ export class LmdbTable implements Table {
   receiveSnapshot(position: TablePosition): SnapshotReceiver {
     this.#receiver?.discard()
     const generation = this.#meta.nextGeneration
-    // Durable with the first chunk: if the snapshot never ends, its rows are known to be garbage.
+    // Persisted with the first chunk, so that the rows of an unfinished snapshot are known to be garbage.
     this.#meta = {
       ...this.#meta,
       nextGeneration: generation + 1,
@@ -208,7 +208,7 @@ export class LmdbTable implements Table {
     return receiver
   }
 
-  /** Calls back when nothing is being written any more; nothing may be asked for afterwards. */
+  /** Calls back once no write is in progress. The table must not be used afterwards. */
   close(done: () => void): void {
     this.#isClosed = true
     if (!this.#isBusy) done()
@@ -239,14 +239,16 @@ export class LmdbTable implements Table {
         this.#flushing = undefined
         // Most of their tombstones are gone, and each range slows puts down.
         this.#emptyRanges.clear()
-        // Nothing was written meanwhile, so perhaps nothing will be for long.
+        // The table is idle, so release the pooled memory.
         if (this.#active.isEmpty) this.#pool.clear()
         end()
       },
     )
   }
 
-  /** `change` is applied again once it is durable: a snapshot may have begun to arrive meanwhile. */
+  /**
+   * `change` is applied again after the commit, because an incoming snapshot may have changed the metadata meanwhile.
+   */
   #commit(
     generation: number,
     rows: readonly PackedRows[],
@@ -257,7 +259,7 @@ export class LmdbTable implements Table {
     const prefix = rowPrefix(this.#group, generation)
     writer.commit(prefix, rows, metaKey(this.#group), encodeMeta(change(this.#meta)), () => {
       this.#meta = change(this.#meta)
-      // From here on our own reads must see it.
+      // Our own reads must see the commit from now on.
       database.resetReadTxn()
       this.#stored.changed()
       this.#hotRows.clear()
@@ -308,7 +310,7 @@ export class LmdbTable implements Table {
     })
   }
 
-  /** Some rows at a time, and only while nothing else is to be written. */
+  /** Removes garbage rows in batches, and only while no other write is queued. */
   #removeGarbage(): void {
     if (this.#isBusy || this.#isClosed || this.#jobs.length > 0) return
     const arriving = this.#receiver?.isOpen === true ? this.#receiver.generation : undefined
@@ -342,7 +344,7 @@ export class LmdbTable implements Table {
     const job = this.#jobs.shift()
     this.#isBusy = job !== undefined
     if (job !== undefined) {
-      // Never within the call that asked for it.
+      // Never run synchronously within the call that queued it.
       setImmediate(() => job(() => this.#next()))
       return
     }
@@ -354,7 +356,7 @@ export class LmdbTable implements Table {
     if (this.#views >= this.#dependencies.viewsMax) {
       throw new DureError(
         'overloaded',
-        `${this.#views} views of the table of group ${this.#group} are open, as many as may be: finish or close some range reads`,
+        `${this.#views} views of the table of group ${this.#group} are open, which is the limit: finish or close some range reads`,
         { retryable: true },
       )
     }
@@ -423,4 +425,4 @@ class LmdbReceiver implements SnapshotReceiver {
 }
 
 const discarded = (): DureError =>
-  new DureError('invalid', 'this snapshot was discarded or installed already: nothing more of it is taken')
+  new DureError('invalid', 'this snapshot was discarded or installed already, and accepts no more data')

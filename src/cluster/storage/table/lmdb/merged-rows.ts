@@ -8,7 +8,7 @@ import type { StoredRows } from './stored-rows.ts'
 interface ScannedRange {
   readonly from: Uint8Array
   readonly to: Uint8Array | undefined
-  /** From the last to the first. */
+  /** Whether to scan in descending key order. */
   readonly reverse: boolean
 }
 
@@ -99,7 +99,7 @@ function* merge(
 }
 
 interface Layer {
-  /** Of the change it stands at; undefined at the end. */
+  /** The key of the current change, as a `rowName`; undefined at the end. */
   name: string | undefined
   change: RowChange | undefined
   advance(): void

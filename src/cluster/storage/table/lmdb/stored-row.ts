@@ -5,11 +5,11 @@ import { REPLACE_NODE } from '../../identity/replace-node.ts'
 /** A row's value as LMDB holds it: checksum of key and value (u32, big endian), value. */
 export const CHECKSUM_BYTES = 4
 
-/** Covers the whole key, group and generation included: a row that turns up elsewhere fails. */
+/** Covers the whole key, including group and generation, so that a misplaced row fails the check. */
 export const rowChecksum = (storedKey: Uint8Array, value: Uint8Array): number =>
   checksum(value, checksum(storedKey))
 
-/** The value, as a view of `stored`, and not as a `Buffer`, whose `slice` does not copy. */
+/** Verifies a row and returns its value as a view of `stored`. Not a `Buffer`, because `Buffer.slice` does not copy. */
 export function verifyRow(storedKey: Uint8Array, stored: Uint8Array): Uint8Array {
   if (stored.length >= CHECKSUM_BYTES) {
     const value = new Uint8Array(

@@ -8,19 +8,24 @@ import { verifyRow } from './stored-row.ts'
 export type ReadTransaction = ReturnType<Database['useReadTransaction']>
 
 const SHORT_RANGES_MAX = 256
-/** Of keys and values: enough for the queue of a lock that was held when the table was flushed. */
+/**
+ * The limit on the keys and values of a cached range. Enough for the queue of a lock that was held when the table was
+ * flushed.
+ */
 const SHORT_RANGE_BYTES_MAX = 512
 
 /**
- * The rows of one generation of one table as LMDB holds them, now or, with a transaction, at the time that began.
- * Bytes that are given out are copies: LMDB's own pages change under a reader.
+ * The rows of one generation of one table in LMDB: the current ones, or those of a transaction's snapshot. Returned
+ * bytes are copies, because LMDB's pages can change under a reader.
  */
 export class StoredRows {
   readonly prefix: Uint8Array
   readonly #database: Database
   readonly #end: Uint8Array
   readonly #transaction: { readonly transaction: ReadTransaction } | undefined
-  /** Ranges that were found empty or nearly so, by their start. Taking a lock compares such a range, and a cursor is slow to open. */
+  /**
+   * Empty or nearly empty ranges, by their start. Acquiring a lock compares such a range, and opening a cursor is slow.
+   */
   readonly #shortRanges = new Map<
     string,
     { readonly to: Uint8Array | undefined; readonly rows: readonly Row[] }
@@ -46,7 +51,9 @@ export class StoredRows {
     this.#changes++
   }
 
-  /** Those of a short range that was read since LMDB last changed. They must not be given out. */
+  /**
+   * The rows of a short range that was read since LMDB last changed. They must be copied before they are handed out.
+   */
   knownRows(from: Uint8Array, to: Uint8Array | undefined): readonly Row[] | undefined {
     const known = this.#shortRanges.get(rowName(from))
     if (known === undefined) return undefined

@@ -4,14 +4,14 @@ import { DureError } from '../../../../foundation/errors.ts'
 import { REPLACE_NODE } from '../../identity/replace-node.ts'
 import type { TablePosition } from '../table.ts'
 
-/** What LMDB knows of one table besides its rows; written in the same transaction as they are. */
+/** A table's metadata in LMDB, written in the same transaction as its rows. */
 export interface TableMeta {
   readonly position: TablePosition
-  /** The rows that count. */
+  /** The generation of the current rows. */
   readonly generation: number
-  /** Never used yet. */
+  /** The lowest unused generation. */
   readonly nextGeneration: number
-  /** Rows to remove: of tables that a snapshot replaced, and of snapshots that never came to an end. */
+  /** Generations to remove: those replaced by a snapshot, and those of unfinished snapshots. */
   readonly garbage: readonly number[]
 }
 
@@ -26,7 +26,7 @@ export function decodeMeta(bytes: Uint8Array): TableMeta {
   if (found !== checksum(json).toString(16).padStart(8, '0')) {
     throw new DureError(
       'corrupt',
-      `the place where a table stands does not match its checksum: the table must be built again from its peers. Stop this node, and ${REPLACE_NODE}`,
+      `the stored position of a table does not match its checksum: the table must be built again from its peers. Stop this node, and ${REPLACE_NODE}`,
     )
   }
   return JSON.parse(text(json)) as TableMeta

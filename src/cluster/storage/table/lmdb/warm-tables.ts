@@ -1,11 +1,14 @@
 const WARM_BYTES_MAX = 96 << 20
 
 interface WarmTable {
-  /** Lets go of the rows that it has in LMDB too. */
+  /** Drops the in-memory rows that are also in LMDB. */
   cool(): void
 }
 
-/** Bounds the rows that all tables of a node keep in memory after a flush. The table that flushed longest ago gives way. */
+/**
+ * Bounds the rows that all tables of a node keep in memory after a flush. The least recently flushed table is evicted
+ * first.
+ */
 export class WarmTables {
   readonly #sizes = new Map<WarmTable, number>()
   #sizeBytes = 0

@@ -1,18 +1,18 @@
 import type { PackedRows } from './overlay/packed-rows.ts'
 
-/** What the main thread asks of the writer; done in order, answered one by one. */
+/** A request from the main thread to the writer. Requests run in order, and each gets one response. */
 export type WriterRequest =
-  /** These rows and this meta, in one synced transaction. */
+  /** Stores these rows and this metadata in one synced transaction. */
   | {
       readonly type: 'commit'
       readonly id: number
-      /** Of the keys as they are stored. */
+      /** The prefix of the stored keys. */
       readonly prefix: Uint8Array
       readonly rows: readonly PackedRows[]
       readonly metaKey: Uint8Array
       readonly meta: Uint8Array
     }
-  /** Removes up to `rowsMax` rows with `from` <= key < `to`; answers how many there were. */
+  /** Removes up to `rowsMax` rows with `from` <= key < `to`, and responds with their number. */
   | {
       readonly type: 'remove-range'
       readonly id: number

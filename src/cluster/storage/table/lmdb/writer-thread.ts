@@ -6,8 +6,8 @@ import { CHECKSUM_BYTES, rowChecksum } from './stored-row.ts'
 import type { WriterRequest, WriterResponse, WriterStart } from './writer-protocol.ts'
 
 /**
- * The thread that writes: LMDB's commits take long and wait for the disk, so they happen off the event loop. It ends by
- * `close`, never by force: a thread that dies inside a transaction would leave LMDB's lock held.
+ * The writer thread. LMDB commits are slow and wait for the disk, so they run off the event loop. It exits on `close`
+ * and is never terminated, because a thread that dies inside a transaction would leave LMDB's lock held.
  */
 const port = parentPort!
 const { directory } = workerData as WriterStart

@@ -24,13 +24,13 @@ export class Writer {
     this.#worker.on('error', (error) => this.#fail(error))
     this.#worker.on('exit', () => {
       if (this.#onClosed !== undefined) this.#onClosed()
-      else this.#fail(new Error('the thread that writes ended'))
+      else this.#fail(new Error('the writer thread exited'))
     })
   }
 
   /**
-   * One transaction. Rows are stored under `prefix` and their key; until it is done, their memory may be read and not
-   * changed.
+   * Commits one transaction, storing each row under `prefix` plus its key. Until it is done, the rows' memory may be
+   * read but not changed.
    */
   commit(
     prefix: Uint8Array,
@@ -68,7 +68,7 @@ export class Writer {
     if (!this.#failed) done(removed)
   }
 
-  /** Final: after a failed commit or sync nobody knows what the disk holds. */
+  /** Fatal: after a failed commit or sync, the content of the disk is unknown. */
   #fail(cause: { readonly message: string; readonly code?: unknown }): void {
     if (this.#failed) return
     this.#failed = true

@@ -4,13 +4,13 @@ import type { SortedRows } from './sorted-rows.ts'
 
 export interface DurableTable {
   readonly position: TablePosition
-  /** Never changed in place: a flush puts another one here. */
+  /** Immutable: a flush replaces the whole object. */
   readonly rows: SortedRows
 }
 
 /**
- * What a simulated machine's tables hold on their disk: it outlives a crash of the process. One per machine, given to
- * every incarnation.
+ * The durable state of a simulated machine's tables, which survives a process crash. All incarnations on a machine
+ * share one.
  */
 export class DurableTables {
   readonly #tables = new Map<GroupId, DurableTable>()
@@ -23,7 +23,7 @@ export class DurableTables {
     this.#tables.set(group, table)
   }
 
-  /** The machine was replaced. */
+  /** Erases everything, as if the machine were replaced. */
   wipe(): void {
     this.#tables.clear()
   }

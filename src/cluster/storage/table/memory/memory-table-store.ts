@@ -8,7 +8,7 @@ import { noTableFaults, type TableFaults } from './table-faults.ts'
 
 export interface MemoryTableOptions {
   readonly runtime: Runtime
-  /** The machine's, kept across incarnations. */
+  /** The machine's durable state, kept across incarnations. */
   readonly durable: DurableTables
   readonly faults?: TableFaults
 }

@@ -17,11 +17,11 @@ import type { DurableTables } from './durable-tables.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { TableFaults } from './table-faults.ts'
 
-/** A slow disk takes about 100 ms for each, and a cluster may have to wait for the node that needs them all. */
+/** A slow disk takes about 100 ms per chunk, and a cluster may have to wait for the node that needs them all. */
 const CHUNKS_MAX = 100
 
 /**
- * The simulator's twin of the LMDB table: the same promises in memory. What was not flushed is gone after a crash,
+ * The simulator's in-memory equivalent of the LMDB table, with the same guarantees. Unflushed rows are lost in a crash,
  * because only `DurableTables` outlives the process.
  */
 export class MemoryTable implements Table {
@@ -88,7 +88,7 @@ export class MemoryTable implements Table {
     this.#waiting.push({ done, prepare })
     if (this.#isFlushing) return
     this.#isFlushing = true
-    // Not at once, as with the real one: it may have something else to write first.
+    // Delayed, because the real table may have other writes queued first.
     this.#runtime.timer(this.#faults.delayMs(), () => this.#flushNow())
   }
 
@@ -145,7 +145,7 @@ export class MemoryTable implements Table {
     this.#runtime.timer(this.#faults.delayMs(), () => {
       const error = this.#faults.flushError()
       if (error !== undefined) this.#runtime.abort(error)
-      // A snapshot may have been installed meanwhile: older rows must not come back.
+      // A snapshot may have been installed meanwhile, and must not be overwritten with older rows.
       if (installs === this.#installs) {
         this.#durable.set(this.#group, flushed)
         this.#durablePosition = flushed.position
@@ -163,7 +163,8 @@ export class MemoryTable implements Table {
 
   #install(position: TablePosition, rows: SortedRows, done: (error: Error | undefined) => void): void {
     this.#runtime.timer(this.#faults.delayMs(), () => {
-      // The real table writes in order. A flush that was asked for before must not add its rows to a table that is emptied at its place.
+      // The real table writes in order. An earlier flush must not add its rows to a table that is emptied at the same
+      // position.
       if (position.index === this.#position.index) this.#prepareWaiting()
       this.#installs++
       this.#durable.set(this.#group, { position, rows })
@@ -211,7 +212,7 @@ class MemoryReceiver implements SnapshotReceiver {
 
   change(changes: readonly RowChange[], done: (error: Error | undefined) => void): void {
     for (const change of changes) this.#rows.change(change)
-    // A slow chunk holds up those behind it: they are done in order.
+    // Chunks complete in order, so a slow one delays those after it.
     const nowMs = this.#runtime.clock.monotonicMs()
     this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs) + this.#faults.delayMs()
     this.#runtime.timer(this.#busyUntilMs - nowMs, () => done(undefined))

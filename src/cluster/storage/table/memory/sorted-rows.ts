@@ -1,11 +1,11 @@
 import { compareBytes, equalBytes } from '../../../../foundation/bytes.ts'
 import type { Row, RowChange } from '../table.ts'
 
-/** Rows in one array, in the order of their keys. A simulated table is small, and is scanned and copied very often. */
+/** Rows in one array, sorted by key. A simulated table is small, and is scanned and copied very often. */
 export class SortedRows {
   #rows: Row[]
 
-  /** Begins with the rows of `others`, and changes independently of them. */
+  /** Starts as an independent copy of `others`. */
   constructor(others?: SortedRows) {
     this.#rows = others === undefined ? [] : others.#rows.slice()
   }

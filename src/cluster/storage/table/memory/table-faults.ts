@@ -1,10 +1,10 @@
-/** What may go wrong with a simulated table; drawn from the seed by whoever makes one. */
+/** The faults of a simulated table. The implementation draws them from the seed. */
 export interface TableFaults {
-  /** How long the next flush, chunk or install takes: usually little, sometimes a stall. */
+  /** How long the next flush, chunk or install takes: usually a short time, sometimes a stall. */
   delayMs(): number
-  /** Ends the process at the end of a flush when it gives an error: the disk failed or is full. */
+  /** If this returns an error, the process aborts at the end of the flush, as on a failed or full disk. */
   flushError(): Error | undefined
-  /** Smaller chunks make transfers of several of them out of small tables. */
+  /** A smaller chunk size lets small tables exercise multi-chunk transfers. */
   readonly chunkBytes?: number
 }
 

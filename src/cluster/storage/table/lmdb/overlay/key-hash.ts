@@ -1,7 +1,6 @@
 /**
- * A hash of 32 bits for a key. The seed is drawn at random, so that nobody can choose keys that meet in one place.
- *
- * MurmurHash3 (A. Appleby, 2011), the variant of 32 bits.
+ * A 32-bit hash of a key: MurmurHash3 (A. Appleby, 2011). The seed is random, so that an attacker cannot choose
+ * colliding keys.
  */
 export function keyHash(key: Uint8Array, seed: number): number {
   const { length } = key

@@ -9,7 +9,7 @@ import { unpack } from './packed-rows.ts'
 import { CHUNK_BYTES, ChunkPool } from './row-chunks.ts'
 import { NOT_HERE } from './row-index.ts'
 
-/** Few hashes, so that keys meet in the index. */
+/** Few distinct hashes, so that keys collide in the index. */
 const poorHash = (key: Uint8Array): number => keyHash(key, 1) & 3
 
 type Model = Map<string, Uint8Array | undefined>
@@ -155,7 +155,7 @@ test('a hundred thousand keys are found, and none that is not there', () => {
     hashes.add(hash)
     overlay.set({ key, value: utf8(String(i)) }, hash)
   }
-  // About one pair meets among so many of 32 bits.
+  // About one collision is expected among this many 32-bit hashes.
   expect(hashes.size).toBeGreaterThan(99_980)
   for (let i = 0; i < 100_000; i += 7) {
     const key = utf8(`users/${i}`)
@@ -166,7 +166,7 @@ test('a hundred thousand keys are found, and none that is not there', () => {
 })
 
 test('the hash is MurmurHash3 of 32 bits', () => {
-  // Known answers of the reference implementation.
+  // Test vectors of the reference implementation.
   const known: [string, number, number][] = [
     ['', 0, 0],
     ['', 1, 0x514e28b7],

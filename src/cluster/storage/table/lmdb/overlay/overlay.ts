@@ -7,27 +7,27 @@ import { inOrder, inReverse, mayHaveLiveRow, SortedRuns } from './sorted-runs.ts
 
 /** Rows in memory that are newer than LMDB's. */
 export interface OverlayView {
-  /** Changes from `key` on and before `end`, in order, each with the name of its key. A value may be undefined for "removed". */
+  /** The changes in [key, end) in order, each with its `rowName`. An undefined value means that the row was removed. */
   from(key: Uint8Array, end?: Uint8Array): IterableIterator<readonly [string, RowChange]>
-  /** Changes before `key`, or before the end, from the last to the first. */
+  /** The changes before `key`, or all if it is undefined, in descending order. */
   before(key: Uint8Array | undefined): IterableIterator<readonly [string, RowChange]>
 }
 
 /** What an overlay held when it was frozen. */
 export interface FrozenOverlay extends OverlayView {
-  /** Nothing is asked of it any more. */
+  /** Releases the view, which must not be used afterwards. */
   close(): void
 }
 
 /**
- * What was committed and is not in LMDB yet. A hash table answers point reads, which are most; sorted runs answer scans, and views
- * that later commits must not change.
+ * The committed changes that are not in LMDB yet. A hash table serves point reads, the common case. Sorted runs serve
+ * scans, and views that later commits must not change.
  */
 export class Overlay implements OverlayView {
   readonly #rows: RowArena
   readonly #index: RowIndex
   readonly #order: SortedRuns
-  /** Open ones. Rows they may read are not overwritten. */
+  /** The number of open frozen views. While there are any, rows are not overwritten in place. */
   #frozenViews = 0
 
   constructor(pool: ChunkPool, before?: Overlay) {
@@ -36,7 +36,7 @@ export class Overlay implements OverlayView {
     this.#order = new SortedRuns(this.#rows)
   }
 
-  /** In memory; about what a flush writes. */
+  /** The size in memory, which is about what a flush writes. */
   get sizeBytes(): number {
     return this.#rows.sizeBytes
   }
@@ -56,17 +56,17 @@ export class Overlay implements OverlayView {
     this.#order.add(address, key.length)
   }
 
-  /** Where the key's row is, or `NOT_HERE`; until the next change of that row. */
+  /** The address of the key's row, or `NOT_HERE`. Valid until the row next changes. */
   find(key: Uint8Array, hash: number): RowAddress | typeof NOT_HERE {
     return this.#index.find(key, hash)
   }
 
-  /** The value of a row, or as much of its beginning; undefined when it was removed. */
+  /** The first `bytesMax` bytes of a row's value; undefined if the row was removed. */
   valueAt(address: RowAddress, bytesMax: number): Uint8Array | undefined {
     return this.#rows.valueAt(address, bytesMax)
   }
 
-  /** For the writer, in the order in which the keys came; nothing may be changed any more. */
+  /** The rows for the writer thread, in insertion order. The overlay must not be changed afterwards. */
   packed(): PackedRows[] {
     return this.#rows.packed()
   }
@@ -99,7 +99,7 @@ export class Overlay implements OverlayView {
     }
   }
 
-  /** Lets go of it: its memory is used again, unless a frozen view still reads it. */
+  /** Returns the overlay's memory to the pool, unless a frozen view still reads it. */
   release(): void {
     if (this.#frozenViews === 0) this.#rows.release()
   }

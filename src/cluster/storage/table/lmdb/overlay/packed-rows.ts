@@ -1,18 +1,18 @@
 /**
- * Rows one after the other in shared memory: the main thread reads them as its newest state while the writer thread brings
- * them into LMDB, and nothing is copied to hand them over.
+ * Consecutive rows in shared memory. The main thread reads them as its newest state while the writer thread stores them
+ * in LMDB, so the handover copies nothing.
  *
- * Layout of a row, from a multiple of four bytes on: three words (i32, the machine's byte order), key, value, padding.
+ * Layout of a row, aligned to four bytes: three words (i32, the machine's byte order), key, value, padding.
  *
  * | word | holds |
  * | --- | --- |
- * | 0 | room, in bytes: what the row takes, a multiple of four; negative when a later row has taken its place |
+ * | 0 | the bytes allocated to the row, a multiple of four; negative if a later row has superseded it |
  * | 1 | length of the key |
  * | 2 | length of the value; -1 for "removed" |
  */
 export interface PackedRows {
   readonly memory: SharedArrayBuffer
-  /** Rows lie in so much of it, from its beginning. */
+  /** The number of used bytes at the start of `memory`. */
   readonly sizeBytes: number
 }
 

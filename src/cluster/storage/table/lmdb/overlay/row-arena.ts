@@ -4,7 +4,7 @@ import { rowName } from '../key.ts'
 import { HEADER_BYTES, HEADER_WORDS, type PackedRows, REMOVED, WORD_BYTES } from './packed-rows.ts'
 import { CHUNK_BYTES, type Chunk, type ChunkPool, ownChunkBytes, SHARED_ROW_BYTES_MAX } from './row-chunks.ts'
 
-/** Which row: its chunk's number times `CHUNK_WORDS`, and the word it begins at. Below 2^31, so 8 GiB. */
+/** A row's address: its chunk's number times `CHUNK_WORDS`, plus its first word. Below 2^31, which covers 8 GiB. */
 export type RowAddress = number
 
 const CHUNK_WORDS = CHUNK_BYTES / WORD_BYTES
@@ -13,10 +13,10 @@ const WORD_BITS = Math.log2(CHUNK_WORDS)
 const WORD_MASK = CHUNK_WORDS - 1
 
 /**
- * Row changes in a few large blocks of memory, in the order in which their keys came (see `PackedRows`). The garbage
- * collector sees the blocks and not the rows (what that saves: DESIGN.md of the tables).
+ * Row changes in a few large memory blocks, in insertion order (see `PackedRows`). The garbage collector sees only the
+ * blocks, not the rows; the tables' DESIGN.md has the measurements.
  *
- * Bytes that are given out are copies.
+ * Returned bytes are copies.
  */
 export class RowArena {
   readonly #pool: ChunkPool
@@ -29,7 +29,7 @@ export class RowArena {
     this.#pool = pool
   }
 
-  /** With what surrounds the rows, and those that were superseded. */
+  /** Includes row headers, padding and superseded rows. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -40,7 +40,7 @@ export class RowArena {
       room > SHARED_ROW_BYTES_MAX ? this.#addChunk(ownChunkBytes(room)) : this.#sharedChunkFor(room)
     const chunk = this.#chunks[number]!
     const { bytes, words, usedBytes } = chunk
-    // One that lies alone may grow as far as its chunk goes.
+    // A row with its own chunk may grow to fill it.
     const taken = room > SHARED_ROW_BYTES_MAX ? chunk.memory.byteLength : room
     const word = usedBytes / WORD_BYTES
     words[word] = taken
@@ -52,7 +52,7 @@ export class RowArena {
     return number * CHUNK_WORDS + word
   }
 
-  /** Writes another value in the place of the row's; false when it does not fit. */
+  /** Overwrites a row's value in place. Returns false if it does not fit. */
   overwrite(address: RowAddress, key: Uint8Array, value: Uint8Array | undefined): boolean {
     const chunk = this.#chunkOf(address)
     const word = address & WORD_MASK
@@ -61,7 +61,7 @@ export class RowArena {
     return true
   }
 
-  /** A later row has taken its place: it is not written to LMDB. Whoever has its address may still read it. */
+  /** Marks a row as replaced by a later one, so it is not written to LMDB. It stays readable by its address. */
   supersede(address: RowAddress): void {
     const { words } = this.#chunkOf(address)
     const word = address & WORD_MASK
@@ -84,7 +84,7 @@ export class RowArena {
     return true
   }
 
-  /** Below zero when the key of `left` comes before that of `right`, as bytes. */
+  /** Compares the keys of two rows bytewise. Negative if `left` sorts first. */
   compare(left: RowAddress, right: RowAddress): number {
     const leftChunk = this.#chunkOf(left)
     const rightChunk = this.#chunkOf(right)
@@ -104,7 +104,7 @@ export class RowArena {
     return leftLength - rightLength
   }
 
-  /** Below zero when the row's key comes before `key`. */
+  /** Negative if the row's key sorts before `key`. */
   compareKey(address: RowAddress, key: Uint8Array): number {
     const { bytes, words } = this.#chunkOf(address)
     const word = address & WORD_MASK
@@ -122,14 +122,14 @@ export class RowArena {
     return this.#chunkOf(address).words[(address & WORD_MASK) + 1]!
   }
 
-  /** The byte of its key at `at`; -1 behind the end. */
+  /** The byte of the row's key at `at`, or -1 past the end. */
   keyByte(address: RowAddress, at: number): number {
     const { bytes, words } = this.#chunkOf(address)
     const word = address & WORD_MASK
     return at < words[word + 1]! ? bytes[word * WORD_BYTES + HEADER_BYTES + at]! : -1
   }
 
-  /** How many bytes two keys have in common at their beginnings: at least `known`, of which that is known, and at most `most`. */
+  /** The length of the common prefix of two keys, given that it is at least `known`, and capped at `most`. */
   commonBytes(left: RowAddress, right: RowAddress, known: number, most: number): number {
     const leftChunk = this.#chunkOf(left)
     const rightChunk = this.#chunkOf(right)
@@ -157,7 +157,7 @@ export class RowArena {
     return rowName(bytes.subarray(keyAt, keyAt + words[word + 1]!))
   }
 
-  /** The value, or as much of its beginning; undefined when the row was removed. */
+  /** The first `bytesMax` bytes of the value; undefined if the row was removed. */
   valueAt(address: RowAddress, bytesMax: number): Uint8Array | undefined {
     const { bytes, words } = this.#chunkOf(address)
     const word = address & WORD_MASK
@@ -166,12 +166,12 @@ export class RowArena {
     return copy(bytes, word * WORD_BYTES + HEADER_BYTES + words[word + 1]!, Math.min(valueBytes, bytesMax))
   }
 
-  /** All rows, for another thread to read; nothing may be changed while it does. */
+  /** All rows, for another thread to read. The arena must not be changed meanwhile. */
   packed(): PackedRows[] {
     return this.#chunks.map(({ memory, usedBytes }) => ({ memory, sizeBytes: usedBytes }))
   }
 
-  /** Gives the memory back; nothing is asked of this arena any more. */
+  /** Returns the memory to the pool. The arena must not be used afterwards. */
   release(): void {
     this.#pool.give(this.#chunks)
   }
@@ -209,7 +209,7 @@ function putValue(
   if (value !== undefined) bytes.set(value, word * WORD_BYTES + HEADER_BYTES + keyBytes)
 }
 
-/** Not as a `Buffer`, whose `slice` does not copy. */
+/** Returns a plain `Uint8Array`, because `Buffer.slice` does not copy. */
 function copy(bytes: Buffer, from: number, length: number): Uint8Array {
   if (length <= IN_HEAP_BYTES_MAX) return smallCopy(bytes, from, length)
   const own = pooled(length)

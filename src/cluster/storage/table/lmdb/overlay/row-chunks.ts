@@ -1,4 +1,4 @@
-/** Where rows lie, side by side, or one that is large alone. */
+/** A block of memory that holds several rows, or one large row. */
 export interface Chunk {
   readonly memory: SharedArrayBuffer
   readonly bytes: Buffer
@@ -7,17 +7,17 @@ export interface Chunk {
 }
 
 export const CHUNK_BYTES: number = 128 << 10
-/** A row that takes more has a chunk of its own, so that little is left over at the end of the others. */
+/** A larger row gets its own chunk, so that little space is wasted at the end of shared chunks. */
 export const SHARED_ROW_BYTES_MAX: number = 32 << 10
-/** Chunks of one row are a multiple of this, so that there are few sizes. */
+/** Single-row chunks are a multiple of this size, so that there are few size classes. */
 const OWN_CHUNK_STEP_BYTES = 16 << 10
 
 export const ownChunkBytes = (rowBytes: number): number =>
   Math.ceil(rowBytes / OWN_CHUNK_STEP_BYTES) * OWN_CHUNK_STEP_BYTES
 
 /**
- * Chunks that an overlay is done with, for the ones to come: fresh memory costs more than filling it, and the garbage collector
- * neither sees it nor hurries to give it back.
+ * Recycles the chunks of a released overlay. Allocating fresh shared memory costs more than filling it, and the garbage
+ * collector does not account for it, so it is freed late.
  */
 export class ChunkPool {
   readonly #free = new Map<number, Chunk[]>()
@@ -29,7 +29,10 @@ export class ChunkPool {
     return chunk
   }
 
-  /** Nobody reads them any more. What was left from before is let go, so that the pool holds what one overlay took at most. */
+  /**
+   * Takes chunks that are no longer read. Earlier leftovers are dropped, so the pool holds at most one overlay's
+   * memory.
+   */
   give(chunks: readonly Chunk[]): void {
     this.clear()
     for (const chunk of chunks) {

@@ -6,15 +6,15 @@ const CAPACITY_MIN = 1_024
 const SLOT_WORDS = 2
 
 /**
- * Where the row of a key is: a hash table of numbers, with open addressing and linear probing (Knuth, *The Art of Computer
- * Programming* 3, 6.4, algorithm L). Keys are never taken out of it; a removed row is a row that says so.
+ * Maps keys to row addresses: a hash table of numbers, with open addressing and linear probing (Knuth, *The Art of
+ * Computer Programming* 3, 6.4, algorithm L). Keys are never deleted; a removal is stored as a tombstone row.
  *
- * A slot is a hash, and an address plus one; 0 for a free slot.
+ * A slot holds a hash, and an address plus one, which is 0 in a free slot.
  */
 export class RowIndex {
   readonly #arena: RowArena
   #slots: Int32Array
-  /** Of a slot's number. */
+  /** The bit mask for slot numbers. */
   #mask: number
   #count = 0
 
@@ -43,7 +43,7 @@ export class RowIndex {
     if (isNew && isCrowded(++this.#count, this.#mask + 1)) this.#grow()
   }
 
-  /** That of the key, or the free one where it belongs. */
+  /** The key's slot, or the free slot where it belongs. */
   #slotOf(key: Uint8Array, hash: number): number {
     const slots = this.#slots
     for (let slot = hash & this.#mask; ; slot = (slot + 1) & this.#mask) {

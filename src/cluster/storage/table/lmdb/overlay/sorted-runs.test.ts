@@ -5,7 +5,7 @@ import { type RowAddress, RowArena } from './row-arena.ts'
 import { ChunkPool } from './row-chunks.ts'
 import { inOrder, inReverse, SortedRuns } from './sorted-runs.ts'
 
-/** Counts how often it is asked for what a key is. */
+/** Counts the accesses to keys. */
 class CountingArena extends RowArena {
   polls = 0
 
@@ -41,7 +41,8 @@ const begin = (): { rows: CountingArena; order: SortedRuns; add(key: Uint8Array)
   return { rows, order, add }
 }
 
-// Beginnings in common of all lengths, keys that end where others go on, and zeros, which are no end.
+// Keys with common prefixes of all lengths, keys that are prefixes of others, and zero bytes, which must not act as
+// terminators.
 const key = fc
   .tuple(
     fc.constantFrom('', 'a', 'default/', 'default/users/', 'x'.repeat(300)),

@@ -1,25 +1,28 @@
 import type { RowAddress, RowArena } from './row-arena.ts'
 
-/** Addresses in order of their keys; of one key, in the order in which they came. Never changed. */
+/** Row addresses sorted by key, and for equal keys in insertion order. Immutable. */
 export type SortedRun = Int32Array
 
-/** Sorted in one go, in about a millisecond. */
+/** The most rows sorted at once, which takes about a millisecond. */
 const SORTED_ROWS_MAX = 4_096
 const SORTED_KEY_BYTES_MAX = 128 << 10
-/** Merged in one go, in about two. */
+/** The most rows merged at once, which takes about two milliseconds. */
 const MERGED_ROWS_MAX = 32_768
-/** So few are looked into quickly. With fewer, one that grows row by row would be merged each time. */
+/**
+ * This many runs are still fast to search. With a lower limit, a run that grows row by row would be merged on every
+ * scan.
+ */
 const RUNS_MIN = 16
-/** Runs that are this small together are merged in any case: it costs no more than a few scans of both. */
+/** Two runs with at most this many rows in total are always merged, which costs no more than a few scans of both. */
 const FEW_ROWS = 64
 /** Beyond this, a scan that jumps over known tombstones is cheaper than probing each of them. */
 const PROBED_ROWS_MAX = 256
 
 /**
- * Keeps the rows of an arena in order: what was added is sorted once it is enough for a run, or once somebody asks. Where
- * there are many runs, each who asks merges two, so that those who ask often find few. Nothing takes long at a time, and those who only write
- * pay 0.15 µs for a new key. As in an LSM tree (O'Neil, Cheng, Gawlick, O'Neil, *The log-structured merge-tree*, 1996), all of it
- * in memory.
+ * Keeps the rows of an arena sorted. New rows are sorted once they fill a run, or when a scan needs them. If there are
+ * many runs, each scan merges two, so frequent scans find few. No single step takes long, and a write-only workload
+ * pays 0.15 µs per new key. It works like an in-memory LSM tree (O'Neil, Cheng, Gawlick, O'Neil, *The log-structured
+ * merge-tree*, 1996).
  */
 export class SortedRuns {
   readonly #rows: RowArena
@@ -32,7 +35,7 @@ export class SortedRuns {
     this.#rows = rows
   }
 
-  /** The newest row of the arena. */
+  /** Adds the newest row of the arena. */
   add(address: RowAddress, keyBytes: number): void {
     if (this.#addedCount === this.#added.length) {
       const larger = new Int32Array(2 * this.#addedCount)
@@ -44,7 +47,7 @@ export class SortedRuns {
     if (this.#addedCount === SORTED_ROWS_MAX || this.#addedKeyBytes >= SORTED_KEY_BYTES_MAX) this.#sortAdded()
   }
 
-  /** All rows that there are now; the oldest run first. */
+  /** The runs that cover all current rows, oldest first. */
   runs(): readonly SortedRun[] {
     if (this.#addedCount > 0) this.#sortAdded()
     this.#mergeSome()
@@ -59,7 +62,7 @@ export class SortedRuns {
     this.#runs.push(run)
   }
 
-  /** The two neighbours that are the smallest together, if they are small enough. */
+  /** Merges the two adjacent runs with the smallest total size, if they are small enough. */
   #mergeSome(): void {
     const runs = this.#runs
     const rowsMax = runs.length <= RUNS_MIN ? FEW_ROWS : MERGED_ROWS_MAX
@@ -76,10 +79,10 @@ export class SortedRuns {
 }
 
 /**
- * Rows from `key` on and before `end` in order, the newest of each key. `runs` as `SortedRuns` gave them, the oldest first. Those without such rows, most of them
- * where a range is small, cost one search.
+ * The newest row of each key in [key, end), in order. `runs` come from `SortedRuns`, oldest first. A run without such
+ * rows, the usual case for a small range, costs one search.
  *
- * A heap of the runs' heads (Knuth, *The Art of Computer Programming* 3, 5.4.1).
+ * Merges with a heap of the runs' heads (Knuth, *The Art of Computer Programming* 3, 5.4.1).
  */
 export function* inOrder(
   rows: RowArena,
@@ -97,7 +100,7 @@ export function* inOrder(
   }
   const isBefore = (left: Head, right: Head): boolean => {
     const order = rows.compare(left.run[left.at]!, right.run[right.at]!)
-    // Of one key the newest comes first.
+    // For equal keys, the newer run comes first.
     return order === 0 ? left.age > right.age : order < 0
   }
   for (let i = (heap.length >> 1) - 1; i >= 0; i--) sink(heap, i, isBefore)
@@ -106,7 +109,7 @@ export function* inOrder(
     const head = heap[0]!
     const { run } = head
     let address = run[head.at++]!
-    // Within a run it comes last.
+    // Within a run, the newest row of a key comes last.
     while (head.at < run.length && rows.compare(address, run[head.at]!) === 0) address = run[head.at++]!
     if (isOver(run, head.at)) {
       const moved = heap.pop()!
@@ -134,7 +137,7 @@ export function mayHaveLiveRow(
   return false
 }
 
-/** Rows before `key`, or before the end, from the last to the first: as `inOrder` otherwise. */
+/** Like `inOrder`, but yields the rows before `key`, or all if it is undefined, in descending order. */
 export function* inReverse(
   rows: RowArena,
   runs: readonly SortedRun[],
@@ -153,7 +156,7 @@ export function* inReverse(
   let last: RowAddress | undefined
   while (heap.length > 0) {
     const head = heap[0]!
-    // The newest of its key within the run, whose others follow and are passed over.
+    // The newest row of its key within the run. The older ones follow and are skipped.
     const address = head.run[head.at--]!
     if (head.at < 0) {
       const end = heap.pop()!
@@ -168,7 +171,7 @@ export function* inReverse(
 
 interface Head {
   readonly run: SortedRun
-  /** The larger the newer. */
+  /** Larger means newer. */
   readonly age: number
   at: number
 }
@@ -208,15 +211,14 @@ function merge(rows: RowArena, older: SortedRun, newer: SortedRun): SortedRun {
   return merged
 }
 
-/** Bytes of keys that one round of sorting looks at. */
+/** The number of key bytes that one sorting pass compares. */
 const PIECE_BYTES = 5
-/** A byte, or none, is one of so many; five of them and a place in a run make a whole number below 2^53. */
+/** The 256 byte values, plus the end of the key. Five symbols and an index in a run form an integer below 2^53. */
 const SYMBOLS = 257
 
 /**
- * Sorts `run`, which is in the order in which its rows came and whose keys have their first `skip` bytes in common. Numbers
- * sort by themselves many times faster than rows by a comparison; so what stands behind the common beginning becomes a number,
- * five bytes at a time.
+ * Sorts `run`, which is in insertion order and whose keys share their first `skip` bytes. A native numeric sort is many
+ * times faster than a comparator, so the bytes after the common prefix are packed into numbers, five at a time.
  */
 function sortByKey(rows: RowArena, run: Int32Array, skip: number): void {
   const { length } = run
@@ -228,7 +230,7 @@ function sortByKey(rows: RowArena, run: Int32Array, skip: number): void {
   numbers.sort()
   const before = run.slice()
   for (let i = 0; i < length; i++) run[i] = before[numbers[i]! % SORTED_ROWS_MAX]!
-  // Where five bytes were the same, the next ones decide; where the keys were at their end, they are the same.
+  // Ties are broken by the next five bytes, unless the keys have ended and are therefore equal.
   for (let first = 0; first < length; ) {
     const piece = Math.floor(numbers[first]! / SORTED_ROWS_MAX)
     let end = first + 1
