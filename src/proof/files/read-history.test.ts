@@ -47,7 +47,7 @@ describe('reading a history from a file', () => {
 
   it('says what is wrong with a file that cannot be read', () => {
     expect(() => readHistory(join(directory, 'none'))).toThrow(DureError)
-    expect(() => readHistory(join(directory, 'none'))).toThrow('cannot be read: there is none of that name.')
+    expect(() => readHistory(join(directory, 'none'))).toThrow('cannot be read: it does not exist.')
     expect(() => readHistory(directory)).toThrow('cannot be read: it is a directory; name a file in it.')
   })
 

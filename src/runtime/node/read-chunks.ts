@@ -44,7 +44,7 @@ function unreadable(file: string | URL, cause: unknown): DureError {
 }
 
 const reasons = new Map([
-  ['ENOENT', 'there is none of that name'],
+  ['ENOENT', 'it does not exist'],
   ['EISDIR', 'it is a directory; name a file in it'],
   ['EACCES', 'its permissions do not allow it'],
 ])

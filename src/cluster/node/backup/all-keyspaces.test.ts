@@ -190,7 +190,7 @@ test('with replicas down the backup names the keyspaces and fails, unless an inc
   await old.run(fill(await old.start()))
   const [asked, ...down] = old.placementOf('orders').copies
   old.crash(down[0]!)
-  // Only `single` keeps writes on one node that others cannot replace.
+  // Only `single` has writes that exist on just one node.
   await expect(old.open(asked!)).rejects.toThrow(/keyspaces? .*single \(node \d did not respond/)
   const withOneDown = await old.read(await old.open(asked!, true))
   expect(withOneDown.missing.map(({ keyspace }) => keyspace)).not.toContain('carts')
@@ -201,7 +201,7 @@ test('with replicas down the backup names the keyspaces and fails, unless an inc
   expect(backup.missing.map(({ keyspace }) => keyspace)).toEqual(
     expect.arrayContaining(['carts', 'orders', 'single']),
   )
-  // The replica that is left is better than nothing.
+  // The remaining replica is included, although it may be behind.
   expect(backup.keyspaces.find(({ name }) => name === 'orders')).toMatchObject({
     keys: 12,
     consistency: 'incomplete',

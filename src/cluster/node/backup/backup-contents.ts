@@ -10,7 +10,7 @@ import { visibleValues } from '../replication/quorum/visible-values.ts'
 import { rowContent, space, storedRow } from '../state-machine/row.ts'
 import { QUORUM_REPLICAS_GROUP } from './recovery/recover.ts'
 
-/** What a backup holds. */
+/** A summary of a backup's contents. */
 export interface BackupContents {
   /** By name: every keyspace that was created with settings, and the first 1,000 of the others. */
   readonly keyspaces: readonly BackedUpKeyspace[]
@@ -40,10 +40,10 @@ export interface BackedUpKeyspace {
 
 export interface BackedUpBlock {
   readonly kind: (typeof blockKinds)[keyof typeof blockKinds]
-  /** How many there are of this kind. */
+  /** The number of blocks of this kind. */
   readonly count: number
   readonly rows: number
-  /** The first 1,000. */
+  /** The first 1,000 names. */
   readonly names: readonly string[]
 }
 
@@ -59,7 +59,10 @@ const consistencies = {
   set: 'per-key',
 } as const
 
-/** By the first part of a key, in the order in which they are listed. Other internal rows are backed up too, but have no name to list. */
+/**
+ * Block kinds by the first part of their keys, in display order. Other internal rows are backed up too, but have no
+ * name to list.
+ */
 const blockKinds = {
   '+queue': 'queues',
   '+topic': 'topics',
@@ -95,8 +98,8 @@ interface BlockCount {
 }
 
 /**
- * Counts what a backup holds while its rows pass by. Rows arrive in key order, so the settings of a keyspace come before its keys, and the
- * rows of one name are adjacent: names beyond the limit are counted without being remembered.
+ * Summarizes a backup as its rows stream by. Rows arrive in key order, so a keyspace's settings precede its keys, and
+ * the rows of one name are adjacent. Names beyond the limit can therefore be counted without being stored.
  */
 export class ContentsCounter {
   readonly #keyspaces = new Map<string, KeyspaceCount>()

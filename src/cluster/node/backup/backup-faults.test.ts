@@ -15,7 +15,7 @@ import { restoredRows } from './restored-rows.ts'
 
 const [one, two, three, four, five] = [nodeId(1), nodeId(2), nodeId(3), nodeId(4), nodeId(5)]
 
-/** Five nodes. Partition 1 lies on nodes 1, 2 and 3, and partition 2 on nodes 1, 4 and 5. */
+/** Five nodes. Partition 1 is on nodes 1, 2 and 3, and partition 2 on nodes 1, 4 and 5. */
 async function splitCluster() {
   const cluster = new ScenarioCluster(1, { nodes: 5 })
   cluster.becomeQuiet()
@@ -87,7 +87,7 @@ test('a restore leaves the pause of its backup behind, and keeps other rows that
   cluster.until('all chunks', () => isRead)
   const count = (among: readonly Row[], key: Uint8Array) =>
     among.filter((row) => Buffer.from(row.key).includes(Buffer.from(key))).length
-  // Each has a second row, which finds it by its time.
+  // Each has a second row in the expiry index.
   expect(count(rows, pauseKey)).toBeGreaterThanOrEqual(6)
   const restored = restoredRows(rows, [one])
   expect(count(restored, pauseKey)).toBe(0)

@@ -53,7 +53,7 @@ const role = ({ node }: SimulatedNode) => node?.status.state
 const leader = () => cluster.nodes.find((node) => role(node) === 'leader')!
 const follower = () => cluster.nodes.find((node) => role(node) === 'follower')!
 
-/** Nodes use no promises, so what they call back with is looked at after each of their events. */
+/** Nodes use no promises, so the callback's result is checked after each of their events. */
 async function called<Value>(
   call: (done: (error: DureError | undefined, value: Value | undefined) => void) => void,
 ): Promise<Value | undefined> {
@@ -71,7 +71,7 @@ const open = async (simulated: SimulatedNode, timeoutMs = 5_000): Promise<Backup
 const next = (source: BackupSource): Promise<Uint8Array | undefined> =>
   called<Uint8Array>((done) => source.next(done))
 
-/** The users' keys in it. */
+/** The user keys in a backup. */
 async function keysIn(source: BackupSource): Promise<string[]> {
   const keys: string[] = []
   for (let chunk = await next(source); chunk !== undefined; chunk = await next(source)) {
@@ -167,7 +167,8 @@ test('a restored table has values, the count of appends, leases, idempotency key
   expect(machine.logTimeMs).toBeGreaterThan(0)
   expect(machine.sessionCount).toBe(0)
   expect(machine.feed.compactedIndex).toBe(position.index)
-  // The request of an idempotency key has happened, here too: it is answered, and does not happen again.
+  // The restored cluster remembers the idempotency key, so it returns the recorded result instead of repeating the
+  // request.
   const retry: CommitCommand = {
     kind: 'commit',
     logTimeMs: machine.logTimeMs,
@@ -189,7 +190,7 @@ test('a restored table has values, the count of appends, leases, idempotency key
   expect(machine.apply(appended, { ...position, index: logIndex(position.index + 2) })).toMatchObject({
     numbers: [3],
   })
-  // Both go by themselves once their time has come, in the new cluster's log as in the old.
+  // Both expire at their original log time in the new cluster.
   const later = { kind: 'advance-time', logTimeMs: machine.logTimeMs + 60_000 } as const
   machine.apply(encodeCommand(later), { ...position, index: logIndex(position.index + 2) })
   expect(['stays', 'goes', 'leased'].map((key) => machine.get(utf8(key)).exists)).toEqual([

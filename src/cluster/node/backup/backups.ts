@@ -10,7 +10,7 @@ import type { Reply } from '../group/requests/open-requests.ts'
 import type { OpenCallback } from '../host/node-options.ts'
 import { space, viewOf } from '../state-machine/row.ts'
 
-/** A snapshot that is being read: header first, then its chunks in order. Holds pages of the table: close it. */
+/** An open snapshot: a header, then its chunks in order. It pins pages of the table, so close it after use. */
 export interface SnapshotSource {
   readonly header: BackupHeader
   /** The next chunk; undefined after the last. One call at a time. */
@@ -27,7 +27,7 @@ export interface BackupSource extends SnapshotSource {
 export interface SnapshotRequest {
   readonly group: GroupId
   readonly timeoutMs: number
-  /** False takes what the replica has applied, without a read point from the leader. */
+  /** If false, the snapshot has whatever the replica has applied, without a read point from the leader. */
   readonly isConfirmed: boolean
 }
 
@@ -36,24 +36,24 @@ export interface BackupDependencies {
   readonly clusterId: string
   readonly nodeId: NodeId
   readonly table: Table
-  /** Brings what was applied into the table, durably. */
+  /** Makes the applied state durable in the table. */
   readonly flush: (done: () => void) => void
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
 }
 
-/** Each holds pages of the table back from being used again. */
+/** Each open snapshot keeps the table from reusing pages. */
 const OPEN_MAX = 2
-/** How often it is looked whether this node has applied what the leader had. */
+/** How often to check whether this node has applied the read point. */
 const POLL_MS = 5
 const RETRY_MS = 50
 
 /**
- * Backups that a node gives out of its own table.
+ * Serves backups from a node's own table.
  *
- * 1. A strong read point: the leader says up to where its log is committed and applied. Whatever was acknowledged before
- *    the call lies before it.
- * 2. This node waits until it has applied as much, and flushes until that is durable.
- * 3. A snapshot of the durable table is read chunk by chunk, as fast as whoever asked takes it. Writes go on meanwhile.
+ * 1. A strong read gets the read point: the leader's committed and applied index. It covers every write acknowledged
+ * before the call.
+ * 2. This node waits until it has applied that index, and flushes until it is durable.
+ * 3. A snapshot of the durable table is read chunk by chunk, at the caller's pace. Writes continue meanwhile.
  */
 export class Backups {
   readonly #dependencies: BackupDependencies
@@ -85,19 +85,19 @@ export class Backups {
     else this.#whenDurable(this.#dependencies.table.position.index, deadlineMs, finish)
   }
 
-  /** Ends those that are being read. */
+  /** Closes all open snapshots. */
   close(): void {
     this.#isClosed = true
     for (const snapshot of this.#open) snapshot.close()
     this.#open.clear()
   }
 
-  /** Asked again while there is time: a leader that died has a successor within a second or two. */
+  /** Retries until the deadline, because a failed leader is replaced within a second or two. */
   #readPoint(deadlineMs: number, done: OpenCallback<SnapshotSource>): void {
     const leftMs = Math.max(1, deadlineMs - this.#nowMs())
     this.#dependencies.request({ kind: 'cursor' }, leftMs, (response) => {
       if (response.status === 'cursor') {
-        // The place of now lies before the first change of the next entry.
+        // The current cursor points before the first change of the next entry.
         return this.#whenDurable(logIndex(response.position.index - 1), deadlineMs, done)
       }
       if (response.status !== 'error') {
@@ -117,7 +117,7 @@ export class Backups {
     if (this.#isClosed) return done(closed(), undefined)
     if (table.durablePosition.index >= index) return this.#begin(done)
     if (this.#nowMs() >= deadlineMs) {
-      const message = `this node has applied ${table.position.index} of ${index} entries in time: give it more, or ask another node`
+      const message = `this node applied only ${table.position.index} of ${index} entries in time: raise the timeout, or ask another node`
       return done(new DureError('timeout', message, { retryable: true }), undefined)
     }
     const again = (): void => this.#whenDurable(index, deadlineMs, done)
@@ -134,7 +134,7 @@ export class Backups {
       return done(error, undefined)
     }
     this.#open.add(snapshot)
-    // The header says what time it is in the log, and the first chunk knows.
+    // The header needs the log time, which is in the first chunk.
     snapshot.read(0, (first, isLast) => {
       if (!this.#open.has(snapshot)) return done(closed(), undefined)
       done(undefined, this.#source(snapshot, first, isLast))
@@ -181,7 +181,7 @@ export class Backups {
   }
 }
 
-/** The row of the log time is the first of all. */
+/** The log time is the table's first row. */
 function logTimeIn(chunk: Uint8Array): number {
   const [row] = decodeChunk(chunk)
   return row?.key[0] === space.time ? viewOf(row.value).getFloat64(0) : 0

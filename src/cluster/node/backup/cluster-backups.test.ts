@@ -19,7 +19,7 @@ import type { BackupSource } from './backups.ts'
 const ACCOUNTS = ['alice', 'bob', 'karl', 'lea', 'yuna', 'zoe']
 const keyOf = (name: string) => utf8(`accounts\0${name}`)
 
-/** What a restored cluster would say: intents on keys count when their transaction was decided. */
+/** The balances that a restored cluster would return: an intent counts if its transaction was committed. */
 function balancesIn(chunks: readonly Uint8Array[]): number[] {
   const rows = new Map<string, Uint8Array>()
   for (const found of chunks.flatMap(decodeChunk)) {
@@ -96,7 +96,7 @@ test('a backup of partitions on several nodes has each transaction whole, or not
   )
   await within(Promise.all(ACCOUNTS.map((name) => store.put(keyOf(name), utf8('100')))))
   const running = Promise.all([transfer('alice', 'zoe'), transfer('yuna', 'karl'), transfer('lea', 'bob')])
-  // Whoever leads one of the partitions is slow to answer, so its snapshot comes later than the others.
+  // One partition's leader responds slowly, so its snapshot is later than the others.
   const asked = cluster.nodes[0]!
   const { partitions } = asked.node!.group(groupId(0))!.stateMachine.keyspaces.maps.get('accounts')!
   const leaders = [asked.id as number, asked.node!.status.leader_id]

@@ -22,7 +22,10 @@ import { RemoteSnapshotSource, type RequestNode } from './remote-snapshot-source
 import { findUnresponsivePartitions, missingPartitions } from './unresponsive-partitions.ts'
 
 const RETRY_MS = 100
-/** With `allowIncomplete`, a backup goes on without silent partitions once no more than this share of its time is left. */
+/**
+ * With `allowIncomplete`, a backup proceeds without unresponsive partitions once only this share of its timeout is
+ * left.
+ */
 const WITHOUT_SILENT_SHARE = 0.6
 
 interface ClusterBackupsDependencies {
@@ -34,11 +37,11 @@ interface ClusterBackupsDependencies {
   readonly primaryReplica: (id: GroupId) => Group | undefined
   readonly router: Router
   readonly open: OpenRequests
-  /** Asks whoever leads the group. */
+  /** Sends a request to the group's leader. */
   readonly ask: RequestGroup
-  /** All partitions that the rows of the first group name, as far as this node has applied them. */
+  /** All partitions in the partition maps that this node has applied. */
   readonly partitions: () => readonly GroupId[]
-  /** Who has a partition, the one that probably leads it first. */
+  /** The nodes that hold a partition, its probable leader first. */
   readonly nodesOf: (partition: GroupId) => readonly NodeId[]
   readonly wake: () => void
 }
@@ -54,7 +57,7 @@ interface Attempt {
   readonly allowIncomplete: boolean
 }
 
-/** The snapshots of the first group and of the partitions that answer. */
+/** The snapshots of the first group and of the responsive partitions. */
 interface Opened {
   readonly parts: readonly Part[]
   readonly silent: readonly GroupId[]
@@ -62,16 +65,18 @@ interface Opened {
 }
 
 /**
- * Backups of all that a cluster has, which any node gives out. Without partitions it is a snapshot of the first group. With them:
+ * Backups of a whole cluster, which any node can serve. Without partitions, a backup is a snapshot of the first group.
+ * With partitions:
  *
- * 1. Once every partition has answered, decisions of transactions over several groups are held back everywhere (`DecisionPause`).
- * 2. A snapshot of each group is opened: here, or on another node that has it.
- * 3. The pause ends. If it had ended before somewhere, or there are other partitions now, all begins anew: a node that was away may not have known
- *    of some when it was asked.
- * 4. The snapshots are read one after another.
+ * 1. Once every partition has responded, decisions of cross-partition transactions are paused everywhere
+ * (`DecisionPause`).
+ * 2. A snapshot of each group is opened, here or on another node that holds it.
+ * 3. The pause ends. If it expired early somewhere, or the set of partitions has changed, the backup restarts: a
+ * lagging node may not have known all partitions when it was asked.
+ * 4. The snapshots are read in sequence.
  *
- * Primary keyspaces take part in no transaction with others, so their snapshots are opened after the pause. Quorum keyspaces have no
- * snapshot: they are scanned last (`QuorumScan`).
+ * Primary keyspaces share no transactions with others, so their snapshots are opened after the pause. Quorum keyspaces
+ * have no snapshot, and are scanned last (`QuorumScan`).
  */
 export class ClusterBackups {
   readonly #dependencies: ClusterBackupsDependencies
@@ -89,8 +94,8 @@ export class ClusterBackups {
   }
 
   /**
-   * Everything that was acknowledged before this call, to be read in the reader's time. Errors, here and from `next`: `unavailable`, naming
-   * the keyspaces that cannot be included completely; those of `Backups.open`.
+   * Opens a backup of everything acknowledged before this call, to be read at the caller's pace. Errors, here and from
+   * `next`: `unavailable`, naming the keyspaces that cannot be included completely; those of `Backups.open`.
    */
   open(
     timeoutMs: number,
@@ -114,7 +119,7 @@ export class ClusterBackups {
     )
   }
 
-  /** For another node. */
+  /** Serves a snapshot to another node that is assembling a backup. */
   exportSnapshot(
     group: GroupId,
     request: BackupRequest,
@@ -144,7 +149,7 @@ export class ClusterBackups {
     const opened =
       (silent: readonly GroupId[]): OpenCallback<readonly Part[]> =>
       (problem, parts) => {
-        // The snapshot of the first group, which says what there is, comes after a strong read.
+        // The snapshot of the first group followed a strong read, so the catalog is now current and can be compared.
         if (parts !== undefined && JSON.stringify(current()) === JSON.stringify(catalog)) {
           return done(undefined, { parts, silent, catalog })
         }
@@ -156,7 +161,7 @@ export class ClusterBackups {
       const id = groupId(0)
       return this.#openPart(id, leftMs(), (error, source) => opened([])(error, source && [{ id, source }]))
     }
-    // A partition without a majority would keep the others paused until the time is over.
+    // A partition without a majority would keep the others paused until the timeout.
     findUnresponsivePartitions(
       this.#dependencies.ask,
       partitions,
@@ -238,7 +243,7 @@ export class ClusterBackups {
     }
   }
 
-  /** Answers neither an error nor a source when the pause did not hold. */
+  /** Calls back with neither an error nor a value if the pause did not hold. */
   #openPaused(
     partitions: readonly GroupId[],
     leftMs: () => number,
@@ -279,7 +284,7 @@ export class ClusterBackups {
 
   #openPart(id: GroupId, timeoutMs: number, done: OpenCallback<SnapshotSource>): void {
     const { runtime, nodeId, groups, nodesOf } = this.#dependencies
-    // A copy that has moved away may not have heard of that.
+    // A replica that was moved away may not know that yet.
     const isHere = groups.get(id)?.raft.membership.voters.includes(nodeId) && nodesOf(id).includes(nodeId)
     if (id === 0 || isHere) return this.#openHere({ group: id, timeoutMs, isConfirmed: true }, done)
     const nodes = nodesOf(id).filter((node) => runtime.network.isReachable(endpoint(node)))

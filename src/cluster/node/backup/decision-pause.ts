@@ -7,7 +7,7 @@ import { encodeInternalCommit } from '../../wire/command/internal-commit.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
 
-/** A pause ends by itself when the node that asked for it is gone: after half the time that the backup has left, but no sooner than this. */
+/** A pause expires if the requesting node fails: after half of the backup's remaining time, but no sooner than this. */
 const PAUSE_MS_MIN = 3_000
 
 export type RequestGroup = (
@@ -17,7 +17,7 @@ export type RequestGroup = (
   reply: (response: Response) => void,
 ) => void
 
-/** Holds back decisions of transactions over several groups while snapshots of them are opened (see `pauseKey`). */
+/** Pauses the decisions of cross-partition transactions while the groups' snapshots are opened (see `pauseKey`). */
 export class DecisionPause {
   readonly #ask: RequestGroup
   readonly #versions = new Map<GroupId, Version>()
@@ -27,8 +27,8 @@ export class DecisionPause {
   }
 
   /**
-   * The first group goes first, so that one of two backups that begin at the same time gets all groups. That backup replaces any pause that it finds
-   * in a partition, because a split copies a pause into successors that its owner does not know.
+   * The first group is paused first, so that only one of two concurrent backups proceeds. That backup overwrites any
+   * pause it finds in a partition, because a split copies a pause into successors that its owner does not know of.
    */
   begin(partitions: readonly GroupId[], timeoutMs: number, done: (hasBegun: boolean) => void): void {
     const first = groupId(0)
@@ -42,7 +42,7 @@ export class DecisionPause {
     })
   }
 
-  /** Tells whether it held everywhere until now. */
+  /** Ends the pause, and reports whether it held everywhere until now. */
   end(timeoutMs: number, done: (hasHeld: boolean) => void): void {
     let hasHeld = true
     forEachConcurrently(
@@ -65,7 +65,7 @@ export class DecisionPause {
     })
   }
 
-  /** Answers the version of the commit; undefined unless it certainly happened. */
+  /** Calls back with the commit's version, or undefined unless it certainly committed. */
   #commit(
     group: GroupId,
     expected: Version | undefined,

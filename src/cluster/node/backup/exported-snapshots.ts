@@ -6,7 +6,7 @@ import type { BackupRequest, Response } from '../../wire/envelope/envelope.ts'
 import type { OpenCallback } from '../host/node-options.ts'
 import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 
-/** The node that reads one says that it is still there a few times in this time. */
+/** An exported snapshot is closed after this long without use. Its reader sends several keepalives within that time. */
 export const EXPORTED_MS_MAX = 60_000
 
 /** In place of a snapshot's id in an `open` request: take what the replica has applied, without a read point. */
@@ -14,7 +14,7 @@ export const UNCONFIRMED = 1
 
 type OpenSource = (asked: SnapshotRequest, done: OpenCallback<SnapshotSource>) => void
 
-/** Snapshots of partitions that other nodes read, for the backups that they give out. */
+/** Serves this node's snapshots to other nodes that are assembling a backup. */
 export class ExportedSnapshots {
   readonly #runtime: Runtime
   readonly #open: OpenSource
@@ -43,7 +43,7 @@ export class ExportedSnapshots {
     const exported = this.#exported.get(snapshot)
     if (exported === undefined) {
       return reply(
-        errorResponse('closed', 'the snapshot was let go: begin the backup anew', { retryable: true }),
+        errorResponse('closed', 'the snapshot was released: restart the backup', { retryable: true }),
       )
     }
     exported.usedMs = this.#runtime.clock.monotonicMs()

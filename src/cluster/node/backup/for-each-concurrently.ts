@@ -1,4 +1,4 @@
-/** Begins something for each item at once, and calls back when all have called theirs. */
+/** Starts an operation for every item at once, and calls `done` when all have ended. */
 export function forEachConcurrently<Item>(
   items: readonly Item[],
   begin: (item: Item, ended: () => void) => void,

@@ -109,7 +109,10 @@ export class Isolation {
   }
 }
 
-/** The copy chooses a name of its own. Later names sort first, so that the row keeps its place before those of earlier restores. */
+/**
+ * The restored cluster chooses its own name. Later names sort first, so the row stays before those of earlier restores
+ * and key order is preserved.
+ */
 function inheritedName({ value }: Row): Row {
   const order = String(Number.MAX_SAFE_INTEGER - rowVersion(value)).padStart(16, '0')
   return { key: userRowKey(utf8(INHERITED_TWO_PHASE_NAMES + order)), value }

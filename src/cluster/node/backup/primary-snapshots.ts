@@ -8,7 +8,7 @@ import { nodesString } from './missing-data.ts'
 const RETRY_MS = 100
 /** With `allowIncomplete`, the rest of the time is for a snapshot that no primary confirms. */
 const CONFIRMED_SHARE = 0.7
-/** How older releases refuse to lend a snapshot of a primary keyspace. */
+/** The error with which older releases refuse to export a snapshot of a primary keyspace. */
 const OLD_REFUSAL = /^partition \d+ is not here$/
 
 export interface PrimarySnapshotDependencies {
@@ -21,7 +21,10 @@ export interface PrimarySnapshotDependencies {
 /** `reason` says why data is missing. It comes with a source when only an unconfirmed snapshot was available. */
 type Opened = (source: SnapshotSource | undefined, reason: string | undefined) => void
 
-/** Opens a snapshot of a primary keyspace that has every write acknowledged before this call, on any replica that can give one. */
+/**
+ * Opens a snapshot of a primary keyspace that has every write acknowledged before this call, on any replica that can
+ * provide one.
+ */
 export function openPrimarySnapshot(
   dependencies: PrimarySnapshotDependencies,
   keyspace: string,

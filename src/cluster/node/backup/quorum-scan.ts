@@ -23,7 +23,7 @@ const RESPONSE_MS_MIN = 200
 const RETRY_MS = 100
 
 export interface QuorumMembers {
-  /** Every member is asked, because any of them may hold a hinted write. */
+  /** Every member is queried, because any of them may hold a hinted write. */
   readonly all: readonly NodeId[]
   /** The members whose silence can hide an acknowledged write. */
   readonly holders: readonly NodeId[]
@@ -66,7 +66,7 @@ export class QuorumScan {
   #chunks: Uint8Array[] = []
   #isClosed = false
 
-  /** `keyspaces` in the order of their keys. `timeoutMs` limits the wait for the replicas of one page. */
+  /** `keyspaces` are sorted by key order. `timeoutMs` limits the wait for the replicas of one page. */
   constructor(
     dependencies: QuorumScanDependencies,
     keyspaces: readonly QuorumKeyspace[],

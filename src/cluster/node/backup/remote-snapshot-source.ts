@@ -7,7 +7,7 @@ import type { OpenCallback } from '../host/node-options.ts'
 import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 import { EXPORTED_MS_MAX, UNCONFIRMED } from './exported-snapshots.ts'
 
-/** For one chunk. */
+/** The timeout for one chunk. */
 const CHUNK_MS_MAX = 10_000
 
 type RequestNext = (ask: BackupRequest['action'], reply: (response: Response) => void) => void
@@ -20,7 +20,7 @@ export type RequestNode = (
   reply: (response: Response) => void,
 ) => void
 
-/** A snapshot of a partition that another node has. */
+/** A snapshot that is read from another node. */
 export class RemoteSnapshotSource implements SnapshotSource {
   readonly header: BackupHeader
   readonly #runtime: Runtime
@@ -69,7 +69,7 @@ export class RemoteSnapshotSource implements SnapshotSource {
     this.#ask('close', () => {})
   }
 
-  /** Others may be read first. */
+  /** Sends keepalives, because other snapshots may be read first. */
   #keep(): void {
     this.#timer = this.#runtime.timer(EXPORTED_MS_MAX / 4, () => {
       this.#ask('keep', () => {})

@@ -11,10 +11,10 @@ import { leavingMembersKey } from '../state-machine/leaving-members.ts'
 import { rowContent, rowVersion, space, userRowKey, userRowValue } from '../state-machine/row.ts'
 
 /**
- * What a restored cluster takes over from a backup, by the space of a row. What belongs to the old cluster's clients and
- * to its log stays behind: a session whose client goes on would take answers of another history for its own. An
- * idempotency key is no part of that: whoever chose it repeats the request wherever the data is, and its record is of the
- * same moment as the write it stands for, so without the record the write would happen twice.
+ * Which row spaces a restored cluster takes from a backup. Rows tied to the old cluster's sessions and log are dropped:
+ * a client that continued its session would mistake results from another history for its own. Idempotency records are
+ * kept. Their client retries the request wherever the data is, and each record is atomic with its write, so without it
+ * the write would happen twice.
  */
 const taken: Readonly<Record<keyof typeof space, boolean>> = {
   time: true,
@@ -23,15 +23,16 @@ const taken: Readonly<Record<keyof typeof space, boolean>> = {
   idempotencyExpiry: true,
   lease: true,
   leaseKey: true,
-  // The first group says which leases there are.
+  // The first group is the authority on which leases exist.
   endedLease: false,
   expiry: true,
-  // Without these rows the feed begins where the table stands: older cursors are answered `compacted`.
+  // Without these rows the feed starts at the table's position, and older cursors get `compacted`.
   change: false,
   changeStart: false,
   // The new cluster has members of its own.
   member: false,
-  // Without it, keyspaces that are kept in ways of their own would seem to be empty until all nodes have said what they know.
+  // Without it, split, leaderless and primary keyspaces would appear empty until all nodes have reported their protocol
+  // version.
   protocol: true,
   refusal: true,
   refusalExpiry: true,
@@ -48,7 +49,7 @@ const nodeRows = [drainedKey, leavingMembersKey].map((key) => userRowKey(key))
 const mapsFrom = userRowKey(maps.from)
 const mapsTo = userRowKey(maps.to!)
 
-/** `nodes` are those of the new cluster: partitions lie on them from its beginning. */
+/** `nodes` are the nodes of the new cluster, on which the partitions are placed from the start. */
 export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Row[] =>
   rows
     .filter(
@@ -59,7 +60,10 @@ export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Ro
     )
     .map((row) => (isMap(row.key) ? withNewPlacement(row, nodes) : row))
 
-/** A backup of partitions contains its own pause, and the expiry row of that pause. They would hold up the new cluster. */
+/**
+ * A backup with partitions contains its own decision pause, and that pause's expiry row. They would block the new
+ * cluster.
+ */
 const isPause = (key: Uint8Array): boolean =>
   (key[0] === space.user && isPauseKey(key.subarray(1))) ||
   (key[0] === space.expiry && isPauseKey(key.subarray(9)))

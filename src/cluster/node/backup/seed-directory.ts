@@ -24,15 +24,18 @@ import {
 const SYSTEM: GroupId = groupId(0)
 
 /**
- * How far beyond the backup a restored cluster begins. The old cluster went on after the backup: versions and fencing
- * tokens are places of its log, and those that the new cluster gives must be larger than any that was ever given.
+ * How far past the backup a restored cluster's log starts. The old cluster kept running after the backup. Versions and
+ * fencing tokens are log indexes, and the new cluster's must exceed all that were ever issued.
  */
 export const RESTORED_INDEX_GAP = 1_000_000_000
 
-/** Where the groups of a restored cluster begin. */
+/** The initial positions of a restored cluster's groups. */
 export type RestoredPositions = ReadonlyMap<GroupId, TablePosition>
 
-/** Those that one of its nodes has: the first group, its partitions, its primary keyspaces, and its table of quorum replicas. */
+/**
+ * The positions of one node's groups: the first group, its partitions, its primary keyspaces, and its table of quorum
+ * replicas.
+ */
 export function restoredPositions(
   header: BackupHeader,
   nodes: readonly NodeId[],
@@ -75,8 +78,8 @@ function restoredPosition(
 }
 
 /**
- * Makes an empty directory into that of a node whose tables, wherever they come from, stand at `places`: its identity, and
- * a log that begins there. As after a snapshot that was installed, with no vote given.
+ * Initializes an empty directory for a node whose tables are at `places`: writes its identity, and a log that starts
+ * there. The state is like that after installing a snapshot, with no vote cast.
  */
 export async function seedLog(
   runtime: Runtime,
@@ -113,7 +116,7 @@ export async function seedLog(
   await called((done) => log.close(() => done(undefined)))
 }
 
-/** Fills new tables with what a restore takes of these rows, and closes them. Durable, or it throws. */
+/** Fills new tables with the rows that a restore keeps, and closes them. The tables are durable unless it throws. */
 export async function seedTables(
   openTables: NodeOptions['openTables'],
   target: RestoreTarget,
@@ -134,7 +137,7 @@ export async function seedTables(
   )
   try {
     for await (const rows of isolation.isolate(chunks)) {
-      // Chunks hold rows of one group.
+      // Each chunk holds rows of only one group.
       const { group } = rows[0] === undefined ? { group: SYSTEM } : rowOfGroup(rows[0])
       const to = receivers.get(group)
       const own = rows.map((row) => rowOfGroup(row).row)

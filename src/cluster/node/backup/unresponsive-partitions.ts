@@ -4,11 +4,11 @@ import type { MissingData } from '../../storage/snapshot/backup-format.ts'
 import type { RequestGroup } from './decision-pause.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
 
-/** A partition that is well gets this long, however little time the backup has left. */
+/** A healthy partition gets at least this long, however little time the backup has left. */
 const REQUEST_MS_MIN = 500
 const NAMED_MAX = 10
 
-/** Asks each partition for a strong read. Reports those that give none. */
+/** Sends a strong read to each partition, and reports those that fail it. */
 export function findUnresponsivePartitions(
   ask: RequestGroup,
   partitions: readonly GroupId[],

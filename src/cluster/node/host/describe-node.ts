@@ -11,7 +11,7 @@ import type { NodeStatus, PartitionsStatus } from './status.ts'
 
 interface Described {
   readonly options: NodeOptions
-  /** Whose view it is. */
+  /** The group whose view is described. */
   readonly group: Group
   readonly groups: number
   readonly runtime: Runtime

@@ -13,7 +13,7 @@ import { embeddedGuarantees } from './embedded-guarantees.ts'
 
 type LocalNode = Pick<Dispatcher, 'request' | 'watch'>
 
-/** Requests of this process go straight into its node, which serves them or passes them on to the leader. */
+/** Sends this process's requests directly to its node, which serves them or forwards them to the leader. */
 class LocalTransport implements Transport {
   readonly #node: LocalNode
   readonly #caller: Caller | undefined
@@ -30,7 +30,7 @@ class LocalTransport implements Transport {
   }
 
   watch(request: WatchRequest, received: WatchReceiver, ended: (reason: ErrorResponse) => void): OpenWatch {
-    // There is no other node to go on at.
+    // There is no other node to fail over to.
     const isFinal = ({ code }: ErrorResponse): boolean => code === 'closed' || code === 'not-leader'
     return this.#node.watch(
       request,
@@ -49,7 +49,7 @@ class LocalTransport implements Transport {
 }
 
 /**
- * The key-value port of a node in this process. Closing the store leaves the node running, unless `onClose` ends it.
+ * The key-value port of a node in this process. Closing the store leaves the node running, unless `onClose` stops it.
  *
  * ```ts
  * const store = embeddedStore(runtime, node)
@@ -65,10 +65,10 @@ export function embeddedStore(
   return new ClientStore(runtime, new Client(runtime, new LocalTransport(node)), guarantees, onClose)
 }
 
-/** The same, for a user who may not do everything. */
+/** Like `embeddedStore`, for a user with restricted permissions. */
 export const storeFor = (runtime: Runtime, node: LocalNode, caller: Caller): ClientStore =>
   new ClientStore(runtime, new Client(runtime, new LocalTransport(node, caller)), embeddedGuarantees)
 
-/** Changes the members of this process's cluster: its node asks the leader. */
+/** Changes the membership of this process's cluster. Its node forwards the requests to the leader. */
 export const embeddedMembers = (runtime: Runtime, node: LocalNode, caller?: Caller): MembersClient =>
   new MembersClient(runtime, new LocalTransport(node, caller))

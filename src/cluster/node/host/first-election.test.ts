@@ -10,7 +10,10 @@ beforeEach(() => {
   world = new Simulation({ seed: 1 })
 })
 
-/** The first member of three in a world of which so many run; what it sends when it is hastened for a second. */
+/**
+ * The messages that the first of three members sends during one second of `hastenFirstElection`, with `running` nodes
+ * up.
+ */
 function asked(solo: Solo, running: number): readonly string[] {
   let runtime: Runtime | undefined
   for (let id = 1; id <= running; id++) {

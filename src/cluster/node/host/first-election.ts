@@ -4,13 +4,14 @@ import { endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
 const POLL_MS = 5
-/** From then on a timeout decides, as ever. */
+/** After this time, the normal election timeout takes over. */
 const GIVE_UP_MS = 5_000
 
 /**
- * Nobody can have voted in a new group, so nobody has to be waited for: its `first` member stands as soon as it reaches a
- * majority, instead of after an election timeout. It asks first (pre-vote), and stands down where somebody else was quicker. Where `first` has no vote yet
- * another one stands. With `begunIn` the group came from another one: the nodes begin when they have copied its rows, so they are asked until they answer.
+ * A new group has no leader to wait for, so its `first` member campaigns as soon as it reaches a majority, instead of
+ * after an election timeout. It uses pre-vote, and yields if another node was faster. If `first` is not a voter yet,
+ * another member campaigns. With `begunIn`, the group is a successor of another one: its nodes start only after copying
+ * the rows, so the request is repeated until they respond.
  */
 export function hastenFirstElection(
   runtime: Runtime,

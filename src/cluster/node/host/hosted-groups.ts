@@ -2,7 +2,7 @@ import type { GroupId } from '../../../foundation/ids.ts'
 import type { Group } from '../group/group.ts'
 import type { IterationScheduler } from './iteration-scheduler.ts'
 
-/** The groups that live on a node. In a turn it works for those that have something to do, and the others cost nothing. */
+/** The groups hosted on a node. Each iteration runs only those with pending work, so idle groups cost nothing. */
 export class HostedGroups {
   readonly #scheduler: IterationScheduler
   readonly #groups = new Map<GroupId, Group>()
@@ -26,13 +26,13 @@ export class HostedGroups {
     this.#all = [...this.#groups.values()]
   }
 
-  /** It was closed. */
+  /** Removes a group that was closed. */
   remove(id: GroupId): void {
     this.#groups.delete(id)
     this.#all = [...this.#groups.values()]
   }
 
-  /** The group has something to do. */
+  /** Marks a group as having pending work. */
   wake(id: GroupId): void {
     this.#due.add(id)
     this.#scheduler.wake()
@@ -43,7 +43,7 @@ export class HostedGroups {
     if (due.size === 0) return
     this.#due = new Set()
     for (const id of due) this.#groups.get(id)?.runIteration()
-    // What was answered in this turn may have asked for more of a group that had its turn.
+    // Responses in this iteration may have created more work for a group that has already run.
     for (const id of due) if (this.#groups.get(id)?.hasPending) this.#due.add(id)
     if (this.#due.size > 0) this.#scheduler.defer(() => this.#scheduler.wake())
   }

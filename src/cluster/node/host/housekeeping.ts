@@ -29,22 +29,22 @@ export interface HousekeepingDependencies {
   readonly router: Router
   readonly open: OpenRequests
   readonly storage: StorageOptions
-  /** What this node knows of the protocol. */
+  /** The highest protocol version that this node supports. */
   readonly protocolVersion: number
   /** The protocol version of the first group. */
   readonly clusterVersion: () => number
-  /** The cluster may use another protocol version from now on. */
+  /** Called when the cluster's protocol version is raised. */
   readonly protocolRaised: () => void
-  /** Most voters have other rows than this node, found at that place of the log. */
+  /** Called when this node's rows differ from those of most voters at that log index. */
   readonly replicaDiverged: (index: LogIndex) => void
-  /** Asks for a call of `runIteration`. */
+  /** Requests a call of `runIteration`. */
   readonly wake: () => void
 }
 
-/** For the first report of the next comparison, at which differences are told that nobody decided. */
+/** The timeout for the first report of the next comparison, at which undecided differences are reported. */
 const NEXT_REPORT_MS_MAX = 30_000
 
-/** What a group does by itself, whoever its clients are: raises its protocol version and compares its copies. */
+/** A group's background duties: raising its protocol version, and checking its replicas for consistency. */
 export class Housekeeping implements LeaderDuty {
   readonly #dependencies: HousekeepingDependencies
   readonly #commands: LeaderCommands
@@ -52,7 +52,7 @@ export class Housekeeping implements LeaderDuty {
   readonly #verdicts: ChecksumVerdicts
   readonly comparison: ConsistencyChecker
 
-  /** `ask` serves a request here or on the leader. */
+  /** `ask` serves a request locally or forwards it to the leader. */
   constructor(
     dependencies: HousekeepingDependencies,
     ask: (request: Request, timeoutMs: number, reply: (response: Response) => void) => void,
@@ -106,14 +106,14 @@ export class Housekeeping implements LeaderDuty {
     return this.#commands.take(logTimeMs)
   }
 
-  /** One of a leader's own commands was applied, on whatever node. */
+  /** Called on every node when one of the leader's own commands is applied. */
   applied({ data, index }: Entry): void {
     const command = decodeCommand(data)
     if (command.kind === 'raise-protocol') this.#dependencies.protocolRaised()
     if (command.kind === 'compare-copies') this.comparison.compare(command, index)
   }
 
-  /** We lead, and a member tells what it found. */
+  /** On the leader: handles a member's checksum report. */
   reportChecksum(report: ChecksumReport, request: OpenRequest): void {
     this.#verdicts.report(report, (verdict) => {
       const judged: VerdictResponse = { verdict }

@@ -1,8 +1,8 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 
 /**
- * A node's turns: everything that has arrived is handled, then, once, what it asked for is done. Gathers a burst of
- * requests into one proposal, one write of the log and one message for each peer.
+ * Schedules a node's iterations: all pending input is handled first, and then the resulting work is done once. This
+ * batches a burst of requests into one proposal, one log write and one message per peer.
  */
 export class IterationScheduler {
   readonly #runtime: Runtime
@@ -10,7 +10,7 @@ export class IterationScheduler {
   #runIteration: (() => void) | undefined
   #isQuiet = (): boolean => false
   #isDue = false
-  /** A turn that asks for the next one has cut long work short, so that sockets and timers come first. */
+  /** An iteration that requests the next one has interrupted long work, so sockets and timers must run first. */
   #isEnding = false
   readonly #run = (): void => this.#take()
 
@@ -18,20 +18,20 @@ export class IterationScheduler {
     this.#runtime = runtime
   }
 
-  /** What happens in each turn, and whether so little goes on that a turn has nothing to gather. */
+  /** Sets the work of each iteration, and a check for whether the load is so low that there is nothing to batch. */
   onIteration(runIteration: () => void, isQuiet: () => boolean): void {
     this.#runIteration = runIteration
     this.#isQuiet = isQuiet
   }
 
-  /** Asks for a turn; several calls ask for one. */
+  /** Requests an iteration. Several calls are coalesced into one. */
   wake(): void {
     if (this.#isDue) return
     this.#isDue = true
     this.#runtime.soon(this.#run, !this.#isEnding && this.#isQuiet())
   }
 
-  /** Runs at the end of the turn under way, or of the next one. */
+  /** Runs a function at the end of the current iteration, or of the next one. */
   readonly defer = (run: () => void): void => {
     this.#deferred.push(run)
     this.wake()
@@ -39,7 +39,7 @@ export class IterationScheduler {
 
   #take(): void {
     this.#runIteration?.()
-    // In this very turn: what it asked to be written need not wait for another one.
+    // Run deferred work in this same iteration, so that its writes need not wait for another.
     const deferred = this.#deferred
     this.#isDue = false
     if (deferred.length === 0) return

@@ -19,7 +19,7 @@ export function offerLeadership(runtime: Runtime, self: NodeId, groups: readonly
   }
 }
 
-/** Calls back once others lead, or nobody takes over in time. */
+/** Calls back once other nodes lead all groups, or after the timeout. */
 export function whenHandedOver(runtime: Runtime, groups: readonly Group[], done: () => void): void {
   const giveUpMs = runtime.clock.monotonicMs() + HANDOVER_MS_MAX
   const check = (): void => {
@@ -32,7 +32,7 @@ export function whenHandedOver(runtime: Runtime, groups: readonly Group[], done:
   check()
 }
 
-/** How far the leader knows each member to be; empty for others. */
+/** Each member's match index as the leader knows it; empty on other nodes. */
 function matchIndexes(raft: Raft): ReadonlyMap<NodeId, LogIndex> {
   return new Map(raft.progress.map(({ id, matchIndex }) => [id, matchIndex]))
 }

@@ -1,32 +1,34 @@
 import type { StorageOptions } from './node-options.ts'
 
-/** All partitions of a node together may hold so many times what the first group may. */
+/** All partitions of a node together may use this multiple of the first group's limits. */
 const SHARES = 2
-/** Others wait, because the syncs of the log share the disk with them. */
+/** Maximum concurrent flushes. Others wait, because flushes share the disk with the log's syncs. */
 const FLUSHES_MAX = 2
-/** The partitions are counted again each time so small a part of `flushBytesMax` was applied. */
+/** The partitions are recounted each time this fraction of `flushBytesMax` has been applied. */
 const COUNT_EVERY = 1 / 64
 const MARKS_MAX = 256
 
-/** A partition, as the budget sees it. */
+/** The interface of a partition to the budget. */
 export interface BudgetConsumer {
   readonly isFlushing: boolean
   readonly unflushedBytes: number
-  /** Log in memory that a flush would free. */
+  /** The size of the in-memory log that a flush would free. */
   readonly logBytes: number
   readonly feedBytes: number
   flush(done: () => void): void
-  /** Returns a function that drops the changes that the feed has now. */
+  /** Returns a function that drops the changes currently in the feed. */
   markFeed(): () => void
 }
 
-/** Bounds the memory and the flushes of a node's partitions, however many they are. */
+/** Bounds the memory and the concurrent flushes of a node's partitions, however many there are. */
 export class MemoryBudget {
   readonly #storage: StorageOptions
   readonly #consumers = new Set<BudgetConsumer>()
   readonly #due = new Set<BudgetConsumer>()
   readonly #flushing = new Set<BudgetConsumer>()
-  /** Where all feeds ended at earlier counts. The oldest changes of the node go first, whichever partition has them. */
+  /**
+   * The ends of all feeds at earlier counts. The node's oldest changes are dropped first, whichever partition has them.
+   */
   readonly #marks: Map<BudgetConsumer, () => void>[] = []
   #uncountedBytes = 0
   #isFull = false
@@ -35,13 +37,13 @@ export class MemoryBudget {
     this.#storage = storage
   }
 
-  /** The tables have fallen behind, so writes are refused. */
+  /** Whether the tables have fallen so far behind that writes are rejected. */
   get isFull(): boolean {
     this.#isFull &&= sumOf([...this.#consumers], 'unflushedBytes') >= this.#storage.unflushedBytesMax
     return this.#isFull
   }
 
-  /** What each partition keeps of its log behind its table. */
+  /** How much log each partition keeps behind its table. */
   get logKeepBytes(): number {
     return Math.floor(this.#storage.logKeepBytes * Math.min(1, SHARES / this.#consumers.size))
   }
@@ -58,13 +60,13 @@ export class MemoryBudget {
     this.#uncountedBytes += bytes
   }
 
-  /** Has a partition flushed when its turn comes. */
+  /** Queues a flush of the partition. */
   flushSoon(consumer: BudgetConsumer): void {
     this.#due.add(consumer)
     this.#flushNext()
   }
 
-  /** To be called between entries. */
+  /** Recounts the memory if that is due. Call it between entries. */
   countWhenDue(): void {
     const { flushBytesMax, unflushedBytesMax, feedsBytesMax } = this.#storage
     if (this.#uncountedBytes < flushBytesMax * COUNT_EVERY) return

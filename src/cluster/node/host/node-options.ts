@@ -7,39 +7,41 @@ import type { TableStore } from '../../storage/table/table.ts'
 import type { StateMachineBounds } from '../state-machine/state-machine.ts'
 
 export interface NodeOptions {
-  /** Chosen once for a cluster; nodes and clients of another one are refused. */
+  /** Chosen once per cluster. Nodes and clients of another cluster are refused. */
   readonly clusterId: string
   readonly nodeId: NodeId
   /** The members a new cluster starts with, and where each of them listens. */
   readonly members: readonly Member[]
   /**
-   * Whether an empty data directory may be made into this node's. True once in a node's life: a node that comes back
-   * with an empty directory has forgotten its vote, and must not start as if nothing had happened.
+   * Whether an empty data directory may be initialized for this node. True only on its first start: a node that returns
+   * with an empty directory has forgotten its vote, and must not start.
    */
   readonly initialize: boolean
-  /** Whether the cluster is a new one, all of whose nodes start now: its first election waits for no timeout. */
+  /**
+   * Whether this is a new cluster whose nodes all start now, so that its first election need not wait for a timeout.
+   */
   readonly foundsCluster?: boolean
   /**
-   * A new node of a cluster that lives: it begins with nothing, not even members, and waits until a leader that was asked to
-   * add it sends it everything. `members` says where it listens and where to begin to look.
+   * Joins an existing cluster. The node starts empty, without a membership, and waits for the leader that adds it to
+   * send a snapshot. `members` gives its own address and the first addresses to contact.
    */
   readonly join?: boolean
   /** Raft groups on this node's one log; group 0 is the system group, which holds all keyspaces. */
   readonly groupCount?: number
   readonly openTables: (done: (error: Error | undefined, tables: TableStore | undefined) => void) => void
-  /** What this node knows of the protocol; only tests of upgrades choose another than `PROTOCOL_VERSION_MAX`. */
+  /** The highest protocol version that this node supports. Only upgrade tests override `PROTOCOL_VERSION_MAX`. */
   readonly protocolVersion?: number
   readonly raft?: { readonly [Name in keyof typeof raftDefaults]?: number }
   readonly storage?: Partial<StorageOptions>
-  /** Clients that may not do everything. Left out where all may. */
+  /** Identifies clients with restricted permissions. Omit it if all clients have full access. */
   readonly callers?: CallerSource
 }
 
-/** Says who connected to us. */
+/** Identifies the clients that connect to this node. */
 export interface CallerSource {
-  /** Undefined for a member, and for a client that may do everything. */
+  /** Undefined for a member, and for a client with full access. */
   callerOf(from: Endpoint): Caller | undefined
-  /** Hears of each that comes. */
+  /** Sets the handler for each new restricted client. */
   onCaller(arrived: (from: Endpoint, caller: Caller) => void): void
 }
 
@@ -51,27 +53,27 @@ export interface Member {
 }
 
 export interface StorageOptions {
-  /** Of what is replicated: the same on every node of a cluster, so only tests choose it. */
+  /** The bounds of the replicated state. They must be equal on all nodes of a cluster, so only tests set them. */
   readonly stateMachine?: StateMachineBounds
-  /** Committed bytes that gather in memory before they are flushed into the table. */
+  /** Committed bytes that accumulate in memory before they are flushed to the table. */
   readonly flushBytesMax: number
   /**
-   * Log whose commands are applied and not flushed, at which a flush happens, too: rows that are written again and again take
-   * no more room, and the log does.
+   * The size of applied, unflushed log that also triggers a flush. Overwriting the same rows takes no extra memory, but
+   * grows the log.
    */
   readonly flushLogBytesMax: number
-  /** A flush happens this long after a change at the latest: rarely, because the log's syncs wait beside it. */
+  /** The maximum time from a change to its flush. It is long, because flushes delay the log's syncs. */
   readonly flushIntervalMs: number
-  /** Log that is kept behind the flushed table, so that a follower that was away needs no snapshot. */
+  /** How much log is kept behind the flushed table, so that a briefly absent follower needs no snapshot. */
   readonly logKeepBytes: number
   /** Unflushed bytes at which writes are refused until the table has caught up. */
   readonly unflushedBytesMax: number
-  /** The last changes that all partitions of the node together keep for watches. */
+  /** The total size of the recent changes that all partitions of the node keep for watches. */
   readonly feedsBytesMax: number
   readonly segmentBytes: number
-  /** The members compare their rows this often. */
+  /** The interval at which members compare their rows. */
   readonly compareIntervalMs: number
-  /** Where keyspaces need no leader, nodes know for so long that a key was deleted: longer than any message is on its way. */
+  /** How long leaderless keyspaces keep tombstones. It must exceed the longest message delay. */
   readonly forgetAfterMs: number
 }
 

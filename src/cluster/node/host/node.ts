@@ -43,9 +43,9 @@ import type { NodeObserver } from './node-observer.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from './node-options.ts'
 import type { NodeStatus } from './status.ts'
 
-/** A node that tells the others where it listens asks again after this. */
+/** The timeout for announcing this node's address, after which it retries. */
 const ANNOUNCE_TIMEOUT_MS = 2_000
-/** For one decision about partitions; what got no answer is decided again. */
+/** The timeout for one decision about partitions. An unanswered one is decided again. */
 const PLAN_TIMEOUT_MS = 2_000
 
 /**
@@ -67,7 +67,7 @@ export function openNode(
     try {
       node = new EmbeddedNode(runtime, scheduler, options, recovered, observer)
     } catch (problem) {
-      // A row that is damaged, or of a newer version.
+      // A row is damaged, or was written by a newer version.
       if (!(problem instanceof DureError)) throw problem
       return recovered.log.close(() => recovered.tables.close(() => done(problem, undefined)))
     }
@@ -99,7 +99,7 @@ export class EmbeddedNode {
   readonly backups: ClusterBackups
   readonly #leaderless: Leaderless
   readonly #addresses: AddressBook
-  /** Of users who may not do everything. */
+  /** Checks the permissions of restricted users. */
   readonly authorizer: Authorizer
   readonly #clients: ClientConnections
   readonly #formatMarker: DirectoryFormatMarker
@@ -242,7 +242,7 @@ export class EmbeddedNode {
     this.#partitions.start()
   }
 
-  /** The first is the one that holds the map and all that is not split. */
+  /** The first group holds the partition maps and all keyspaces that are not split. */
   get groups(): readonly Group[] {
     return this.#groups.all
   }
@@ -251,22 +251,25 @@ export class EmbeddedNode {
     return this.#groups.get(id)
   }
 
-  /** Why this node should be stopped: the cluster has removed it. Undefined while it belongs to it. */
+  /** The reason to stop this node, if the cluster has removed it. Undefined while it is a member. */
   get removal(): string | undefined {
     return this.#addresses.removal
   }
 
-  /** Requests that are being served. */
+  /** The number of requests in flight. */
   get openRequests(): number {
     return this.#open.size
   }
 
-  /** As the first group sees it. */
+  /** The node's status from the first group's point of view. */
   get status(): NodeStatus {
     return this.#statusOf(groupId(0))
   }
 
-  /** Serves a request of this very process, for `caller` unless it may do everything; `reply` comes exactly once, later. */
+  /**
+   * Serves a request from this process, with the permissions of `caller` if given. `reply` is called exactly once,
+   * asynchronously.
+   */
   request(request: Request, timeoutMs: number, reply: Reply, caller?: Caller, to?: GroupId): void {
     this.#dispatcher.request(request, timeoutMs, reply, caller, to)
   }
@@ -277,7 +280,7 @@ export class EmbeddedNode {
     offerLeadership(this.#runtime, this.nodeId, groups)
   }
 
-  /** Opens a watch of this very process. */
+  /** Opens a watch from this process. */
   watch(
     request: WatchRequest,
     received: WatchReceiver,
@@ -292,7 +295,7 @@ export class EmbeddedNode {
     return this.#leaderless.statistics
   }
 
-  /** Of all groups together. */
+  /** The totals over all groups. */
   get watchStatistics(): WatchStatistics {
     return sumStatistics(this.#groups.all.map(({ watches }) => watches.statistics))
   }
@@ -338,7 +341,7 @@ export class EmbeddedNode {
     this.#formatMarker.close(() => this.#log.close(() => this.#tables.close(done)))
   }
 
-  /** For good: what it would answer, and vote for, may be wrong. */
+  /** Stops permanently, because this node's responses and votes may be wrong. */
   #stopServing(index: LogIndex): void {
     this.#dispatcher.close()
     const message = divergedReplicaMessage(`, which was found at entry ${index} of the log`)

@@ -19,7 +19,7 @@ import { embeddedStore } from './embedded-store.ts'
 import { type EmbeddedNode, openNode } from './node.ts'
 
 const SELF = nodeId(1)
-/** Nobody else votes, so nobody has to be waited for. */
+/** There are no other voters to wait for. */
 const ELECTION_TIMEOUT_MS = 10
 
 /** A store that runs its own node, and can therefore be backed up in this process. */
@@ -28,10 +28,10 @@ export interface DirectoryStore extends ClientStore {
 }
 
 /**
- * A store of one process in a directory: a cluster of one, that listens nowhere.
+ * A single-process store in a directory: a one-node cluster that listens on no port.
  *
- * Guarantee: as the embedded engine, with one disk for a majority. Errors: `data-directory` when another process holds
- * it or it is a cluster node's, `corrupt`, `disk`.
+ * Guarantee: that of the embedded engine, with one disk as the majority. Errors: `data-directory` if another process
+ * holds the directory or it belongs to a cluster node, `corrupt`, `disk`.
  */
 export async function openDirectory(
   directory: string,
@@ -46,19 +46,21 @@ export async function openDirectory(
   return shared.open(() => shared.close())
 }
 
-/** Each directory has its own: by it a cursor of one that was deleted is told from those of the one in its place. */
+/**
+ * Each directory has its own cluster ID, so that a cursor from a deleted directory is not valid for its replacement.
+ */
 export const embeddedClusterId = (neverUsed: string): string => `${EMBEDDED}-${neverUsed}`
 
-/** A directory that several stores of this process work on. */
+/** A directory that several stores of this process share. */
 export interface SharedDirectory {
   open(onClose?: () => Promise<void>): DirectoryStore
   /** Whether `dure up` has also started a cluster in it. */
   holdsCluster(): Promise<boolean>
-  /** After its stores. */
+  /** Call it after closing its stores. */
   close(): Promise<void>
 }
 
-/** As `openDirectory`, for more than one client. `around` puts something between the node and its world, such as a slow disk. */
+/** Like `openDirectory`, for several clients. `around` wraps the node's runtime, for example to add a slow disk. */
 export async function shareDirectory(
   directory: string,
   around: (runtime: Runtime) => Runtime = (runtime) => runtime,
@@ -93,7 +95,10 @@ export async function shareDirectory(
   }
 }
 
-/** What it is called already; a new id for a new directory. Whatever else is there is found out by opening it. */
+/**
+ * The directory's existing cluster ID, or a new one for a new directory. Any other problem is detected when it is
+ * opened.
+ */
 function clusterIdOf(runtime: Runtime): Promise<string> {
   return new Promise((resolve) =>
     readDirectory(runtime.disk, (_, identity) => {
@@ -111,7 +116,7 @@ function openOnlyNode(runtime: Runtime, directory: string, clusterId: string): P
         clusterId,
         nodeId: SELF,
         members: [{ node: SELF, address: '' }],
-        // Its vote decides nothing that anybody else could contradict.
+        // A single node has no peers that a forgotten vote could mislead.
         initialize: true,
         openTables: (done) =>
           openLmdbTables(

@@ -1,4 +1,6 @@
-/** What `GET /status` and `dure status` show of one node: the system group's view, with these very names. */
+/**
+ * What `GET /status` and `dure status` show of one node: the system group's view. The field names are part of the API.
+ */
 export interface NodeStatus {
   readonly node_id: number
   readonly cluster_id: string
@@ -9,7 +11,7 @@ export interface NodeStatus {
   readonly leader_id: number | null
   readonly commit_index: number
   readonly applied_index: number
-  /** Applied and durable in the table: the log is cut no further. */
+  /** Applied and durable in the table. The log is truncated no further than this. */
   readonly durable_index: number
   readonly last_index: number
   readonly log_bytes: number
@@ -20,17 +22,17 @@ export interface NodeStatus {
   readonly unreachable: readonly number[]
   readonly members: readonly MemberStatus[]
   readonly version: string
-  /** The last place of the log at which the rows of this node were found to be those of the others; 0 for none yet. */
+  /** The last log index at which this node's rows were verified to match the others'; 0 if none yet. */
   readonly compared_index: number
-  /** Members hold different rows, and no majority says which are right. */
+  /** Members hold different rows, and no majority agrees on which are right. */
   readonly copies_differ: boolean
-  /** What the cluster uses: raised once every member knows more. */
+  /** The protocol version in use. It is raised once every member supports a higher one. */
   readonly protocol_version: number
-  /** What this node knows. */
+  /** The highest protocol version that this node supports. */
   readonly protocol_version_max: number
-  /** Left out when no keyspace is split. */
+  /** Absent if no keyspace is split. */
   readonly partitions?: PartitionsStatus
-  /** Leaderless and primary keyspaces; left out when there are none. */
+  /** Leaderless and primary keyspaces; absent if there are none. */
   readonly keyspaces?: readonly KeyspaceStatus[]
 }
 
@@ -42,14 +44,14 @@ export interface KeyspaceStatus {
   readonly warning: string | null
 }
 
-/** Partitions by their numbers. */
+/** Partitions are listed by ID. */
 export interface PartitionsStatus {
-  /** Of the whole cluster. */
+  /** The number of partitions in the whole cluster. */
   readonly total: number
-  /** A copy of them is on this node. */
+  /** The partitions with a replica on this node. */
   readonly kept: readonly number[]
   readonly led: readonly number[]
-  /** Those of `kept` of which this node knows no leader. */
+  /** The partitions in `kept` for which this node knows no leader. */
   readonly without_leader: readonly number[]
 }
 
@@ -57,7 +59,7 @@ export interface MemberStatus {
   readonly node_id: number
   readonly role: 'voter' | 'learner'
   readonly peer_address: string
-  /** Empty when nobody has told. */
+  /** Empty if unknown. */
   readonly http_address: string
   /** As the leader knows it; null on other nodes. */
   readonly match_index: number | null

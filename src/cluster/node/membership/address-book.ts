@@ -5,31 +5,31 @@ import type { MemberRequest, Response } from '../../wire/envelope/envelope.ts'
 import type { Member } from '../host/node-options.ts'
 import type { Members } from '../state-machine/members.ts'
 
-/** Whoever was removed is hung up on this long afterwards: by then it has heard of it, or is not there. */
+/** A removed node is disconnected after this delay. By then it has learned of its removal, or is down. */
 const DISCONNECT_DELAY_MS = 2_000
-/** Between two attempts to tell the others where we listen. */
+/** The interval between attempts to announce this node's address. */
 const ANNOUNCE_AGAIN_MS = 300
 
 export interface AddressBookDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  /** As the command line has them. */
+  /** The addresses from the command line. */
   readonly given: readonly Member[]
   readonly members: Members
-  /** Of the system group, to which the members belong. */
+  /** The system group, which holds the membership. */
   readonly raft: Raft
-  /** Asks the leader, whoever that is. */
+  /** Sends a request to the current leader. */
   readonly request: (request: MemberRequest, reply: (response: Response) => void) => void
 }
 
 /**
- * Where the others are. What is replicated wins over what the node was started with, which may be old; what it was started
- * with is tried as well, because a whole cluster may have moved while it was down. A node that listens elsewhere than the
- * others were told says so.
+ * The addresses of the other members. Replicated addresses take precedence over the startup ones, which may be stale.
+ * The startup addresses are tried too, because a whole cluster may have moved while it was down. A node whose address
+ * differs from the replicated one announces it.
  */
 export class AddressBook {
   readonly #dependencies: AddressBookDependencies
-  /** Removed a moment ago: still connected, to hear of it. */
+  /** Recently removed nodes, which stay connected so that they learn of their removal. */
   readonly #leaving = new Map<NodeId, Timer>()
   #known: ReadonlySet<NodeId> = new Set()
   #isAnnouncing = false
@@ -41,8 +41,8 @@ export class AddressBook {
   }
 
   /**
-   * Why we should not be here: the cluster has removed us. A node that learns it while it runs goes on until another member
-   * refuses it: as long as nobody else knows, the others may need its vote to find out.
+   * The reason to stop, if the cluster has removed this node. A node that learns this while running continues until
+   * another member refuses it: until the others know, they may need its vote to find out.
    */
   get removal(): string | undefined {
     const { members, self } = this.#dependencies
@@ -51,7 +51,7 @@ export class AddressBook {
     return `node ${self} was removed from the cluster at entry ${removedAt}, and its id is never used again: its data directory can be deleted; add a new node with dure member add`
   }
 
-  /** Where peers and clients reach it; '' when nobody knows. */
+  /** The address at which peers and clients reach a node; '' if unknown. */
   addressOf(node: NodeId): string {
     const { self, members } = this.#dependencies
     const given = this.#given(node)?.address ?? ''
@@ -66,7 +66,7 @@ export class AddressBook {
     return members.get(node)?.http || given
   }
 
-  /** Members, or what is known of them, changed. */
+  /** Called when the members or their addresses have changed. */
   changed(): void {
     if (this.#isClosed) return
     const { runtime } = this.#dependencies
@@ -82,7 +82,7 @@ export class AddressBook {
     this.announceWhenNeeded()
   }
 
-  /** Tells the others where we listen, when they do not know. Also whenever another one leads. */
+  /** Announces this node's address if the replicated one differs. Also called whenever the leader changes. */
   announceWhenNeeded(): void {
     const { self, raft, members, runtime, request } = this.#dependencies
     const own = this.#given(self)
@@ -103,7 +103,7 @@ export class AddressBook {
       force: false,
     }
     request(asked, (response) => {
-      // What was agreed may take a moment to be applied here; what was refused is tried again.
+      // An accepted change may take a moment to be applied here, and a rejected one is retried.
       runtime.timer(ANNOUNCE_AGAIN_MS, () => {
         this.#isAnnouncing = false
         if (response.status === 'done' || response.status === 'error') this.announceWhenNeeded()
@@ -139,7 +139,7 @@ export class AddressBook {
     runtime.network.setPeers(peers, gone)
   }
 
-  /** Removed, and no voter of the membership that is being left either: until then its vote may be needed. */
+  /** Whether the node is removed and no longer an outgoing voter. Until then, its vote may be needed. */
   #isGone(node: NodeId): boolean {
     const { members, raft } = this.#dependencies
     if (members.get(node)?.removedAt === undefined) return false

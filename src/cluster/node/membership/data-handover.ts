@@ -35,9 +35,9 @@ const RESPONSE_MS_MAX = 1_000
 const RETRY_INTERVAL_MS = 300
 /** The retry delay of a refusal that needs an operator. It exceeds a call's timeout, so the caller gets the refusal at once. */
 const OPERATOR_NEEDED_MS = 60_000
-/** A connected node that the leader heard this recently is slow, not dead. */
+/** A connected node that the leader has heard from within this time is slow, not dead. */
 const SILENT_MS_MIN = 3_000
-/** Removals whose losses are remembered. */
+/** The number of removals whose losses are remembered. */
 const REMOVALS_MAX = 32
 
 interface DataHandoverDependencies {
@@ -56,13 +56,13 @@ interface DataHandoverDependencies {
   readonly strandedBy: (node: NodeId, reply: (keyspaces: readonly string[]) => void) => void
 }
 
-/** What each member answered; undefined for one that did not. */
+/** Each member's response; undefined for one that did not respond. */
 type Survey = ReadonlyMap<NodeId, TransitionStatus | undefined>
 
 type Progress =
   | { readonly state: 'done' }
   | { readonly state: 'moving'; readonly keyspaces: readonly string[] }
-  /** No handover is possible now. `atRisk` is what could be lost if the node went anyway. */
+  /** No handover is possible now. `atRisk` is what could be lost if the node were removed anyway. */
   | {
       readonly state: 'blocked'
       readonly isDead: boolean
@@ -122,7 +122,7 @@ export class DataHandover {
     })
   }
 
-  /** Takes a request made by `departureRequest`; false for any other one. */
+  /** Serves a request made by `departureRequest`. Returns false for any other request. */
   serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
     if (request.kind !== 'keyspace' || request.name !== DEPARTURES_NAME) return false
     const { system, self, router, wake, addressOf } = this.#dependencies
@@ -182,7 +182,7 @@ export class DataHandover {
     })
   }
 
-  /** Starts the handover if it can complete, or finds out how far it is. */
+  /** Starts the handover if it can complete, or reports its progress. */
   #step(node: NodeId, fail: (error: ErrorResponse) => void, done: (progress: Progress) => void): void {
     this.#survey((survey) =>
       this.#whenCurrent(fail, () => {
@@ -285,7 +285,7 @@ export class DataHandover {
     })
   }
 
-  /** Changes the row if it is still as this node has applied it. */
+  /** Updates the row, provided that it is unchanged since this node applied it. */
   #write(change: Partial<LeavingMembers>, fail: (error: ErrorResponse) => void, done: () => void): void {
     const { ask, system } = this.#dependencies
     const next = { ...this.#leavingMembers, ...change }
@@ -319,6 +319,6 @@ const stillMoving = (node: NodeId, keyspaces: readonly string[]): ErrorResponse 
 
 const wouldLose = (asked: string, { reason, advice, atRisk }: Extract<Progress, { state: 'blocked' }>) =>
   later(
-    `asked to ${asked}, which cannot hand over its data because ${reason}. Without it the cluster could lose: ${atRisk.map(describeLoss).join('; ')}. To go on, ${advice}. Nothing was changed`,
+    `asked to ${asked}, which cannot hand over its data because ${reason}. Without it the cluster could lose: ${atRisk.map(describeLoss).join('; ')}. To proceed, ${advice}. Nothing was changed`,
     OPERATOR_NEEDED_MS,
   )

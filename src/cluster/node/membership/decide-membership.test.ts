@@ -121,7 +121,7 @@ describe('a learner is promoted', () => {
 })
 
 test.for(['0.0.0.0:7000', '[::]:7000'])('nobody is reached at %s', (peerAddress) => {
-  expect(said(decideMembership(ask('add', 6, { peerAddress }), view()))).toContain("every machine's own")
+  expect(said(decideMembership(ask('add', 6, { peerAddress }), view()))).toContain('a wildcard address')
 })
 
 describe('a member is removed', () => {
@@ -136,7 +136,7 @@ describe('a member is removed', () => {
     expect(said(refused)).toContain('of the 2 voters that there would be, 1 answer and 2 are needed')
     expect(said(refused)).toContain('start node 3 first')
     expect(steps(decideMembership(ask('remove', 2, { force: true }), view([3])))).toHaveLength(1)
-    // The one that is gone may go.
+    // The unreachable node itself may be removed.
     expect(steps(decideMembership(ask('remove', 3), view([3])))).toHaveLength(1)
   })
 

@@ -7,43 +7,43 @@ import type { MemberRequest, Response } from '../../wire/envelope/envelope.ts'
 import { encodeAddresses, type MemberRecord } from '../state-machine/members.ts'
 import type { Versions } from './upgrade/request-versions.ts'
 
-/** What a leader knows when it is asked to change the membership; no other change is under way. */
+/** A leader's view when it is asked to change the membership. No other change is in progress. */
 export interface LeaderView {
   readonly self: NodeId
   readonly membership: Membership
   readonly records: readonly MemberRecord[]
-  /** What the cluster uses. */
+  /** The protocol version in use. */
   readonly protocolVersion: number
-  /** What the node runs that is to be promoted; undefined when it did not answer. */
+  /** The versions of the node to be promoted; undefined if it did not respond. */
   readonly versions: Versions | undefined
-  /** Whether it answered within an election timeout and is connected; ourselves too. */
+  /** Whether the node is connected and has responded within an election timeout. True for this node. */
   isReachable(node: NodeId): boolean
-  /** Keyspaces without a leader are being divided anew among the members. */
+  /** Whether leaderless keyspaces are being redistributed among the members. */
   readonly areReplicasMoving: boolean
-  /** Entries of our log that it does not hold yet, and whether that is little enough to let it vote. */
+  /** How many entries the node lags behind our log, and whether it is close enough to vote. */
   lagOf(node: NodeId): { readonly entries: number; readonly isCaughtUp: boolean }
   matchOf(node: NodeId): number
-  /** Whether it is known to lack so much of our log that it could not lead soon. */
+  /** Whether the node is known to lag too far to lead soon. */
   isFarBehind(node: NodeId): boolean
-  /** The last term in which it led, as far as this node has heard; 0 when it has heard of none. */
+  /** The last term in which this node saw it lead, or 0. */
   lastTermLedBy(node: NodeId): number
 }
 
 export type Decision =
   | { readonly kind: 'respond'; readonly response: Response }
   | { readonly kind: 'propose'; readonly change: MembershipChange }
-  /** We are to be removed: another one leads first, and is asked again. */
+  /** This leader is to be removed, so it transfers leadership first, and the caller retries at the new leader. */
   | { readonly kind: 'hand-over'; readonly to: NodeId; readonly response: Response }
 
 /**
- * What a leader does about a request to change the membership. Pure. Each change takes one step at a time, so old and new
- * majorities overlap (dissertation, 4.1), and each may be asked for again: what is so already is answered with `done`.
+ * Decides how a leader handles a membership request. Pure. Each change is a single step, so old and new majorities
+ * overlap (dissertation, 4.1). Requests are idempotent: one that is already satisfied gets `done`.
  *
- * | asked | refused when |
+ * | request | refused when |
  * | --- | --- |
- * | add | the id was ever removed; it is a member at another address; the address is another member's, or 0.0.0.0 |
- * | promote | it is no learner; it does not know the protocol version in use; it has not caught up; too few voters would answer |
- * | remove | nobody has that id; it is the last voter; too few of the voters that are left answer; copies still move, and it may have the only ones |
+ * | add | the ID was ever removed; it is a member at another address; the address is another member's, or 0.0.0.0 |
+ * | promote | it is not a learner; it does not support the protocol version in use; it has not caught up; too few voters would be reachable |
+ * | remove | no member has that ID; it is the last voter; too few of the remaining voters are reachable; replicas are still moving, and it may hold the only ones |
  */
 export function decideMembership(request: MemberRequest, view: LeaderView): Decision {
   const { node, change } = request
@@ -74,7 +74,7 @@ function add(request: MemberRequest, view: LeaderView): Decision {
   }
   if (isEverywhere(peerAddress)) {
     return refuse(
-      `asked to add node ${node} at ${peerAddress}, which is every machine's own: give the address by which the others reach it`,
+      `asked to add node ${node} at ${peerAddress}, which is a wildcard address: give the address at which the other nodes reach it`,
     )
   }
   if (roleOf(view, node) !== undefined) {
@@ -97,7 +97,8 @@ function announce(request: MemberRequest, view: LeaderView): Decision {
   const record = recordOf(view, node)
   const role = roleOf(view, node)
   if (role === undefined) {
-    const message = record?.removedAt === undefined ? `node ${node} is no member` : wasRemoved(record, view)
+    const message =
+      record?.removedAt === undefined ? `node ${node} is not a member` : wasRemoved(record, view)
     return { kind: 'respond', response: errorResponse('removed', message) }
   }
   if (record?.peer === peerAddress && record.http === httpAddress) return done
@@ -112,12 +113,13 @@ function promote(request: MemberRequest, view: LeaderView): Decision {
   if (record?.removedAt !== undefined) return refuse(wasRemoved(record, view))
   if (role === undefined) {
     return refuse(
-      `asked to promote node ${node}, which is no member (${membersIn(view)}): add it first, with dure member add ${node}`,
+      `asked to promote node ${node}, which is not a member (${membersIn(view)}): add it first, with dure member add ${node}`,
     )
   }
   const { entries, isCaughtUp } = view.lagOf(node)
   const { versions, protocolVersion } = view
-  // Dure 0.1.0 takes snapshots of newer protocol versions and goes on by its own rules: its rows may be wrong from then on.
+  // Dure 0.1.0 accepts snapshots of newer protocol versions and continues by its own rules, so its rows may then be
+  // wrong.
   if (versions !== undefined && versions.protocol < protocolVersion) {
     return refuse(
       `asked to promote node ${node}, which runs Dure ${versions.dure} and knows protocol version ${versions.protocol}, while the cluster uses ${protocolVersion}: remove it, and add a node of Dure ${DURE_VERSION} under another id`,
@@ -144,7 +146,7 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
   const role = roleOf(view, node)
   if (role === undefined) {
     if (recordOf(view, node)?.removedAt !== undefined) return done
-    return refuse(`asked to remove node ${node}, which is no member: there are ${membersIn(view)}`)
+    return refuse(`asked to remove node ${node}, which is not a member: there are ${membersIn(view)}`)
   }
   if (role === 'learner') return propose(request, { kind: 'remove', node })
   const left = voters.filter((voter) => voter !== node)
@@ -155,12 +157,14 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
   }
   if (view.areReplicasMoving && !force && view.isReachable(node)) {
     return wait(
-      `asked to remove node ${node}, while copies of keyspaces without a leader move since the last change of members, and it may have the only ones: ask again when they are there, in a few seconds`,
+      `asked to remove node ${node}, but replicas of leaderless keyspaces are still moving after the last membership change, and it may hold the only ones: retry in a few seconds`,
     )
   }
   const problem = force ? undefined : quorumProblem(left, view)
   if (problem !== undefined) {
-    return refuse(`asked to remove node ${node}: ${problem}, or ask with --force if they are gone for good`)
+    return refuse(
+      `asked to remove node ${node}: ${problem}, or ask with --force if they are gone permanently`,
+    )
   }
   if (node !== view.self) return propose(request, { kind: 'remove', node })
   const [best] = left.filter(view.isReachable).toSorted((a, b) => compareSuccessors(a, b, view))
@@ -174,16 +178,16 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
 }
 
 /**
- * The better successor first. A member that led a short time ago may have handed over because it is to be removed as
- * well. Two such members would hand the leadership to each other again and again, so the voter that has not led for the
- * longest time is preferred.
+ * Sorts the better successor first. A member that led recently may have stepped down because it is to be removed as
+ * well. Two such members would pass leadership back and forth, so the voter that has not led for the longest time is
+ * preferred.
  */
 const compareSuccessors = (a: NodeId, b: NodeId, view: LeaderView): number =>
   Number(view.isFarBehind(a)) - Number(view.isFarBehind(b)) ||
   view.lastTermLedBy(a) - view.lastTermLedBy(b) ||
   view.matchOf(b) - view.matchOf(a)
 
-/** Why these voters could not decide anything; undefined when they can. */
+/** Why these voters could not form a quorum; undefined if they can. */
 function quorumProblem(voters: readonly NodeId[], view: LeaderView): string | undefined {
   const needed = Math.floor(voters.length / 2) + 1
   const silent = voters.filter((voter) => !view.isReachable(voter))
@@ -212,7 +216,7 @@ function wasRemoved({ node, removedAt }: MemberRecord, view: LeaderView): string
   return `node ${node} was removed at entry ${removedAt}, and an id is never used again: add it with an empty directory under another id, for example dure member add ${free}`
 }
 
-/** With the addresses that were told, or those that are known already. */
+/** Proposes a step, with the request's addresses if it has any. */
 function propose({ node, peerAddress, httpAddress }: MemberRequest, step: MembershipStep): Decision {
   const context =
     peerAddress === '' ? {} : { context: encodeAddresses([{ node, peer: peerAddress, http: httpAddress }]) }

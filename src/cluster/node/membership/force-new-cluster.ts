@@ -22,16 +22,19 @@ import { placementInNewCluster } from '../replication/primary/initial-placement.
 import { stableMembersKey } from '../state-machine/keyspaces.ts'
 import { leavingMembersKey } from '../state-machine/leaving-members.ts'
 
-/** What a stopped node's directory holds: by it one chooses which of those that are left goes on. */
+/** The contents of a stopped node's directory, for choosing the surviving node to recover from. */
 export interface DirectoryReport {
   readonly clusterId: string
   readonly nodeId: NodeId
-  /** Of its last promise. */
+  /** The node's current term. */
   readonly term: Term
   readonly lastIndex: LogIndex
-  /** Of its last entry. Who has the highest has the most that was acknowledged; among equals, the highest index. */
+  /**
+   * The term of its last entry. The node with the highest one, and then the highest index, has the most acknowledged
+   * writes.
+   */
   readonly lastTerm: Term
-  /** Up to here it knew that everything was committed. */
+  /** The last index that it knew to be committed. */
   readonly commitIndex: LogIndex
   readonly membership: Membership
   /** Every keyspace that is not stored in the main log. */
@@ -48,7 +51,7 @@ export interface StoppedNode {
 }
 
 export interface ForceNewClusterOptions extends StoppedNode {
-  /** Of the cluster that begins with this node: never used before. */
+  /** The ID of the new cluster. It must never have been used before. */
   readonly newClusterId: string
   /** Reports of other stopped nodes. With them, replicas that lag behind theirs are reported as incomplete too. */
   readonly others?: readonly NodeInventory[]
@@ -58,7 +61,7 @@ type Done<Value> = (error: Error | undefined, value: Value | undefined) => void
 
 const GROUPS = 1
 
-/** Looks into the directory of a node that is stopped. Errors: as opening it. */
+/** Inspects the directory of a stopped node. Errors: those of opening it. */
 export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryReport>): void {
   openStopped(stopped, (error, opened) => {
     if (opened === undefined) return done(error, undefined)
@@ -67,15 +70,17 @@ export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryRepor
 }
 
 /**
- * Makes a node whose cluster has lost its majority for good the only voter of a new cluster, with all that it has.
+ * Makes a stopped node, whose cluster has permanently lost its majority, the only voter of a new cluster. This is an
+ * explicit operator action.
  *
- * All entries of its log count as committed, also those that no majority had; what it had not received is lost. The cluster
- * gets a new id, so that members of the old one, should they come back, are refused and cannot lead beside it; their ids
- * are used up. It begins far beyond the old one's log: versions and fencing tokens are places of it, and those of writes
- * that were lost are not given again. Deliberate, and for a node that is stopped.
+ * All entries in its log count as committed, even those that no majority had; whatever it had not received is lost. The
+ * cluster gets a new ID, so that returning members of the old one are refused and cannot lead beside it; their node IDs
+ * cannot be reused. The new log starts far past the old one, because versions and fencing tokens are log indexes, and
+ * those of lost writes must not be issued again.
  *
- * The identity is written first and the main log's group last. A crash before that group's table is flushed leaves a node that
- * cannot lead, and asking again completes it; after that, one whose log is behind its table (`restore.ts`, @D), which starts.
+ * The identity is written first and the main log's group last. A crash before that group's table is flushed leaves a
+ * node that cannot lead, and repeating the recovery completes it. A crash after that leaves a log behind its table
+ * (`restore.ts`, @D), and the node starts normally.
  */
 export function forceNewCluster(options: ForceNewClusterOptions, done: Done<DirectoryReport>): void {
   openStopped(options, (error, opened) => {
@@ -87,7 +92,7 @@ export function forceNewCluster(options: ForceNewClusterOptions, done: Done<Dire
       return fail(
         new DureError(
           'invalid',
-          `node ${self} has never received anything of its cluster: there is nothing to go on with; recover from another node`,
+          `node ${self} has never received anything from its cluster, so there is nothing to recover: recover from another node`,
         ),
       )
     }

@@ -13,11 +13,11 @@ import type { StateMachine } from '../state-machine/state-machine.ts'
 import { decideMembership, type LeaderView } from './decide-membership.ts'
 import type { Versions } from './upgrade/request-versions.ts'
 
-/** A request waits this long for the change before it; then whoever asked is told what is in the way. */
+/** How long a request waits for the previous change before it is rejected with the reason. */
 const WAIT_MS_MAX = 500
-/** A learner this close to the leader's log may vote: it holds nobody up. */
+/** A learner that is this close to the leader's log may become a voter without delaying commits. */
 const LAG_ENTRIES_MAX = 1_000
-/** So may one that has all that the leader had this long ago, however much is written. */
+/** So may a learner that has everything the leader had this long ago, whatever the write rate. */
 const LAG_MS_MAX = 1_000
 
 export interface MemberRequestDependencies {
@@ -27,17 +27,17 @@ export interface MemberRequestDependencies {
   readonly stateMachine: StateMachine
   readonly electionTimeoutMs: number
   readonly addressOf: (node: NodeId) => string
-  /** Of keyspaces without a leader, since the last change. */
+  /** Whether replicas of leaderless keyspaces are still moving after the last change. */
   readonly areReplicasMoving: () => boolean
-  /** Asks a member what it runs; `reply` comes once, with undefined when it does not answer. */
+  /** Requests a member's versions. `reply` is called once, with undefined if the member does not respond. */
   readonly requestVersions: (member: NodeId, reply: (versions: Versions | undefined) => void) => void
   /** Hands over the data of a member that is to be removed. Replies once, with an error unless the member may go now. */
   readonly askToLeave: (request: MemberRequest, reply: (refused?: ErrorResponse) => void) => void
-  /** Makes all that was applied durable in the table, the membership included. */
+  /** Makes the applied state durable in the table, including the membership. */
   readonly flush: (done: () => void) => void
-  /** Asks for a call of `runIteration`. */
+  /** Requests a call of `runIteration`. */
   readonly wake: () => void
-  /** Hands a change to the core, which answers by `proposed` or `refused`. */
+  /** Proposes a change to the core, which responds with `proposed` or `refused`. */
   readonly propose: (change: MembershipChange, token: number) => void
   readonly transferLeadership: (to: NodeId) => void
 }
@@ -46,13 +46,13 @@ interface Waiting {
   readonly request: MemberRequest
   readonly open: OpenRequest
   readonly sinceMs: number
-  /** What the node runs that is to be promoted, when it answered. */
+  /** The versions of the node to be promoted, if it responded. */
   readonly versions: Versions | undefined
 }
 
 /**
- * Requests to change the membership, on the leader: one after another, each answered when its change is in force, and
- * none of two mixed up. Who comes second waits a little, then hears that another change is under way.
+ * Serves membership requests on the leader, one at a time. Each is answered when its change has taken effect. A
+ * concurrent request waits briefly, and is then rejected because another change is in progress.
  */
 export class MemberRequests {
   readonly #dependencies: MemberRequestDependencies
@@ -60,7 +60,7 @@ export class MemberRequests {
   readonly #appended = new Map<LogIndex, { readonly term: Term; readonly open: OpenRequest }>()
   readonly #removals = new WeakSet<OpenRequest>()
   #waiting: Waiting[] = []
-  /** Where our log ended when a learner was first found to be behind, not long ago. */
+  /** Our last log index at the recent time when each learner was first found to lag. */
   readonly #lagSamples = new Map<NodeId, { readonly lastIndex: number; readonly atMs: number }>()
   readonly #lastTermsLed = new Map<NodeId, Term>()
   #lastToken = 0
@@ -70,7 +70,7 @@ export class MemberRequests {
     this.#dependencies = dependencies
   }
 
-  /** We lead, or did when it came. */
+  /** Serves a request that arrived while this node was the leader. */
   serve(request: MemberRequest, open: OpenRequest): void {
     const { raft, runtime, requestVersions, askToLeave } = this.#dependencies
     const { node, change } = request
@@ -96,14 +96,16 @@ export class MemberRequests {
     else decideSoon()
   }
 
-  /** A change that nobody looks at first: for whoever knows what it is. Answered as the others. */
+  /**
+   * Proposes a change without the checks of `decideMembership`, for internal callers. It is answered like any other.
+   */
   propose(change: MembershipChange, open: OpenRequest): void {
     const token = --this.#lastToken
     this.#proposed.set(token, open)
     this.#dependencies.propose(change, token)
   }
 
-  /** Decides what waits, as far as that is possible. Once in a turn, because it steps the core. */
+  /** Decides as many waiting requests as possible. Called once per iteration, because it steps the core. */
   runIteration(): void {
     while (this.#waiting.length > 0) {
       const { raft, open } = this.#dependencies
@@ -120,7 +122,7 @@ export class MemberRequests {
     }
   }
 
-  /** True when the token is one of ours. */
+  /** Returns true if the token is one of ours. */
   appended(token: number, index: LogIndex, term: Term): boolean {
     const open = this.#proposed.get(token)
     if (open === undefined) return false
@@ -130,7 +132,7 @@ export class MemberRequests {
     return true
   }
 
-  /** True when the token is one of ours. */
+  /** Returns true if the token is one of ours. */
   refused(token: number, reason: RefusalReason): boolean {
     const open = this.#proposed.get(token)
     if (open === undefined) return false
@@ -139,7 +141,7 @@ export class MemberRequests {
     return true
   }
 
-  /** The entry at `index` was applied: if it is a change that was asked for here, it is in force. */
+  /** Called when the entry at `index` is applied. If it is a change requested here, that change has taken effect. */
   applied(index: LogIndex, term: Term): void {
     if (this.#waiting.length > 0) this.#dependencies.wake()
     if (this.#appended.size === 0) return
@@ -150,18 +152,18 @@ export class MemberRequests {
     this.#finish(appended.open, { status: 'done' })
   }
 
-  /** Told on every member, so that the next leader knows who led before it. */
+  /** Called on every member, so that the next leader knows its predecessors. */
   heardOfLeader(leader: NodeId, term: Term): void {
     this.#lastTermsLed.set(leader, term)
   }
 
-  /** What we appended may still be committed; whoever asked finds out by asking again. */
+  /** The appended changes may still commit. The caller finds out by retrying. */
   leadershipLost(): void {
     if (this.#waiting.length > 0) this.#dependencies.wake()
     this.#lagSamples.clear()
     if (this.#appended.size === 0) return
     const message =
-      'leadership changed while the membership was: the change may have happened or may happen yet; ask for it again, which does no harm'
+      'leadership changed during the membership change, which may have happened or may still happen: retry it, which is safe'
     const unknown = errorResponse('unavailable', message, { outcome: 'unknown', retryable: true })
     for (const { open } of this.#appended.values()) this.#dependencies.open.finish(open, unknown)
     this.#appended.clear()
@@ -186,7 +188,7 @@ export class MemberRequests {
   #waitOn(first: Waiting): void {
     const leftMs = first.sinceMs + WAIT_MS_MAX - this.#nowMs()
     if (leftMs > 0) {
-      // What is applied wakes us sooner.
+      // Applying an entry wakes us earlier.
       this.#timer ??= this.#dependencies.runtime.timer(leftMs, () => {
         this.#timer = undefined
         this.#dependencies.wake()
@@ -219,7 +221,8 @@ export class MemberRequests {
     const followers = new Map(raft.progress.map((progress) => [progress.id, progress]))
     const wasHeard = (node: NodeId): boolean =>
       nowMs - (followers.get(node)?.lastHeardMs ?? Number.NEGATIVE_INFINITY) < electionTimeoutMs
-    // One that died a moment ago was heard, but its connection is gone; one that stands still has its connection.
+    // Both checks are needed: a node that just crashed was heard recently but has no connection, and a paused one still
+    // has its connection.
     const isReachable = (node: NodeId): boolean =>
       node === raft.id || (wasHeard(node) && runtime.network.isReachable(endpoint(node)))
     return {
@@ -233,7 +236,7 @@ export class MemberRequests {
       matchOf: (node) => followers.get(node)?.matchIndex ?? 0,
       isFarBehind: (node) => {
         const { state, matchIndex = 0 } = followers.get(node) ?? {}
-        // A new leader does not know yet what the others hold.
+        // A new leader does not know the others' match indexes yet.
         return state === 'snapshot' || (matchIndex > 0 && raft.lastIndex - matchIndex > LAG_ENTRIES_MAX)
       },
       lastTermLedBy: (node) => this.#lastTermsLed.get(node) ?? 0,
@@ -250,7 +253,7 @@ export class MemberRequests {
     }
   }
 
-  /** All that we had when we looked last, less than a second ago, is there by now. */
+  /** Whether the node now holds everything that our log had at the last sample, less than a second ago. */
   #isInTime(node: NodeId, matchIndex: number): boolean {
     const nowMs = this.#nowMs()
     const sample = this.#lagSamples.get(node)

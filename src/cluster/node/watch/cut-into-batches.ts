@@ -4,7 +4,7 @@ import { ChangeBatch, changeSizeBytes, compareFeedPositions } from '../../wire/e
 import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
 import { BATCH_BYTES_MAX } from './feed-chunks.ts'
 
-/** The changes of one range, all there are up to `upTo`, as batches that fit into a message. */
+/** Splits all changes of one range up to `upTo` into batches that each fit in a message. */
 export function cutIntoBatches(changes: readonly WireChange[], upTo: FeedPosition): readonly ChangeBatch[] {
   const batches: ChangeBatch[] = []
   let first = 0
@@ -21,7 +21,7 @@ export function cutIntoBatches(changes: readonly WireChange[], upTo: FeedPositio
   return batches
 }
 
-/** How many of the changes lie up to a place. */
+/** The number of changes at or before a position. */
 export function countUpTo(changes: readonly WireChange[], position: FeedPosition): number {
   let low = 0
   let high = changes.length

@@ -5,36 +5,41 @@ import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
 import type { WatchedRanges } from './watched-ranges.ts'
 import type { WatchedRange } from './watcher.ts'
 
-/** The changes that a group keeps, in the order of the log. */
+/** The changes that a group retains, in log order. */
 export interface ChangeFeed {
-  /** Changes of entries up to here are gone. */
+  /** The changes of entries up to this index are no longer retained. */
   readonly compactedIndex: LogIndex
   /** The entries after `index` that changed something. */
   after(index: LogIndex): Iterable<{ readonly index: LogIndex; readonly changes: readonly WireChange[] }>
 }
 
-/** A batch, and so a chunk, ends with the change that takes it beyond this. */
+/** A batch, and therefore a chunk, ends with the change that takes it past this size. */
 export const BATCH_BYTES_MAX = 256 << 10
-/** A chunk ends with the entry that takes it beyond this. */
+/** A chunk ends with the entry that takes it past this number of changes. */
 const CHUNK_CHANGES_MAX = 512
 const CHUNKS_MAX = 32
-/** So many ranges may ask for a look of their own at a chunk; more of them are found all at once. */
+/**
+ * Up to this many newer ranges are matched against a chunk individually. With more, all ranges are matched in one pass.
+ */
 const LATE_RANGES_MAX = 8
 
-/** A piece of the feed as objects: all changes from `start` up to `end`, whatever their range. */
+/** A decoded piece of the feed: all changes from `start` to `end`, in any range. */
 export interface FeedChunk {
   readonly start: FeedPosition
   readonly end: FeedPosition
   readonly changes: readonly WireChange[]
-  /** By range, for all ranges up to number `rangeCount`; of later ones those that asked. Undefined: nothing of it. */
+  /**
+   * The batch of each range numbered up to `rangeCount`, and of newer ranges that have requested it. Undefined if the
+   * chunk has no change in the range.
+   */
   batches: Map<WatchedRange, ChangeBatch | undefined>
   rangeCount: number
   isUsed: boolean
 }
 
 /**
- * The pieces of the feed that watchers who are behind are at: read once and matched once, however many of them there
- * are. Few are kept, and those that nobody came to lately are dropped.
+ * Caches the pieces of the feed that lagging watchers are reading. Each is read and matched once, however many watchers
+ * need it. Only a few are kept, and those not used recently are dropped.
  *
  * ```ts
  * const chunk = chunks.at(feed, place, appliedIndex)
@@ -43,7 +48,7 @@ export interface FeedChunk {
  */
 export class FeedChunks {
   readonly #ranges: WatchedRanges
-  /** The one that was used last comes last. */
+  /** Ordered from least to most recently used. */
   #chunks: FeedChunk[] = []
   #readChanges = 0
 
@@ -51,12 +56,12 @@ export class FeedChunks {
     this.#ranges = ranges
   }
 
-  /** How many changes were read from the feed so far: what the work is measured by. */
+  /** The number of changes read from the feed so far, as a measure of work. */
   get readChanges(): number {
     return this.#readChanges
   }
 
-  /** One that `position` lies in; `position` is not compacted, and not beyond what is applied. */
+  /** A chunk that contains `position`, which must be neither compacted nor past the applied index. */
   at(feed: ChangeFeed, position: FeedPosition, appliedIndex: LogIndex): FeedChunk {
     const at = this.#chunks.findLastIndex((each) => isWithin(position, each))
     let chunk = this.#chunks[at]
@@ -69,7 +74,7 @@ export class FeedChunks {
     return chunk
   }
 
-  /** Everything of `range` in the chunk; undefined when there is nothing. */
+  /** The chunk's changes in `range`; undefined if there are none. */
   batchOf(chunk: FeedChunk, range: WatchedRange): ChangeBatch | undefined {
     if (range.number <= chunk.rangeCount || chunk.batches.has(range)) return chunk.batches.get(range)
     if (this.#ranges.count - chunk.rangeCount > LATE_RANGES_MAX) {
@@ -82,7 +87,7 @@ export class FeedChunks {
     return batch
   }
 
-  /** Those that were not used since the last call. */
+  /** Drops the chunks that were not used since the last call. */
   dropUnused(): void {
     this.#chunks = this.#chunks.filter(({ isUsed }) => isUsed)
     for (const chunk of this.#chunks) chunk.isUsed = false
@@ -113,7 +118,7 @@ export class FeedChunks {
       }
     }
     this.#readChanges += changes.length
-    // A copy: the place of a watcher moves.
+    // Copied, because a watcher's position is mutable.
     const { index, ordinal } = start
     const chunk = { start: { index, ordinal }, end, changes, batches: new Map(), rangeCount: 0, isUsed: true }
     this.#match(chunk)
@@ -135,7 +140,7 @@ export class FeedChunks {
     const before = chunk.batches
     chunk.batches = new Map()
     for (const [range, changes] of byRange) {
-      // The same as before, if it was made before: it may be encoded.
+      // Reuse an existing batch, which may already be encoded.
       chunk.batches.set(range, before.get(range) ?? new ChangeBatch(changes, chunk.end))
     }
     chunk.rangeCount = this.#ranges.count

@@ -1,14 +1,14 @@
 import { compareBytes } from '../../../foundation/bytes.ts'
 
-/** From `from` up to `to`, exclusive; without an end when `to` is undefined. */
+/** The half-open interval [from, to). Unbounded if `to` is undefined. */
 export interface Interval {
   readonly from: Uint8Array
   readonly to: Uint8Array | undefined
 }
 
 /**
- * Which of many intervals a key lies in, in about as many steps as there are answers: a balanced tree that lies in an
- * array, in the order of the beginnings, where each node knows how far the intervals below it reach.
+ * An interval tree: finds the intervals that contain a key, in about as many steps as there are results. It is a
+ * balanced tree stored in an array sorted by start, and each node records the furthest end in its subtree.
  *
  * ```ts
  * index.add(interval)
@@ -17,7 +17,7 @@ export interface Interval {
  */
 export class IntervalIndex<T extends Interval> {
   readonly #sorted: T[] = []
-  /** How far the intervals of the subtree reach whose root stands at the same place in `#sorted`. */
+  /** The furthest end in the subtree whose root has the same index in `#sorted`. */
   #reaches: (Uint8Array | undefined)[] | undefined
 
   add(interval: T): void {
@@ -32,7 +32,7 @@ export class IntervalIndex<T extends Interval> {
     this.#reaches = undefined
   }
 
-  /** Adds those that `key` lies in. */
+  /** Appends the intervals that contain `key` to `found`. */
   find(key: Uint8Array, found: T[]): void {
     if (this.#sorted.length === 0) return
     if (this.#reaches === undefined) {
@@ -69,7 +69,7 @@ export class IntervalIndex<T extends Interval> {
     return reach
   }
 
-  /** The first place whose interval begins at `from` or later. */
+  /** The index of the first interval that starts at or after `from`. */
   #firstFrom(from: Uint8Array): number {
     let low = 0
     let high = this.#sorted.length

@@ -3,7 +3,7 @@ import type { ChangeBatch } from '../../wire/envelope/change-batch.ts'
 import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { WatchHub, WatchRequest } from './watch-hub.ts'
 
-/** A watch of this very process: the same as one from afar, but for the bytes. */
+/** Opens a watch from this process. It works like a remote one, without the encoding. */
 export function openLocalWatch(
   hub: WatchHub,
   request: WatchRequest,

@@ -8,9 +8,9 @@ import type { Router } from '../dispatcher/router.ts'
 import type { WatchHub, WatchRequest } from './watch-hub.ts'
 import type { Watcher, WatchOutlet } from './watcher.ts'
 
-/** How long a connection that takes no more is left alone. */
+/** How long to wait before notifying a connection whose send queue was full. */
 const CLOGGED_MS = 500
-/** Of one connection: a client that leaks them must not take those of all others. */
+/** Maximum watches per connection, so that a client that leaks them cannot exhaust the node's limit. */
 export const CONNECTION_WATCHES_MAX = 16_384
 
 interface Held {
@@ -18,7 +18,7 @@ interface Held {
   readonly watcher: Watcher
 }
 
-/** The watches of one connection. What many of them are given at a time travels once. */
+/** The watches of one connection. A batch that goes to several of them is sent once. */
 class Connection implements WatchOutlet {
   readonly held = new Map<number, Held>()
   readonly #endpoint: Endpoint
@@ -26,7 +26,7 @@ class Connection implements WatchOutlet {
 
   readonly #filled: Set<Connection>
   readonly #sent: (to: Endpoint, bytes: number) => void
-  /** Waits for more that are given the same. */
+  /** The pending batch, held back in case further watches receive the same one. */
   #batch: ChangeBatch | undefined
   #watches: { readonly id: number; readonly sequence: number }[] = []
 
@@ -68,23 +68,23 @@ class Connection implements WatchOutlet {
   }
 }
 
-/** The watches that came over the network, by connection and the id of their request. */
+/** The watches of remote clients, by connection and request ID. */
 export class RemoteWatches {
   readonly #runtime: Runtime
   readonly #router: Router
   readonly #sent: (to: Endpoint, bytes: number) => void
   readonly #connections = new Map<Endpoint, Connection>()
-  /** Those with something that the router has not been given. */
+  /** The connections with a batch that has not been passed to the router. */
   readonly #filled = new Set<Connection>()
 
-  /** `sent` hears what travels to each connection. */
+  /** `sent` is called with the number of bytes sent to each connection. */
   constructor(runtime: Runtime, router: Router, sent: (to: Endpoint, bytes: number) => void = () => {}) {
     this.#runtime = runtime
     this.#router = router
     this.#sent = sent
   }
 
-  /** Open watches of a connection. */
+  /** The number of open watches on a connection. */
   countOf(endpoint: Endpoint): number {
     return this.#connections.get(endpoint)?.held.size ?? 0
   }
@@ -95,10 +95,10 @@ export class RemoteWatches {
       connection = new Connection(from, this.#router, this.#filled, this.#sent)
       this.#connections.set(from, connection)
     }
-    // A copy that the network made.
+    // The network duplicated the request.
     if (connection.held.has(id)) return
     if (connection.held.size >= CONNECTION_WATCHES_MAX) {
-      const message = `${CONNECTION_WATCHES_MAX} watches are open on this connection: end some, or connect once more`
+      const message = `${CONNECTION_WATCHES_MAX} watches are open on this connection: end some, or open another connection`
       return this.#router.respond(from, id, errorResponse('overloaded', message, { retryable: true }))
     }
     const watcher = hub.open(connection, id, request)
@@ -113,14 +113,14 @@ export class RemoteWatches {
     held.hub.allow(held.watcher, allowedBytes)
   }
 
-  /** At the end of a turn. */
+  /** Sends the pending batches. Called at the end of an iteration. */
   flush(): void {
     if (this.#filled.size === 0) return
     for (const connection of this.#filled) connection.flush()
     this.#filled.clear()
   }
 
-  /** The connection is gone. */
+  /** Ends the watches of a closed connection. */
   forget(endpoint: Endpoint): void {
     const connection = this.#connections.get(endpoint)
     if (connection === undefined) return
@@ -130,8 +130,8 @@ export class RemoteWatches {
   }
 
   /**
-   * The connection takes no more, and what was lost may have been changes: its watches are over. They are told a little
-   * later; whoever misses that too finds out by the silence.
+   * Ends the watches of a connection whose send queue is full, because changes may have been dropped. They are notified
+   * after a delay; a client that misses that too detects the silence.
    */
   clogged(endpoint: Endpoint): void {
     const connection = this.#connections.get(endpoint)
@@ -139,8 +139,7 @@ export class RemoteWatches {
     const ids = [...connection.held.keys()]
     this.forget(endpoint)
     this.#runtime.timer(CLOGGED_MS, () => {
-      const message =
-        'the connection could not take the changes as fast as they came: go on from the last one'
+      const message = 'the connection could not keep up with the changes: resume from the last one received'
       const reason = errorResponse('overloaded', message, { retryable: true, retryAfterMs: CLOGGED_MS })
       for (const id of ids) this.#router.respond(endpoint, id, reason)
       this.#router.flush()

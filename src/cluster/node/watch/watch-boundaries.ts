@@ -12,14 +12,15 @@ interface WatchedGroup {
 }
 
 /**
- * The last entry that watches of a group come to. The successors of a partition begin behind its seal, whatever its own log has there.
+ * The last entry that a group's watches deliver. A partition's successors start after its seal, whatever its own log
+ * holds beyond that.
  */
 export const lastVisibleIndex = ({ stateMachine, appliedIndex }: WatchedGroup): LogIndex =>
   stateMachine.ownedRange.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex
 
 /**
- * Whether others have what lay in a group: all of it, or a keyspace that was given another kind while somebody watched it. With a watcher: and it
- * has been sent what changed here before.
+ * Whether the group's keys have moved elsewhere: all of them after a split, or a watched keyspace that was given
+ * another kind. With a watcher, it must also have been sent all earlier changes of this group.
  */
 export function changesElsewhere(
   { ownedRange, keyspaces }: Pick<StateMachine, 'ownedRange' | 'keyspaces'>,
@@ -32,7 +33,10 @@ export function changesElsewhere(
   return (keyspaces.splitWithin(range, before) ?? keyspaces.unwatchableWithin(range, before)) !== undefined
 }
 
-/** Whether changes still come here. A copy of a partition that has moved away remembers its last leader, and never hears from it again. */
+/**
+ * Whether this replica still receives changes. One that was moved away remembers its last leader, but never hears from
+ * it again.
+ */
 export function isFollowing({ id, raft }: WatchedGroup): boolean {
   const isKept = id === 0 || raft.membership.voters.includes(raft.id)
   return isKept && raft.leader !== undefined && !raft.isReceivingSnapshot

@@ -6,7 +6,7 @@ import type { FeedPosition } from '../../wire/envelope/feed-position.ts'
 const START_AGAIN = 'take a cursor, read the range, and watch from that cursor'
 
 export function otherHistory(): ErrorResponse {
-  const found = 'the cursor is of another history: of another cluster, or from before a restore'
+  const found = 'the cursor belongs to another history: another cluster, or the time before a restore'
   return errorResponse('compacted', `${found}; ${START_AGAIN}`)
 }
 
@@ -15,29 +15,30 @@ export function tooOld({ index }: FeedPosition, compactedIndex: LogIndex): Error
   return errorResponse('compacted', `${found}; ${START_AGAIN}`)
 }
 
-/** `end`: after all that the leader has applied. */
+/** `end` is the position after everything that the leader has applied. */
 export function beyondEnd({ index }: FeedPosition, end: FeedPosition): ErrorResponse {
-  const found = `asked for the changes from entry ${index} on, but the cluster has come to entry ${end.index - 1} only`
-  const why = 'the cursor is of a past that was lost: data were copied back, or a machine was set back'
+  const found = `asked for the changes from entry ${index} on, but the cluster has only reached entry ${end.index - 1}`
+  const why =
+    'the cursor belongs to a history that was lost: older data was copied back, or a machine was rolled back'
   return errorResponse('compacted', `${found}; ${why}; ${START_AGAIN}`)
 }
 
-/** Of a partition that was split. */
+/** For a partition that was split. */
 export const allChangesSent = (): ErrorResponse =>
   errorResponse(
     'unsupported',
-    'the partition was split, and all its changes were shown: watch those that came from it',
+    'the partition was split, and all its changes were delivered: watch its successors',
   )
 
 export const reopenWatch = (): ErrorResponse =>
-  errorResponse('unavailable', 'what is watched was split: ask whether something is left', {
+  errorResponse('unavailable', 'the watched range was split: reopen the watch to get any remaining changes', {
     retryable: true,
   })
 
 export const nodeCloses = (): ErrorResponse =>
-  errorResponse('closed', 'the node is closing: go on at another node', { retryable: true })
+  errorResponse('closed', 'the node is closing: continue at another node', { retryable: true })
 
-/** Of a partition that was split so long ago that nobody has it any more. */
+/** For a partition that was split so long ago that no node holds it any more. */
 export const partitionGone = (id: GroupId): ErrorResponse =>
   errorResponse(
     'compacted',

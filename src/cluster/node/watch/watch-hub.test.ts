@@ -11,11 +11,11 @@ import type { Watcher, WatchOutlet } from './watcher.ts'
 
 const HISTORY = 7
 
-/** What was applied, one write of some keys for each entry. */
+/** A fake change feed. Each entry is one write of some keys. */
 class Feed {
   compactedIndex = logIndex(0)
   appliedIndex = 0
-  /** How many entries anybody was given: what a real feed decodes. */
+  /** The number of entries read, which a real feed would have to decode. */
   readEntries = 0
   readonly #entries = new Map<number, readonly WireChange[]>()
 
@@ -43,7 +43,7 @@ class Feed {
   }
 }
 
-/** Writes down what it is sent, and asserts that it follows on what came before. */
+/** Records the batches it receives, and asserts that each continues the previous one. */
 class Receiver implements WatchOutlet {
   readonly messages: { readonly batch: ChangeBatch }[] = []
   reason: ErrorResponse | undefined
@@ -75,7 +75,7 @@ let world: Simulation
 let feed: Feed
 let hub: WatchHub
 let isFollowing: boolean
-/** Who waits for the leader's word on where the log ends. */
+/** Callbacks that wait for the leader to report the end of the log. */
 let ends: ((end: FeedPosition | undefined) => void)[]
 
 beforeEach(() => {
@@ -98,7 +98,7 @@ beforeEach(() => {
   world.run({ untilMs: 0 })
 })
 
-/** A turn of the node, and what it says it has not come to. */
+/** Runs iterations until the hub has no work left. */
 const turn = (): void => {
   do hub.advance()
   while (hub.hasMore)
@@ -201,7 +201,7 @@ test('a place that the cluster has not come to either is of a past that was lost
     code: 'compacted',
     retryable: false,
     message:
-      'asked for the changes from entry 9 on, but the cluster has come to entry 4 only; the cursor is of a past that was lost: data were copied back, or a machine was set back; take a cursor, read the range, and watch from that cursor',
+      'asked for the changes from entry 9 on, but the cluster has only reached entry 4; the cursor belongs to a history that was lost: older data was copied back, or a machine was rolled back; take a cursor, read the range, and watch from that cursor',
   })
   expect(merely.receiver.reason).toBeUndefined()
   expect(late.receiver.reason, 'what it asks for may have come after the leader looked').toBeUndefined()
@@ -232,7 +232,7 @@ test('a leader that could not say how far it is is asked again', () => {
 })
 
 test('a closed window holds a watch back and no other; what is allowed lets it go on where it stood', () => {
-  // Each change takes 18 or 19 bytes of it.
+  // Each change uses 18 or 19 bytes of the window.
   const slow = open(prefix('k'), { window: 40 })
   const fast = open(prefix('k'))
   turn()
@@ -397,12 +397,12 @@ test('what many lack is read once for all of them, whatever they watch and where
   const name = (i: number): string => `k${String(i % 200).padStart(3, '0')}`
   for (let i = 0; i < entries; i++) feed.put(name(i))
   const watches = Array.from({ length: 400 }, (_, i) => {
-    // The second half begins all over the first quarter.
+    // The second half of the watches start at scattered positions in the first quarter of the feed.
     const begin = i < 200 ? 1 : 1 + ((i * 7_919) % (entries / 4))
     return { begin, i, ...open(prefix(name(i)), { after: [begin, 0] }) }
   })
   turn()
-  // Chunks that begin at places of their own overlap a little.
+  // Chunks that start at different positions overlap a little.
   expect(feed.readEntries).toBeLessThan(2 * entries)
   for (const { receiver, begin, i } of watches) {
     const expected: string[] = []
@@ -423,7 +423,7 @@ test('those that come one after the other, while others read, find what was read
   }
   turn()
   for (const { receiver } of watches) expect(receiver.seen).toHaveLength(entries / 100)
-  // Each alone would read all of it, a hundred times in all.
+  // Without sharing, the feed would be read a hundred times.
   expect(feed.readEntries).toBeLessThan(8 * entries)
 })
 

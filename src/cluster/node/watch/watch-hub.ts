@@ -17,16 +17,16 @@ import { type WatchedRange, Watcher, type WatchOutlet } from './watcher.ts'
 export interface WatchHubDependencies {
   readonly runtime: Runtime
   readonly feed: () => ChangeFeed
-  /** Of the cluster: see `CursorPosition`. */
+  /** The cluster's history; see `CursorPosition`. */
   readonly history: number
   readonly appliedIndex: () => LogIndex
-  /** Nothing changes any more, and others go on: a partition that was split; or a keyspace that this watcher includes. */
+  /** Whether further changes go to other groups: the partition was split, or a watched keyspace has moved. */
   readonly isOver: (watcher?: Watcher) => boolean
-  /** Whether changes come here soon: there is a leader, and what this node lacks is in its log. */
+  /** Whether changes arrive promptly: there is a leader, and its log has the entries that this node lacks. */
   readonly isFollowing: () => boolean
-  /** Asks the leader where the log ends at the moment; undefined when nobody could say. */
+  /** Asks the leader for the current end of the log. Yields undefined if there is no response. */
   readonly findEnd: (found: (end: FeedPosition | undefined) => void) => void
-  /** Asks for a turn. */
+  /** Requests an iteration. */
   readonly wake: () => void
 }
 
@@ -34,28 +34,25 @@ export type WatchRequest = Extract<Request, { kind: 'watch' }>
 
 const WATCHERS_MAX = 65_536
 const WINDOW_BYTES_MAX = 16 << 20
-/**
- * What those that are behind may cost in one turn, a few milliseconds: as many changes that are read, or watchers that are
- * moved over a chunk.
- */
+/** The catch-up budget per iteration (a few milliseconds), in changes read or watchers moved past a chunk. */
 const ITERATION_WORK_MAX = 1_024
 const ITERATION_BYTES_MAX = 4 << 20
 const WATCHER_WORK = 1
-/** So many watchers can be looked at for the price of a change. */
+/** The number of watchers that can be checked for the cost of one change. */
 const CHECKS_PER_WORK = 512
 const SWEEP_INTERVAL_MS = 500
-/** A watch that had nothing for so many sweeps is told that all is well. */
+/** A watch that has received nothing for this many sweeps is sent its position, as a heartbeat. */
 const PROGRESS_SWEEPS = 4
-/** After so many sweeps ahead, the leader is asked whether there is such a place. */
+/** After a watch has been ahead for this many sweeps, the leader is asked whether its position exists. */
 const AHEAD_SWEEPS = 4
 const LEADERLESS_MS_MAX = 1_000
 const RETRY_AFTER_MS = 1_000
 const NONE: readonly WireChange[] = []
 
 /**
- * The watches of one group on one node. Once a turn, `advance` reads what was applied since the last one from the feed
- * and gives it to all that are caught up; those that are not read on in chunks of the feed, each of which is read once for
- * all that have come to it.
+ * The watches of one group on one node. Once per iteration, `advance` reads the newly applied changes from the feed and
+ * sends them to all caught-up watchers. Lagging watchers read the feed in chunks, each of which is read once for all
+ * watchers in it.
  *
  * ```ts
  * const watcher = hub.open(outlet, id, request)
@@ -67,16 +64,16 @@ export class WatchHub {
   readonly #dependencies: WatchHubDependencies
   readonly #ranges = new WatchedRanges()
   readonly #watchers = new Set<Watcher>()
-  /** Those that are behind and may read on, in turn. */
+  /** The lagging watchers with an open window, longest waiting first. */
   readonly #ready = new Set<Watcher>()
   readonly #ahead = new Set<Watcher>()
   readonly #chunks = new FeedChunks(this.#ranges)
-  /** Their first word is due. */
+  /** New watchers, whose first batch is due. */
   #opened: Watcher[] = []
-  /** The next chunk is that of the hindmost, or else of who waits longest. */
+  /** Alternates the next chunk between the watcher furthest behind and the one that has waited longest. */
   #isSlowestNext = true
   #isFindingEnd = false
-  /** Everything up to here was given to those that are caught up. */
+  /** Caught-up watchers have been sent everything up to this index. */
   #index = logIndex(0)
   #caughtUp = 0
   #isSweeping = false
@@ -100,12 +97,12 @@ export class WatchHub {
     }
   }
 
-  /** Another turn has work that this one did not come to. */
+  /** Whether work is left for another iteration. */
   get hasMore(): boolean {
     return this.#ready.size > 0 || this.#opened.length > 0
   }
 
-  /** Undefined when it was refused; the outlet was told why. */
+  /** Returns undefined if the watch is refused, after reporting the reason to the outlet. */
   open(outlet: WatchOutlet, id: number, request: WatchRequest): Watcher | undefined {
     const refusal = this.#refusal(request)
     if (refusal !== undefined) {
@@ -135,7 +132,7 @@ export class WatchHub {
     this.#dependencies.wake()
   }
 
-  /** Without a word: whoever watched is gone or wants no more. */
+  /** Ends a watch without a message, because its client has disconnected or cancelled it. */
   end(watcher: Watcher): void {
     if (watcher.state === 'ended') return
     if (watcher.state === 'caught-up') this.#caughtUp--
@@ -148,7 +145,7 @@ export class WatchHub {
     if (this.#watchers.size === 0) this.#opened = []
   }
 
-  /** Once a turn. */
+  /** Called once per iteration. */
   advance(): void {
     if (this.#watchers.size === 0) return
     const applied = this.#dependencies.appliedIndex()
@@ -194,7 +191,7 @@ export class WatchHub {
     if (this.#caughtUp === 0) return
     const feed = this.#dependencies.feed()
     if (feed.compactedIndex > before) {
-      // A snapshot took this node further than its feed reaches back.
+      // A snapshot has moved this node past the start of its feed.
       const position = { index: logIndex(before + 1), ordinal: 0 }
       for (const watcher of this.#watchers) {
         if (watcher.state === 'caught-up') this.#endCompacted(watcher, position)
@@ -245,7 +242,7 @@ export class WatchHub {
     }
   }
 
-  /** The first word comes at once, however many are behind: whoever asked waits for it. */
+  /** The first batch is sent at once, however many watchers lag, because the client waits for it. */
   #sendFirstBatch(): void {
     const opened = this.#opened
     this.#opened = []
@@ -260,9 +257,9 @@ export class WatchHub {
   }
 
   /**
-   * A chunk of the feed after the other, each for all that are in it. The hindmost comes first, since it is the first to
-   * lose what it lacks, and the others find its chunks; every other time whoever waits longest, or those in front would
-   * wait for all who come after them.
+   * Processes one chunk at a time, for all watchers in it. The watcher furthest behind goes first, because it is the
+   * first to lose changes to compaction, and the others reuse its chunks. Every second chunk goes to the
+   * longest-waiting watcher instead, so that those further ahead are not starved.
    */
   #catchUp(): void {
     const bytesMax = this.#sentBytes + ITERATION_BYTES_MAX
@@ -298,7 +295,7 @@ export class WatchHub {
     return next
   }
 
-  /** By their range, so that what they share travels once. As many as a turn takes. */
+  /** The ready watchers in a chunk, within the budget. Grouped by range, so that a shared batch is sent once. */
   #readyWithin({ start, end }: FeedChunk): Iterable<readonly Watcher[]> {
     const byRange = new Map<WatchedRange, Watcher[]>()
     let left = ITERATION_WORK_MAX / WATCHER_WORK
@@ -312,7 +309,7 @@ export class WatchHub {
     return byRange.values()
   }
 
-  /** Whether the feed has something for it; else it is put where it belongs. */
+  /** Whether the feed has changes for the watcher. If not, moves it to its proper state. */
   #mustRead(watcher: Watcher): boolean {
     if (watcher.index <= this.#dependencies.feed().compactedIndex) {
       this.#endCompacted(watcher, watcher)
@@ -335,7 +332,7 @@ export class WatchHub {
   }
 
   #readChunk(watcher: Watcher, chunk: FeedChunk): void {
-    // It may have been dropped after the chunk was read.
+    // Its position may have been compacted after the chunk was read.
     if (!this.#mustRead(watcher)) return
     const batch = this.#chunks.batchOf(chunk, watcher.range)
     const first = batch === undefined ? 0 : countUpTo(batch.changes, watcher)
@@ -348,7 +345,7 @@ export class WatchHub {
     let last = first
     for (; last < batch.changes.length; last++) {
       const withThis = sizeBytes + changeSizeBytes(batch.changes[last]!)
-      // Behind others it may be too large, and alone it may not be.
+      // A change that is too large to follow others may still be admitted alone.
       if (!watcher.admits(withThis, last === first)) break
       sizeBytes = withThis
     }
@@ -370,7 +367,7 @@ export class WatchHub {
     else this.#ready.add(watcher)
   }
 
-  /** After all that was applied. */
+  /** The position after everything that was applied. */
   get #end(): FeedPosition {
     return { index: logIndex(this.#index + 1), ordinal: 0 }
   }
@@ -387,7 +384,7 @@ export class WatchHub {
     watcher.outlet.changes(watcher.id, ++watcher.sequence, batch)
   }
 
-  /** A place of its own is told as it is: whoever has a closed window must not pass over what waits. */
+  /** Sends the watcher's own position, because one with a closed window must not skip its pending changes. */
   #sendProgress(watcher: Watcher): void {
     this.#send(watcher, new ChangeBatch(NONE, { index: watcher.index, ordinal: watcher.ordinal }))
   }
@@ -406,7 +403,7 @@ export class WatchHub {
   #sweep(): void {
     if (this.#isLeaderless()) {
       mark('node/watch-leaderless')
-      const message = 'this node has no leader, or is far behind it: go on at another node'
+      const message = 'this node has no leader, or is far behind it: continue at another node'
       return this.#endAll(errorResponse('unavailable', message, { retryable: true }))
     }
     const { compactedIndex } = this.#dependencies.feed()
@@ -429,7 +426,10 @@ export class WatchHub {
     if (hasSent) this.#dependencies.wake()
   }
 
-  /** They are told their place first. Who has come to the end is refused when it comes back, and one that has lost something is sent that. */
+  /**
+   * Watchers are sent their position first. One that has reached the end is refused when it reopens the watch, and one
+   * that has missed changes is sent them.
+   */
   #endFinished(progress: ChangeBatch): void {
     for (const watcher of this.#watchers) {
       if (!this.#dependencies.isOver(watcher)) continue
@@ -442,11 +442,11 @@ export class WatchHub {
   }
 
   /**
-   * A node that is merely behind comes to a place that another node has told. A place that the leader has not come to is
-   * of a past that is no more: directories were copied back, or machines set back.
+   * A lagging node eventually reaches a position that another node reported. A position that even the leader has not
+   * reached belongs to a lost history: directories were copied back, or machines rolled back.
    */
   #requestLogEnd(): void {
-    // Only those that are here now: what comes later may be of an entry that is committed after the leader has looked.
+    // Only the current watchers: a later one may refer to an entry committed after the leader responded.
     const asked: Watcher[] = []
     for (const watcher of this.#ahead) if (++watcher.aheadSweeps >= AHEAD_SWEEPS) asked.push(watcher)
     if (asked.length === 0 || this.#isFindingEnd) return

@@ -1,11 +1,11 @@
-/** What a metric says of the watches of a group. */
+/** The metrics of a group's watches. */
 export interface WatchStatistics {
   readonly watchers: number
-  /** Those that are not caught up: just opened, or slower than the changes. */
+  /** Watchers that are not caught up: just opened, or slower than the changes. */
   readonly lagging: number
   readonly sentChanges: number
   readonly sentBytes: number
-  /** Ended because the feed no longer had what they lacked. */
+  /** Watches that ended because the feed no longer had the changes they needed. */
   readonly compacted: number
 }
 

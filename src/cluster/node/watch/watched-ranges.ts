@@ -3,8 +3,8 @@ import { IntervalIndex } from './interval-index.ts'
 import { WatchedRange } from './watcher.ts'
 
 /**
- * Which of many ranges a key lies in, without a look at each of them: single keys by a map, prefixes by a map for each
- * length that occurs, ranges of another shape by an index of intervals.
+ * Finds the watched ranges that contain a key without checking each one: single keys with a map, prefixes with one map
+ * per length, and other ranges with an interval index.
  *
  * ```ts
  * const range = ranges.take(from, to)
@@ -20,17 +20,17 @@ export class WatchedRanges {
   readonly #intervals = new IntervalIndex<WatchedRange>()
   #count = 0
 
-  /** How many there ever were: the number of the newest. */
+  /** The number of ranges ever created, which is also the number of the newest. */
   get count(): number {
     return this.#count
   }
 
-  /** One for all that watch the same. */
+  /** Returns the range object, which all watchers of the same range share. */
   take(from: Uint8Array, to: Uint8Array | undefined): WatchedRange {
     const { ranges, name } = this.#placeOf(from, to)
     let range = ranges.get(name)
     if (range === undefined) {
-      // Copies: a request's bytes are views of a message that would be kept whole.
+      // Copy the keys: they are views of a message, which would otherwise be retained whole.
       range = new WatchedRange(new Uint8Array(from), to && new Uint8Array(to), ++this.#count)
       ranges.set(name, range)
       if (ranges === this.#others) this.#intervals.add(range)
@@ -48,7 +48,7 @@ export class WatchedRanges {
       this.#prefixes.delete(range.from.length)
   }
 
-  /** Adds those that `key` lies in. */
+  /** Appends the ranges that contain `key` to `found`. */
   match(key: Uint8Array, found: WatchedRange[]): void {
     const name = asString(key)
     const exact = this.#keys.get(name)
@@ -77,10 +77,10 @@ export class WatchedRanges {
   }
 }
 
-/** `to` is the key that follows `from`: nothing but `from` lies between. */
+/** Whether `to` is the immediate successor of `from`, so that the range holds only `from`. */
 const isRightAfter = (from: Uint8Array, to: Uint8Array): boolean =>
   to.length === from.length + 1 && to[from.length] === 0 && equalBytes(from, to.subarray(0, from.length))
 
-/** One character for each byte. */
+/** A Latin-1 string: one character per byte. */
 const asString = (bytes: Uint8Array): string =>
   String.fromCharCode.apply(undefined, bytes as unknown as number[])

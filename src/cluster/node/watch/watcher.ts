@@ -4,33 +4,33 @@ import type { ChangeBatch, WireChange } from '../../wire/envelope/change-batch.t
 import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { CursorPosition } from '../../wire/envelope/feed-position.ts'
 
-/** Where the changes of watches go: a connection, or a caller of this process. */
+/** The destination of a watch's changes: a connection, or a caller in this process. */
 export interface WatchOutlet {
   /** `sequence`: see `ChangesEnvelope`. */
   changes(id: number, sequence: number, batch: ChangeBatch): void
-  /** The last word about it. */
+  /** The last message of a watch. */
   ended(id: number, reason: ErrorResponse): void
 }
 
 /**
- * - `caught-up`: has all that the hub has seen, and is given what comes with all the others
- * - `behind`: reads what it lacks from the feed, with others that are near
+ * - `caught-up`: has everything that the hub has seen, and receives new changes with all other such watchers
+ * - `behind`: reads the missing changes from the feed, together with nearby watchers
  * - `blocked`: behind, with its window closed
- * - `ahead`: its place lies beyond what this node has applied
+ * - `ahead`: its position is past what this node has applied
  */
 export type WatcherState = 'caught-up' | 'behind' | 'blocked' | 'ahead' | 'ended'
 
-/** A range that somebody watches, and all who do. */
+/** A watched range and its watchers. */
 export class WatchedRange {
   readonly from: Uint8Array
   readonly to: Uint8Array | undefined
-  /** Counts up with each range that is new. */
+  /** Increases with each new range. */
   readonly number: number
-  /** Those that have everything of the range up to where the hub is. */
+  /** The watchers that have all changes of the range up to the hub's position. */
   readonly caughtUp = new Set<Watcher>()
-  /** Watchers of it, wherever they are. */
+  /** The number of its watchers, in any state. */
   size = 0
-  /** What the current turn found for it. */
+  /** The changes that the current iteration has found for it. */
   pending: WireChange[] = []
 
   constructor(from: Uint8Array, to: Uint8Array | undefined, number: number) {
@@ -44,7 +44,7 @@ export class WatchedRange {
   }
 }
 
-/** One open watch, as the node keeps it: small, there are thousands. */
+/** The node's state for one open watch. Kept small, because there are thousands. */
 export class Watcher {
   readonly outlet: WatchOutlet
   readonly id: number
@@ -53,15 +53,15 @@ export class Watcher {
   state: WatcherState = 'behind'
   allowedBytes: number
   sentBytes = 0
-  /** That of the last message. */
+  /** The sequence number of the last message. */
   sequence = 0
-  /** Sweeps since then. */
+  /** The number of sweeps since the last message. */
   quietSweeps = 0
-  /** Sweeps that it was ahead. */
+  /** The number of sweeps for which it has been ahead. */
   aheadSweeps = 0
-  /** It was told where a partition ended that was split. */
+  /** Whether it was sent the end position of a split partition. */
   knowsEnd = false
-  /** Its place; while it is caught up, that of the hub is meant instead. */
+  /** Its position. While it is caught up, the hub's position applies instead. */
   index: LogIndex
   ordinal: number
 
@@ -81,7 +81,10 @@ export class Watcher {
     this.allowedBytes = windowBytes
   }
 
-  /** So much fits. One change of any size goes while half of the window is open, or it would wait for ever. */
+  /**
+   * Whether this many bytes fit in the window. One change of any size is admitted while half of the window is open;
+   * otherwise it would wait forever.
+   */
   admits(sizeBytes: number, isOneChange: boolean): boolean {
     const roomBytes = this.allowedBytes - this.sentBytes
     return sizeBytes <= roomBytes || (isOneChange && 2 * roomBytes >= this.windowBytes)

@@ -133,7 +133,7 @@ test('a feed that keeps little: who is too slow is told so and begins anew, with
   expect(compacted, 'it happened').toBeGreaterThan(0)
 })
 
-test('a cursor of a past that was lost ends as compacted, whichever node is asked', () => {
+test('a cursor from a history that was lost ends as compacted, whichever node is asked', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     cluster.agree()
     const errors: (DureError | undefined)[] = cluster.addresses.map(() => undefined)
@@ -153,7 +153,7 @@ test('a cursor of a past that was lost ends as compacted, whichever node is aske
     cluster.until('all have ended', () => errors.every((error) => error !== undefined), 6_000)
     for (const error of errors) {
       expect(error).toMatchObject({ code: 'compacted', retryable: false })
-      expect(error!.message).toContain('of a past that was lost')
+      expect(error!.message).toContain('a history that was lost')
     }
   })
 })

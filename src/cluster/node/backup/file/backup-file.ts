@@ -88,12 +88,12 @@ export function requireDestination(path: string, { force }: FileOptions): void {
   if (!existsSync(dirname(path))) {
     throw new DureError(
       'invalid',
-      `there is no directory ${dirname(path)}: make it first, or name another place`,
+      `there is no directory ${dirname(path)}: create it first, or choose another path`,
     )
   }
   if (!existsSync(path)) return
   if (statSync(path).isDirectory()) {
-    throw new DureError('invalid', `${path} is a directory: name the file that the backup shall be`)
+    throw new DureError('invalid', `${path} is a directory: name the backup file itself`)
   }
   if (force) return
   throw new DureError(
@@ -118,7 +118,7 @@ async function onDisk<Value>(path: string, call: Promise<Value>): Promise<Value>
 }
 
 async function syncDirectory(directory: string): Promise<void> {
-  // Windows has no such thing.
+  // Windows cannot sync a directory.
   if (process.platform === 'win32') return
   const handle = await open(directory)
   await handle.sync()

@@ -46,7 +46,7 @@ function backupUnsupported(engine: string): DureError {
   return new DureError('unsupported', `${what}: ${advice[engine] ?? 'use the backup tools of that system'}`)
 }
 
-/** `dure.backup`. */
+/** Implements `dure.backup`. */
 export async function backupStore(
   store: KeyValueStore,
   path: string,

@@ -22,7 +22,7 @@ test('what was sealed comes back, however it is cut into pieces', () => {
 })
 
 test('another passphrase, a changed byte, a frame left out and a missing end are refused', () => {
-  expect(() => opened(sealed, 'another')).toThrow('the passphrase is another one')
+  expect(() => opened(sealed, 'another')).toThrow('the passphrase is wrong')
   const changed = new Uint8Array(sealed)
   changed[2 << 20]! ^= 1
   expect(() => opened(changed)).toThrow('it is damaged')

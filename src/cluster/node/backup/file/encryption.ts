@@ -4,11 +4,11 @@ import { DureError } from '../../../../foundation/errors.ts'
 /**
  * ```
  * sealed  'DURESEAL' format:u8 salt:16 frame…
- * frame   length:u32, its highest bit set on the last one · so many bytes by AES-256-GCM · tag:16
+ * frame   length:u32, its highest bit set on the last one · that many bytes, encrypted with AES-256-GCM · tag:16
  * ```
  *
- * The key is made of the passphrase and the salt, so each file has its own, and a frame's number is its nonce. So frames cannot be left
- * out, changed or put in another order.
+ * The key is derived from the passphrase and the salt, so each file has its own. A frame's number is its nonce, so
+ * frames cannot be dropped, modified or reordered undetected.
  */
 const MAGIC = Buffer.from('DURESEAL\x01', 'latin1')
 const SALT_BYTES = 16
@@ -22,7 +22,7 @@ const SCRYPT_COST = { N: 1 << 15, r: 8, p: 1, maxmem: 64 << 20 }
 export class BackupEncryptor {
   readonly #key: Buffer
   #frames = 0
-  /** What a sealed file begins with. */
+  /** The header of a sealed file. */
   readonly head: Uint8Array
 
   constructor(passphrase: string) {
@@ -67,7 +67,7 @@ export class BackupDecryptor {
     this.#passphrase = passphrase
   }
 
-  /** Errors: `corrupt` for another passphrase, and for bytes that were changed. */
+  /** Errors: `corrupt` for a wrong passphrase or modified bytes. */
   push(bytes: Uint8Array): readonly Uint8Array[] {
     this.#rest = Buffer.concat([this.#rest, bytes])
     if (this.#key === undefined) {
@@ -100,7 +100,7 @@ export class BackupDecryptor {
     try {
       return Buffer.concat([decipher.update(frame.subarray(4, -TAG_BYTES)), decipher.final()])
     } catch {
-      throw this.#damaged(this.#frames === 1 ? 'the passphrase is another one, or it is damaged' : undefined)
+      throw this.#damaged(this.#frames === 1 ? 'the passphrase is wrong, or the file is damaged' : undefined)
     }
   }
 

@@ -7,7 +7,7 @@ import type { Row } from '../../../storage/table/table.ts'
 import { type BackupContents, ContentsCounter } from '../backup-contents.ts'
 import { BackupDecryptor, isEncrypted } from './encryption.ts'
 
-/** What is in a backup that was read to its end. */
+/** The summary of a backup that was read to its end. */
 export interface BackupSummary {
   readonly header: BackupHeader
   readonly trailer: BackupTrailer
@@ -17,12 +17,12 @@ export interface BackupSummary {
 
 const READ_BYTES = 1 << 20
 
-/** Not on the command line, which others can see. */
+/** An environment variable, because other users can see the command line. */
 export const PASSPHRASE = 'DURE_BACKUP_PASSPHRASE'
 
 /**
- * The rows of a backup in a file, chunk by chunk; what a chunk holds was checked before it is given out, and the whole when
- * the last was. Errors: those of `BackupReader`; `invalid` when there is no such file.
+ * The rows of a backup file, chunk by chunk. Each chunk is verified before it is yielded, and the whole file after the
+ * last one. Errors: those of `BackupReader`; `invalid` if the file does not exist.
  */
 export async function* readBackup(
   path: string,
@@ -48,7 +48,7 @@ export async function* readBackup(
   }
 }
 
-/** Reads all of it. Nothing is known about a backup before that. */
+/** Reads and verifies the whole file. Until then, a backup is not known to be intact. */
 export async function verifyBackup(
   path: string,
   signal?: AbortSignal,

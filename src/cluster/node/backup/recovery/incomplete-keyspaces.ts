@@ -10,12 +10,15 @@ export interface NodeInventory extends Pick<GroupContent, 'lastTerm' | 'lastInde
   readonly keyspaces: readonly KeyspaceInventory[]
 }
 
-/** Nodes that were stopped one after the other differ by a few entries. A node that lags by more was away, and its shares are outdated. */
+/**
+ * Nodes that were stopped one after another differ by a few entries. A node that lags by more was offline, and its
+ * replicas are outdated.
+ */
 const LAG_ENTRIES_MAX = 100
 
 /**
- * The keyspaces that a recovery from `node` leaves incomplete or empty. A replica cannot tell by itself that it lags, so those that do
- * are found only by comparison with `others`, the other stopped nodes that can be read.
+ * The keyspaces that a recovery from `node` leaves incomplete or empty. A replica cannot detect its own lag, so lagging
+ * ones are found only by comparison with `others`, the other stopped nodes that can be read.
  */
 export function incompleteKeyspaces(
   node: NodeInventory,

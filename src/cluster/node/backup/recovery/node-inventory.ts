@@ -19,11 +19,11 @@ export interface KeyspaceInventory {
   readonly kind: 'split' | 'primary' | 'quorum' | 'counter' | 'set'
   /** The fraction, from 0 to 1, of the partitions or of the ring for which the node has a replica that was being kept up to date. */
   readonly share: number
-  /** Left out when the share is 1. */
+  /** Absent if the share is 1. */
   readonly missing?: MissingData
   /**
-   * Tells which of two replicas is behind. By group id, the log index of the last write; without a leader, the number of `keys`,
-   * tombstones included.
+   * For determining which of two replicas is behind: the log index of the last write by group ID, or for a leaderless
+   * keyspace the number of `keys`, including tombstones.
    */
   readonly progress: Readonly<Record<string, number>>
 }
@@ -35,7 +35,7 @@ export interface MissingData {
 
 export interface Inventory {
   readonly keyspaces: KeyspaceInventory[]
-  /** As 'keyspace id'. */
+  /** Formatted as 'keyspace id'. */
   readonly lostPartitions: string[]
   /** The partitions that continue on this node. */
   readonly partitions: StoppedGroup[]
@@ -89,7 +89,7 @@ function addPartitions(inventory: Inventory, node: SurveyedNode, name: string, m
     const { id, founders, parents } = source.partition
     const successors = source.successors.map(({ partition }) => partition.id)
     const found = recovered.restore(id, founders.includes(self) && parents === undefined ? founders : [])
-    // The node never had its rows, or has given them up after a move.
+    // The node never had the partition's rows, or discarded them after a move.
     if (found.state.applied.membership.voters.length === 0) {
       lost.push(...successors)
       continue

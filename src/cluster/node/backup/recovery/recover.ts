@@ -10,16 +10,19 @@ import type { Table, TableStore } from '../../../storage/table/table.ts'
 import { type NodeOptions, type OpenCallback, storageDefaults } from '../../host/node-options.ts'
 import { restoreGroup } from './restore.ts'
 
-/** Under this number the log and the tables of a node hold what it keeps without a leader. No Raft group has it. */
+/** The group ID under which a node's log and tables store its leaderless replicas. No Raft group uses it. */
 export const QUORUM_REPLICAS_GROUP = groupId(0xffff_ffff)
 
 export interface Recovered {
   readonly log: Log
   readonly tables: TableStore
-  /** Those that every node has. */
+  /** The groups that every node hosts. */
   readonly groups: readonly RecoveredState[]
   readonly copies: RecoveredQuorumReplicas
-  /** Any other group, once: what log and table hold of it, or a new one with these voters. Throws `corrupt`. */
+  /**
+   * Restores any other group from the log and its table, or creates it with these voters. Call it once per group.
+   * Throws `corrupt`.
+   */
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
   /** The table of a group that is not hosted yet. */
   readonly tableOf: (group: GroupId) => Table
@@ -27,7 +30,7 @@ export interface Recovered {
   readonly isKnown: (group: GroupId) => boolean
 }
 
-/** Rows of keyspaces without a leader: what the table holds, and what the log has beyond it. */
+/** The rows of leaderless keyspaces: the table, and the log entries after it. */
 export interface RecoveredQuorumReplicas {
   readonly table: Table
   readonly log: RecoveredGroup
@@ -40,8 +43,8 @@ export interface RecoveredState {
 }
 
 /**
- * Brings a node back from its directory, in this order: the directory is ours alone; it is this node's; the log is
- * read; the tables are opened; each group is put together from both.
+ * Recovers a node from its directory, in this order: locks the directory, verifies its identity, reads the log, opens
+ * the tables, and restores each group from both.
  */
 export function recover(
   runtime: Runtime,
@@ -100,7 +103,7 @@ function restoreGroups(
     opened.set(group, table)
     return table
   }
-  // In this order: a table without rows is opened with the voters that its group begins with.
+  // The order matters: an empty table must be opened with its group's initial voters.
   const isKnown = (group: GroupId): boolean =>
     groups.some((found) => found.group === group) || tableOf(group).position.index > 0
   const restore = (group: GroupId, voters: readonly NodeId[]): RecoveredState => {

@@ -30,7 +30,7 @@ function log(base: readonly [number, number], terms: readonly number[], hardTerm
   }
 }
 
-/** The core on what was restored, after its first step. */
+/** The Raft core on the restored state, after its first step. */
 function start(found: RecoveredGroup, position: TablePosition) {
   const raft = new Raft({ ...raftDefaults, id: nodeId(1), random: () => 0.5 }, restoreGroup(found, position))
   return { raft, effects: raft.step({ type: 'tick', nowMs: 0 }) }
@@ -53,7 +53,7 @@ test('@C a log that begins after the table is refused', () => {
   expect(() => restoreGroup(log([7, 1], [1]), table(5, 1))).toThrow(
     expect.objectContaining({
       code: 'corrupt',
-      message: expect.stringMatching(/begins after index 7.*table stands at 5/),
+      message: expect.stringMatching(/begins after index 7.*table ends at 5/),
     }),
   )
 })

@@ -7,23 +7,23 @@ import type { TablePosition } from '../../../storage/table/table.ts'
 import { detachEntries } from '../../group/detach-bytes.ts'
 
 /**
- * Puts one group together from what its log and its table hold after a stop. The two are written apart, so they may
- * stand at different places; each case:
+ * Restores one group from its log and its table after a stop. The two are written separately, so their positions may
+ * differ:
  *
- * | case | log | table | what it means | what is done |
+ * | case | log | table | meaning | action |
  * | --- | --- | --- | --- | --- |
- * | @A | nothing | at 0 | a new group | starts at 0 |
- * | @B | holds the table's place, same term | anywhere in it | the usual: applied entries were not all flushed | the tail is applied again |
- * | @C | begins after the table's place | before it | the log was cut beyond the table: rows are lost | refused: `corrupt` |
- * | @D | ends before the table's place | after it | crash between installing a snapshot and resetting the log | the core resets its log to the table |
- * | @E | holds the table's place with another term | in it | as @D, with a log that had gone another way | the core resets its log to the table |
+ * | @A | empty | at 0 | a new group | starts at 0 |
+ * | @B | holds the table's position, same term | anywhere in it | the usual case: not all applied entries were flushed | the tail is applied again |
+ * | @C | starts after the table's position | before it | the log was truncated past the table: rows are lost | refused: `corrupt` |
+ * | @D | ends before the table's position | after it | crash between installing a snapshot and resetting the log | the core resets its log to the table |
+ * | @E | holds the table's position with another term | in it | as @D, with a log that had diverged | the core resets its log to the table |
  */
 export function restoreGroup(found: RecoveredGroup, position: TablePosition): RestoredState {
   const { base, entries, hardState } = found
   if (position.index < base.index) {
     throw new DureError(
       'corrupt',
-      `group ${found.group}: the log begins after index ${base.index}, but the table stands at ${position.index}, so what lies between is lost: ${REPLACE_NODE}`,
+      `group ${found.group}: the log begins after index ${base.index}, but the table ends at ${position.index}, so the entries between are lost: ${REPLACE_NODE}`,
     )
   }
   const held = position.index - base.index

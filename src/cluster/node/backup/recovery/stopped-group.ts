@@ -18,7 +18,7 @@ import { RESTORED_INDEX_GAP } from '../seed-directory.ts'
 import type { RecoveredState } from './recover.ts'
 import { removeSeal } from './surviving-partitions.ts'
 
-/** Where the log and the table of a group stand together. */
+/** The combined state of a group's log and table. */
 export interface GroupContent {
   readonly term: Term
   readonly lastIndex: LogIndex
@@ -99,7 +99,7 @@ export class StoppedGroup {
   }
 }
 
-/** None where log and table disagree: then the table holds what was committed. */
+/** Empty if the log and the table disagree, because the table then holds the committed state. */
 function unappliedEntries({ state: { applied, log } }: RecoveredState): readonly Entry[] {
   const held = applied.index - log.base.index
   const heldTerm = held === 0 ? log.base.term : log.entries[held - 1]?.term

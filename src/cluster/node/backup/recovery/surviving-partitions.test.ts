@@ -11,7 +11,7 @@ import { doomedCluster } from './testing/doomed-cluster.ts'
 const names = ['a', 'h', 'z']
 const keyOf = (name: string) => utf8(`visits\0${name}`)
 
-/** Three nodes and one partition with some keys. The node that will be left leads nothing. */
+/** Three nodes and one partition with some keys. The surviving node leads nothing. */
 async function filledCluster() {
   const cluster = doomedCluster(3)
   const { byClient } = cluster
@@ -34,7 +34,7 @@ async function filledCluster() {
 type Filled = Awaited<ReturnType<typeof filledCluster>>
 
 interface SnapshotReadResponse {
-  /** The node hears nothing more of this group. */
+  /** The node receives no more messages of this group. */
   readonly deafTo?: number
   readonly cuts?: readonly string[]
   readonly hasCome: (cluster: Filled) => boolean

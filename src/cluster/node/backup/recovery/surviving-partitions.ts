@@ -12,8 +12,8 @@ export interface RowSource extends LocatedPartition {
 }
 
 /**
- * The groups that a node goes on with alone. Where a successor has not begun on it, that is the partition that was split: the node finishes the
- * split when it starts.
+ * The groups that a recovered node continues alone. If a successor has not started on the node, its parent is used
+ * instead, and the node finishes the split when it starts.
  */
 export function rowSources(recovered: Recovered, partitions: readonly LocatedPartition[]): RowSource[] {
   const sources = new Map<GroupId, RowSource>()
@@ -27,7 +27,7 @@ export function rowSources(recovered: Recovered, partitions: readonly LocatedPar
   return [...sources.values()]
 }
 
-/** The one that `PartitionSplits` begins with. */
+/** The ancestor from which `PartitionSplits` would start. */
 function nearestAncestor(recovered: Recovered, found: LocatedPartition): LocatedPartition {
   const { id, isGone } = found.partition.parents![0]!
   if (isGone === true) return found
@@ -39,8 +39,8 @@ function nearestAncestor(recovered: Recovered, found: LocatedPartition): Located
 }
 
 /**
- * A seal names voters that are gone, and the node may never have heard of the map that it belongs to. If its map has the successors, the node seals
- * the partition again when it starts.
+ * A seal names voters that are gone, and the node may never have received the map that it belongs to. If its map has
+ * the successors, the node seals the partition again when it starts.
  */
 export function removeSeal(table: Table): void {
   table.commit([{ key: userRowKey(sealKey), value: undefined }], table.position)

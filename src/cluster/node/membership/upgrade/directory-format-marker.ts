@@ -3,14 +3,14 @@ import { formatForProtocol } from '../../../storage/identity/identity.ts'
 import { raiseFormat } from '../../../storage/identity/raise-format.ts'
 
 /**
- * The note in a node's directory that its cluster uses a protocol version which older releases do not know: they must not
- * start on it any more. Made as soon as the version is raised, and looked for at every start.
+ * Marks a node's directory once its cluster uses a protocol version that older releases do not support, so that they
+ * refuse to start on it. The marker is written as soon as the version is raised, and checked at every start.
  *
- * A crash between the two leaves the raise itself in the log, which stops an older release as well.
+ * A crash before it is written leaves the raise itself in the log, which also stops an older release.
  */
 export class DirectoryFormatMarker {
   readonly #runtime: Runtime
-  /** The newest that was asked for. */
+  /** The highest format requested so far. */
   #format = 0
   #isWriting = false
   #isClosed = false
@@ -27,7 +27,7 @@ export class DirectoryFormatMarker {
     if (!this.#isWriting) this.#write()
   }
 
-  /** Calls back once nothing is being written any more. */
+  /** Calls back once no write is in progress. */
   close(done: () => void): void {
     this.#isClosed = true
     if (this.#isWriting) this.#whenMade = done
@@ -39,7 +39,7 @@ export class DirectoryFormatMarker {
     this.#isWriting = true
     raiseFormat(this.#runtime.disk, format, (error) => {
       if (error !== undefined) return this.#runtime.abort(error)
-      // The cluster may have gone on to the next version meanwhile.
+      // The cluster may have raised its version again meanwhile.
       if (format < this.#format) return this.#write()
       this.#isWriting = false
       this.#whenMade?.()

@@ -4,33 +4,33 @@ import { endpoint } from '../../../../runtime/network.ts'
 import type { Runtime, Timer } from '../../../../runtime/runtime.ts'
 import type { LeaderDuty } from '../../group/leader-commands.ts'
 
-/** After this the members are asked again: one may have been updated, or have come back. */
+/** The interval at which the members are queried again, because one may have been upgraded or have returned. */
 const RETRY_INTERVAL_MS = 1_000
 
 export interface ProtocolUpgradeDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  /** Everybody who applies the log: voters, those of a membership that is being left, learners. */
+  /** Every node that applies the log: voters, outgoing voters and learners. */
   readonly members: () => readonly NodeId[]
-  /** What the cluster uses. */
+  /** The protocol version in use. */
   readonly inUse: () => number
-  /** What all nodes of the cluster are known to know. A partition takes it without asking. */
+  /** The version that all nodes of the cluster are known to support. A partition adopts it without querying them. */
   readonly agreed?: (() => number) | undefined
-  /** What this node knows. */
+  /** The highest version that this node supports. */
   readonly known: number
-  /** Asks a member what it knows; `reply` comes once, with undefined when it does not answer. */
+  /** Requests a member's highest version. `reply` is called once, with undefined if the member does not respond. */
   readonly ask: (member: NodeId, reply: (known: number | undefined) => void) => void
   readonly propose: (version: number) => void
 }
 
 /**
- * While this node leads: raises the protocol version that the cluster uses, once every member has said that it knows the
- * next one. Until then the log holds nothing that a node of the release before would not understand, so nodes are updated
- * one by one, and one that does not answer holds the raise up.
+ * On the leader: raises the cluster's protocol version once every member has reported that it supports a higher one.
+ * Until then the log holds nothing that the previous release cannot read, so nodes can be upgraded one by one. An
+ * unresponsive member blocks the raise.
  */
 export class ProtocolUpgrade implements LeaderDuty {
   readonly #dependencies: ProtocolUpgradeDependencies
-  /** Answers to an earlier round, or from before leadership was lost, count no more. */
+  /** Responses from an earlier round, or from before leadership was lost, are ignored. */
   #round = 0
   #timer: Timer | undefined
 
@@ -74,7 +74,7 @@ export class ProtocolUpgrade implements LeaderDuty {
   #decide(asked: readonly NodeId[], lowest: number): void {
     const { members, inUse, propose } = this.#dependencies
     if (lowest <= inUse()) return mark('node/protocol-raise-held-back')
-    // Who came meanwhile was not asked.
+    // A member that joined meanwhile was not queried.
     if (members().some((member) => !asked.includes(member))) return
     propose(lowest)
   }

@@ -7,11 +7,11 @@ import type { NodeStatus } from '../../host/status.ts'
 
 const RESPONSE_MS_MAX = 1_000
 
-/** What a member runs. */
+/** The versions that a member runs. */
 export interface Versions {
-  /** Of its release. */
+  /** Its Dure release. */
   readonly dure: string
-  /** The newest protocol version that it knows. */
+  /** The highest protocol version that it supports. */
   readonly protocol: number
 }
 
@@ -21,7 +21,7 @@ interface Asking {
   readonly router: Router
 }
 
-/** Asks a member for its status, which every release answers; `reply` gets undefined when it does not answer. */
+/** Requests a member's status, which every release serves. `reply` gets undefined if the member does not respond. */
 export function requestVersions(
   { id, open, router }: Asking,
   member: NodeId,
@@ -31,7 +31,7 @@ export function requestVersions(
   router.forward(member, id, { kind: 'status' }, RESPONSE_MS_MAX, asked)
 }
 
-/** The first release did not say what it knows of the protocol. */
+/** The first release did not report its protocol version. */
 type FirstStatus = Pick<NodeStatus, 'version'> & Partial<Pick<NodeStatus, 'protocol_version_max'>>
 
 function versionsIn(response: Response): Versions | undefined {

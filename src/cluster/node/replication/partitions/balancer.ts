@@ -11,10 +11,13 @@ interface BalancerDependencies extends VotersDependencies {
   readonly planner: Planner
 }
 
-/** Where automatic balancing is on, the leader of the first group begins one move at a time: when all nodes answer, and nothing else moves or splits. */
+/**
+ * With automatic balancing on, the first group's leader starts one move at a time, and only while all nodes are
+ * reachable and nothing else is moving or splitting.
+ */
 export class Balancer {
   readonly #dependencies: BalancerDependencies
-  /** The maps and nodes for which nothing had to move. */
+  /** Identifies the maps and nodes for which the last check found nothing to move. */
   #idle = ''
   #isRequestInFlight = false
 

@@ -22,7 +22,7 @@ const mapOn = (node: EmbeddedNode) => node.groups[0]!.stateMachine.keyspaces.map
 const partitionOn = (node: EmbeddedNode, id = 1) => node.group(groupId(id))
 const membershipOn = (node: EmbeddedNode) => partitionOn(node)?.raft.membership
 
-/** Partition 1 lies on nodes 1, 2 and 3. It is split into 2 and 3, or it goes from node 1 to node 4. */
+/** Partition 1 is on nodes 1, 2 and 3. It is split into 2 and 3, or moved from node 1 to node 4. */
 const steps: Readonly<Record<'split' | 'move', Readonly<Record<string, (node: EmbeddedNode) => unknown>>>> = {
   split: {
     'the plan': (node) => mapOn(node)?.planned,
@@ -65,7 +65,7 @@ test.for(cases)(
       await createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions: 1 })
       const write = async (): Promise<void> => {
         const name = `key-${1_000 + written.length}`
-        // A put that is done twice fails this comparison.
+        // A duplicated put would fail this comparison.
         await store.put(keyOf(name), utf8(name), { ifVersion: absent, timeoutMs: 20_000 })
         written.push(name)
       }

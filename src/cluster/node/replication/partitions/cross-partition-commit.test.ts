@@ -51,7 +51,7 @@ test('a client that dies while it holds keys is in nobody’s way for long', asy
       { timeoutMs: 2_000 },
     )
   }
-  // At one of these moments nothing is decided, and a key is held.
+  // At one of these moments a key is locked and the transaction is undecided.
   for (const delayMs of [3, 5, 7]) {
     const other = await cluster.open()
     await other.keyspace('accounts').get('alice')

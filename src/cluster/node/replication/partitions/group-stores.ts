@@ -19,7 +19,10 @@ type GroupStoresDependencies = Pick<PartitionSplitsDependencies, 'runtime' | 're
   readonly system: Group
 }
 
-/** The groups of the cluster as stores for a node's own use, by the map that the node has applied. No guard stands before them. */
+/**
+ * The cluster's groups as stores for a node's internal use, routed by the map that the node has applied. They bypass
+ * the authorizer.
+ */
 export class GroupStores {
   readonly #dependencies: GroupStoresDependencies
   readonly #open = new Map<GroupId, { readonly client: Client; readonly store: GroupStore }>()
@@ -40,7 +43,7 @@ export class GroupStores {
     return store
   }
 
-  /** The store that has the records of transactions whose home a group is, or was before it was split. */
+  /** The store with the transaction records of a home group, or of its first successor if it was split. */
   ofRecords(home: GroupId): GroupStore {
     return this.of(firstSuccessorOf(this.#maps, home))
   }
@@ -49,12 +52,12 @@ export class GroupStores {
     return groupOfKey(this.#maps, key)
   }
 
-  /** Where a key is that lay in a group once. */
+  /** The group that now owns a key which was once in `group`. */
   groupNow(group: GroupId, key: Uint8Array): GroupId {
     return firstSuccessorOf(this.#maps, group) === group ? group : this.groupOf(key)
   }
 
-  /** Whether there is or was such a group. This node may be behind, so only the leader can say no. */
+  /** Whether the group exists or ever existed. This node may lag, so a negative answer must come from the leader. */
   async exists(group: GroupId): Promise<boolean> {
     if (hasGroup(this.#maps, group)) return true
     const newest = new PartitionMapCache(this.of(FIRST_GROUP))

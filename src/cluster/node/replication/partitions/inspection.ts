@@ -11,17 +11,17 @@ import { storedRow, userRowKey } from '../../state-machine/row.ts'
 import type { LocatedPartition } from './located-partition.ts'
 import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
-/** For the counts of one partition. */
+/** The timeout for counting one partition. */
 const COUNT_MS_MAX = 60_000
-/** Read at a time: about a millisecond in which nobody else is served. */
+/** Bytes read per step, which blocks the node for about a millisecond. */
 const STEP_BYTES = 256 << 10
 const STEP_PAUSE_MS = 1
 
-/** What `dure keyspace where` is answered for a keyspace that is split. */
+/** The response to `dure keyspace where` for a split keyspace. */
 export interface PartitionLocation {
   readonly key: string
   readonly partition: number
-  /** Null while nobody leads it, as far as the asked node knows. */
+  /** Null while the queried node knows no leader. */
   readonly leader: number | null
   readonly nodes: readonly number[]
 }
@@ -31,20 +31,20 @@ export interface PartitionSize {
   readonly bytes: number
 }
 
-/** What `dure keyspace distribution` is answered for a keyspace that is split. */
+/** The response to `dure keyspace distribution` for a split keyspace. */
 export interface PartitionDistribution {
   readonly partitions: readonly {
     readonly partition: number
     readonly from: string
     readonly leader: number | null
     readonly nodes: readonly number[]
-    /** While it moves: the nodes that will keep it. */
+    /** During a move: the nodes that will hold it. */
     readonly movesTo?: readonly number[]
-    /** While its rows are copied for a split. */
+    /** While its rows are copied for a split: its successors. */
     readonly splitsInto?: readonly number[]
-    /** Why Dure moves it, or moved it last. */
+    /** The reason for Dure's current or last move of it. */
     readonly reason?: string
-    /** Left out when its leader did not answer. */
+    /** Absent if its leader did not respond. */
     readonly size?: PartitionSize
   }[]
 }
@@ -55,7 +55,7 @@ interface InspectionDependencies extends VotersDependencies {
 
 type Reply = (response: Response) => void
 
-/** Answers people who want to know where a keyspace lies, and how much there is. */
+/** Serves operator queries about the location and size of a split keyspace. */
 export class PartitionInspection {
   readonly #dependencies: InspectionDependencies
 
@@ -83,7 +83,7 @@ export class PartitionInspection {
     this.#locationOf(id, (location) => reply(json<PartitionLocation>({ key, ...location })))
   }
 
-  /** The rows of a partition that is here, a little at a time. */
+  /** Counts the rows of a local partition in small steps. */
   count(id: GroupId, reply: Reply): void {
     const { groups, find, runtime } = this.#dependencies
     const [group, found] = [groups.get(id), find(id)]
@@ -141,7 +141,7 @@ export class PartitionInspection {
     router.forward(leader as NodeId, id, request, COUNT_MS_MAX, open.add(onResponse, COUNT_MS_MAX))
   }
 
-  /** As its leader says; without one, the nodes that the map names. */
+  /** The partition's nodes according to its leader or, without one, according to the map. */
   #locationOf(id: GroupId, done: (location: Omit<PartitionLocation, 'key'>) => void): void {
     requestVoters(this.#dependencies, id, (voters, leader) => {
       const nodes = voters?.map(({ node }) => node) ?? this.#dependencies.find(id)?.partition.members ?? []
@@ -150,7 +150,7 @@ export class PartitionInspection {
   }
 }
 
-/** Counts rows into `size`; answers where to go on. */
+/** Adds some rows to `size`, and returns the key to continue from. */
 function countSome(
   view: FrozenTable,
   from: Uint8Array,

@@ -49,7 +49,7 @@ test('the keys of a holder that dies go after its time, and nothing of the lease
 test('a lease that is gone gets no keys, whether a partition has known it or not', async () => {
   const { manualLeases } = dure.store as ClientStore
   const own = await dure.store.lease({ ttlMs: 10_000 })
-  // As over HTTP: only the cluster knows whether it is gone.
+  // As over HTTP, only the cluster knows whether the lease has ended.
   const lease = manualLeases.named(own.id)
   await seats().put('a', 1, { lease })
   await own.release()
@@ -72,7 +72,7 @@ test('a put with an id that no lease has yet does not spoil the lease that gets 
 })
 
 test('a release ends the transaction of a dead client that holds one of its keys', async () => {
-  // At some of these moments the key is held and nothing is decided.
+  // At some of these moments the key is locked and the transaction is undecided.
   for (let delayMs = 1; delayMs < 30; delayMs += 2) {
     const [other, lease] = [await cluster.open(), await dure.store.lease({ ttlMs: 60_000 })]
     const { version } = await seats().put('z', 1, { lease })

@@ -17,12 +17,17 @@ import type { TransactionResolver } from './transaction-resolver.ts'
 
 const POLL_INTERVAL_MS = 200
 const REQUEST_MS_MAX = 1_000
-/** Each look goes on where the last one ended. */
+/** Each poll continues where the last one ended. */
 const RECORDS_PER_POLL = 256
 const BACKGROUND_TASKS_MAX = 1_024
-/** A note in the first group, `+shared`, lease, partition, says that the lease may have keys there. It outlives the lease. */
+/**
+ * A share record in the first group (`+shared`, lease, partition) says that the lease may have keys in that partition.
+ * It outlives the lease.
+ */
 const SHARE_RECORD_PREFIX = '+shared\0'
-/** This row is put with the lease and beside each note, so a lease that is gone gets no note. */
+/**
+ * This row is attached to the lease and written with each share record, so no record can be written for an ended lease.
+ */
 const LIVENESS_PREFIX = '+sharing\0'
 const nothing = new Uint8Array(0)
 
@@ -39,11 +44,13 @@ interface Dependencies extends Pick<PartitionSplitsDependencies, 'runtime' | 'gr
   readonly open: OpenRequests
 }
 
-/** Lets leases of the first group have keys in partitions, and ends them there. See DESIGN.md. */
+/**
+ * Lets leases of the first group have keys in partitions, and removes those keys when the lease ends. See DESIGN.md.
+ */
 export class LeaseShares {
   readonly #dependencies: Dependencies
   readonly #resolver: TransactionResolver
-  /** What is under way, by a name that says what it does. */
+  /** The operations in flight, by a name that describes each, for deduplication. */
   readonly #running = new Map<string, Promise<unknown>>()
   #timer: Timer | undefined
   #nextRecord: Uint8Array | undefined
@@ -53,7 +60,10 @@ export class LeaseShares {
     this.#resolver = resolver
   }
 
-  /** The leader of a group is about to propose a command. `propose` does so, and answers the request that it is given. */
+  /**
+   * Called when a group's leader is about to propose a command. `propose` does so, and answers the request passed to
+   * it.
+   */
   admit(group: Group, command: Command, request: OpenRequest, propose: (request: OpenRequest) => void): void {
     const { system, open } = this.#dependencies
     if (group === system)
@@ -61,8 +71,7 @@ export class LeaseShares {
     if (command.kind !== 'commit' || !command.operations.some(leaseOf)) return propose(request)
     const { shared } = group.stateMachine.expiry
     if (shared === undefined) {
-      const message =
-        'a put with a lease was asked in a split keyspace, and some nodes are too old for that: update them'
+      const message = 'some nodes are too old for a put with a lease in a split keyspace: upgrade them'
       return open.finish(
         request,
         errorResponse('unsupported', message, { retryable: true, retryAfterMs: 50 }),
@@ -77,7 +86,7 @@ export class LeaseShares {
     )
   }
 
-  /** The cluster has partitions. */
+  /** Starts polling. Called once the cluster has partitions. */
   watch(): void {
     this.#timer ??= this.#dependencies.runtime.timer(POLL_INTERVAL_MS, () => {
       this.#timer = undefined
@@ -94,7 +103,10 @@ export class LeaseShares {
     this.#timer?.cancel()
   }
 
-  /** Notes a partition, or ends the lease there when it is gone. A repeated put then still gets the answer of its first try. */
+  /**
+   * Records that the lease has keys in a partition, or ends it there if it is gone. A retried put then still gets the
+   * result of its first attempt.
+   */
   #share(lease: LeaseId, group: GroupId): Promise<unknown> {
     return this.#once(`share ${lease} ${group}`, async () => {
       if (this.#dependencies.system.appliedIndex < lease) await this.#requireGranted(lease)
@@ -104,19 +116,22 @@ export class LeaseShares {
       ])
       if (result.kind === 'lease-gone') await this.#endIn(lease, group)
       else if (result.kind !== 'committed')
-        throw new DureError('invalid', 'the lease has as many keys as it may: take another lease')
+        throw new DureError('invalid', 'the lease has reached its maximum number of keys: use another lease')
     })
   }
 
-  /** An id that the first group has not come to must not be ended in a partition: a later lease may get it. */
+  /** An ID beyond the first group's log must not be ended in a partition, because a later lease may get it. */
   async #requireGranted(lease: LeaseId): Promise<void> {
     const response = await this.#request(groupId(0), { kind: 'cursor' })
     if (response.status !== 'cursor') throw silent(groupId(0))
     if (response.position.index <= lease)
-      throw new DureError('lease-lost', 'no lease has this id: give the id that its grant answered with')
+      throw new DureError(
+        'lease-lost',
+        'no lease has this id: use the id that was returned when the lease was granted',
+      )
   }
 
-  /** Stands in for a request to end a lease, and answers it once the partitions have ended the lease too. */
+  /** Wraps a request to end a lease, so that it is answered only after the partitions have ended the lease too. */
   #endingEverywhere(lease: LeaseId, request: OpenRequest): OpenRequest {
     const { open, runtime } = this.#dependencies
     request.outcomeOnTimeout = 'unknown'
@@ -161,7 +176,8 @@ export class LeaseShares {
     const { system } = this.#dependencies
     for (const lease of expiry.shared?.withKeys ?? []) {
       if (this.#exists(lease) && !expiry.shared?.hasEnded(lease)) continue
-      // A lease is named by the entry that granted it. If this node has not applied that, only the leader knows.
+      // A lease's ID is the index of the entry that granted it. If this node has not applied that entry, only the
+      // leader knows whether it exists.
       this.#runInBackground(() =>
         system.appliedIndex >= lease ? this.#endIn(lease, id) : this.#share(lease, id),
       )
@@ -195,7 +211,7 @@ export class LeaseShares {
     }
   }
 
-  /** What fails or finds no room is found again by a later look. */
+  /** Work that fails or exceeds the limit is picked up again by a later poll. */
   #runInBackground(run: () => Promise<unknown>): void {
     if (this.#running.size < BACKGROUND_TASKS_MAX) run().catch(expected)
   }

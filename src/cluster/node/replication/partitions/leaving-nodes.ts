@@ -3,19 +3,19 @@ import { endpoint } from '../../../../runtime/network.ts'
 import type { LocatedPartition } from './located-partition.ts'
 import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
-/** Whoever does not ask again has thought better of it. */
+/** A removal that is not requested again within this time counts as abandoned. */
 const LEAVING_MS_MAX = 60_000
 const NAMED_MAX = 5
 
 interface LeavingNodesDependencies extends VotersDependencies {
   readonly all: () => Iterable<LocatedPartition>
-  /** Somebody leaves: the planner should look. */
+  /** Wakes the planner, because a node is leaving. */
   readonly wake: () => void
 }
 
 /**
- * Nodes that are to be removed from the cluster, as its leader knows. A node goes only when no partition needs it any more: two that went one
- * after the other could take a majority of a partition with them.
+ * The nodes that are about to be removed, as the cluster's leader knows them. A node is removed only when no partition
+ * needs it; otherwise two consecutive removals could take away a partition's majority.
  */
 export class LeavingNodes {
   readonly #dependencies: LeavingNodesDependencies
@@ -29,7 +29,9 @@ export class LeavingNodes {
     return (this.#untilMs.get(node) ?? 0) > this.#dependencies.runtime.clock.monotonicMs()
   }
 
-  /** Answers what keeps a node from leaving, and has it moved away; undefined when it may go. */
+  /**
+   * Starts moving partitions off a node, and replies with what still blocks its removal, or undefined if nothing does.
+   */
   ask(node: NodeId, reply: (problem: string | undefined) => void): void {
     const { runtime, all, wake } = this.#dependencies
     const partitions = [...all()]
@@ -42,7 +44,7 @@ export class LeavingNodes {
       const successors = map.planned?.filter(({ parents }) => parents![0]!.id === partition.id) ?? []
       const isNamed = [partition, ...successors].some(({ members }) => members.includes(node))
       requestVoters(this.#dependencies, partition.id, (voters) => {
-        // The map changes before the voters do, so only the leader can say that a node is not needed.
+        // The map changes before the voters do, so only the partition's leader can confirm that a node is not needed.
         if (isNamed || (voters?.some((voter) => voter.node === node) ?? true)) kept.push(partition.id)
         if (--missing === 0) reply(kept.length === 0 ? undefined : say(node, kept))
       })
@@ -70,5 +72,5 @@ export class LeavingNodes {
 function say(node: NodeId, kept: readonly GroupId[]): string {
   const named = kept.slice(0, NAMED_MAX).join(', ')
   const more = kept.length > NAMED_MAX ? ` and ${kept.length - NAMED_MAX} more` : ''
-  return `node ${node} still keeps partitions ${named}${more}, which are moving to others: ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
+  return `node ${node} still holds partitions ${named}${more}, which are moving to others: ask again in a moment. A partition that dure recover has lost never moves: then use --force. The node is still a member`
 }

@@ -2,12 +2,13 @@ import type { NodeId } from '../../../../foundation/ids.ts'
 import type { MembershipChange, MembershipStep } from '../../../../protocols/raft/membership.ts'
 import type { Raft } from '../../../../protocols/raft/raft.ts'
 
-/** Entries that a new node may still lack when it begins to vote. */
+/** How many entries a new node may lag when it becomes a voter. */
 const LAG_MAX = 1_000
 
 /**
- * The next change on the way to the nodes that the map names; undefined when there is none to make now. Who comes copies everything before it
- * votes. Then it comes, and another one goes, in one change: so there is no moment with one more copy to lose.
+ * The next membership change towards the nodes that the map names; undefined if none is due. A joining node catches up
+ * before it votes. It is then promoted, and the leaving node removed, in one change, so there is never a moment with an
+ * extra voter that could be lost.
  */
 export function nextMembership(
   { membership, progress, lastIndex }: Pick<Raft, 'membership' | 'progress' | 'lastIndex'>,

@@ -11,11 +11,14 @@ interface PartitionForwarderDependencies {
   readonly self: NodeId
   readonly router: Router
   readonly open: OpenRequests
-  /** The nodes that should have a partition. */
+  /** The nodes that should hold a partition. */
   readonly membersOf: (id: GroupId) => readonly NodeId[]
 }
 
-/** Requests for partitions that only other nodes have go to the one that is thought to lead; its answer tells who does. */
+/**
+ * Forwards requests for partitions that are not hosted here to the presumed leader, and learns the real leader from the
+ * response.
+ */
 export class PartitionForwarder {
   readonly #dependencies: PartitionForwarderDependencies
   readonly #leaders = new Map<GroupId, NodeId>()
@@ -35,7 +38,7 @@ export class PartitionForwarder {
     return this.#othersOf(id).some(this.#isReachable)
   }
 
-  /** False when nobody has the partition. */
+  /** Returns false if there is no node to forward to. */
   send(id: GroupId, request: Request, timeoutMs: number, open: OpenRequest): boolean {
     const { router, open: requests } = this.#dependencies
     const to = this.leaderOf(id)

@@ -13,16 +13,17 @@ import type { LocatedPartition } from './located-partition.ts'
 import type { SuccessorCopies } from './successor-copies.ts'
 import type { SuccessorCopy } from './successor-copy.ts'
 
-/** The first term of a partition that came from another one: all its nodes must begin alike. */
+/** The first term of a successor partition. All its nodes must start in the same state. */
 export const SUCCESSOR_TERM = term(1)
 const POLL_INTERVAL_MS = 5
 const SLOW_POLL_INTERVAL_MS = 500
 /**
- * A node that was away may not find the partition any more that was split: then it is sent the successors as any new node. But not before others
- * lead them: a node without rows elects nobody, and where all had given up there would never be a leader.
+ * After this time, a node that missed a split and cannot reach the parent receives the successors by snapshot, like a
+ * new node. It does so only once others lead them: a node without rows cannot vote, so if all gave up there would never
+ * be a leader.
  */
 const WAIT_MS_MAX = 30_000
-/** A node that the partition had left before it was split has an old copy, and will never hear of the seal. */
+/** A node that left the parent before the split has a stale replica, and will never receive the seal. */
 const OUTSIDER_WAIT_MS_MAX = 2_000
 const SEAL_MS_MAX = 2_000
 
@@ -31,7 +32,7 @@ export interface PartitionSplitsDependencies {
   readonly self: NodeId
   readonly groups: HostedGroups
   readonly tableOf: (id: GroupId) => Table
-  /** Whether log or table had something of a group when the node started. */
+  /** Whether the log or the tables held anything of a group when the node started. */
   readonly isKnown: (id: GroupId) => boolean
   readonly requestGroup: (
     id: GroupId,
@@ -43,7 +44,7 @@ export interface PartitionSplitsDependencies {
 
 interface InternalDependencies extends PartitionSplitsDependencies {
   readonly copies: SuccessorCopies
-  /** A partition can be hosted. */
+  /** Called when a partition is ready to be hosted. */
   readonly begun: (found: LocatedPartition) => void
 }
 
@@ -53,13 +54,14 @@ interface Waiting {
 }
 
 /**
- * Makes partitions out of those that were split. The map names them first; then whoever leads the old one seals it, and every node that has the old one
- * completes the tables of the new ones from it. What is sealed never changes, so all of this may be done again after a crash.
+ * Creates the successors of split partitions. The map names them first. Then the parent's leader seals it, and every
+ * node that holds the parent completes the successors' tables from it. A sealed partition never changes, so all of this
+ * can be repeated after a crash.
  */
 export class PartitionSplits {
   readonly #dependencies: InternalDependencies
   readonly #waiting = new Map<GroupId, Waiting>()
-  /** From the moment when it is asked for, so that it begins once. */
+  /** Marked from the moment of the request, so that a partition starts only once. */
   readonly #beginning = new Set<GroupId>()
   readonly #sealing = new Set<GroupId>()
   #isPolling = false
@@ -69,28 +71,31 @@ export class PartitionSplits {
     this.#dependencies = dependencies
   }
 
-  /** What is half done is begun anew when the node is back. */
+  /** Unfinished work starts over when the node restarts. */
   close(): void {
     this.#isClosed = true
   }
 
-  /** Whether a partition has begun on this node. */
+  /** Whether a partition has started on this node. */
   hasBegun({ partition: { id, parents = [] } }: LocatedPartition): boolean {
     return parents.length === 0 || this.#dependencies.tableOf(id).position.index > 0
   }
 
-  /** A partition is gone. If it began here after that, nobody would remove it. */
+  /** Called when a partition is gone. If it started here afterwards, it would never be removed. */
   forget(id: GroupId): void {
     this.#waiting.delete(id)
     this.#dependencies.copies.forget(id)
   }
 
-  /** Whether `begun` was called for a partition, or will be. Nobody else may host it then: its table may be replaced at any moment. */
+  /**
+   * Whether `begun` was or will be called for a partition. It must not be hosted in any other way, because its table
+   * may be replaced at any moment.
+   */
   isBeginning(id: GroupId): boolean {
     return this.#beginning.has(id)
   }
 
-  /** Somebody leads a partition that has not begun here. */
+  /** Called when a leader is heard for a partition that has not started here. */
   heardLeader(id: GroupId): void {
     const waiting = this.#waiting.get(id)
     if (waiting === undefined || !this.#hasTimedOut(waiting)) return
@@ -106,7 +111,7 @@ export class PartitionSplits {
     return runtime.clock.monotonicMs() - sinceMs >= waitMsMax
   }
 
-  /** It can be hosted once `begun` is called: with what it should have, or with nothing, to be sent all by others. */
+  /** Prepares a partition and calls `begun`: either with its rows, or empty, to be filled by a snapshot. */
   begin(found: LocatedPartition): void {
     const { id } = found.partition
     if (this.#beginning.has(id)) return
@@ -117,8 +122,8 @@ export class PartitionSplits {
   }
 
   /**
-   * Hosts the partition that was split, if this node has it, until the node ends: clients ask what became of their writes. One that was split before
-   * it had begun here begins first. False when the node has nothing of it.
+   * Hosts the parent if this node has it, and keeps it hosted, because clients ask for the outcomes of their writes. A
+   * parent that was split before it started here is started first. Returns false if the node has nothing of it.
    */
   #findParent({ keyspace, map, partition }: LocatedPartition): boolean {
     const { groups, isKnown, begun } = this.#dependencies

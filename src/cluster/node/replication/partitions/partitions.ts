@@ -44,18 +44,19 @@ export interface PartitionsDependencies extends PartitionSplitsDependencies {
   readonly system: Group
   readonly groups: HostedGroups
   readonly log: Log
-  /** Brings a group to life from what log and table hold of it; a new one begins with these voters. Not started. */
+  /** Opens a group from its log and table, or creates it with these voters. Does not start it. */
   readonly host: (id: GroupId, voters: readonly NodeId[], ownedRange: OwnedKeyRange) => Group
   readonly router: Router
   readonly open: OpenRequests
-  /** Asks the leader of the first group, whoever that is. */
+  /** Sends a request to the first group's current leader. */
   readonly ask: (request: Request, reply: (response: Response) => void) => void
-  /** Asks for a turn. */
+  /** Requests an iteration. */
   readonly wake: () => void
 }
 
 /**
- * The partitions of a node: follows the map in the first group, hosts those that it should, and knows where the others are.
+ * The partitions of a node: follows the map in the first group, hosts the partitions assigned to this node, and locates
+ * the others.
  */
 export class Partitions {
   readonly leases: LeaseShares
@@ -73,7 +74,7 @@ export class Partitions {
   readonly #resolver: TransactionResolver
   #timer: Timer | undefined
   #revision = -1
-  /** Of all keyspaces. */
+  /** The partitions of all keyspaces. */
   #known: ReadonlyMap<GroupId, LocatedPartition> = new Map()
   #isStarted = false
   #isClosed = false
@@ -126,18 +127,18 @@ export class Partitions {
     this.#follow()
   }
 
-  /** Once all that the node hosts from its directory is there. */
+  /** Called once all groups in the node's directory are hosted. */
   start(): void {
     this.#isStarted = true
   }
 
-  /** In each turn: does what the map asks for since the last one. */
+  /** Applies the changes to the map since the last iteration. */
   runIteration(): void {
     this.#planner.runIteration()
     this.#follow()
   }
 
-  /** Undefined when there are none. */
+  /** Undefined if there are no partitions. */
   get status(): PartitionsStatus | undefined {
     if (this.#known.size === 0) return undefined
     const { self, groups } = this.#dependencies
@@ -153,13 +154,13 @@ export class Partitions {
     }
   }
 
-  /** Of all partitions, as the first group has them in this very moment. */
+  /** The IDs of all partitions in the first group's current state. */
   get ids(): readonly GroupId[] {
     const { maps } = this.#dependencies.system.stateMachine.keyspaces
     return [...maps.values()].flatMap(({ partitions }) => partitions.map(({ id }) => id))
   }
 
-  /** Who should have a partition, the one that probably leads it first. */
+  /** The nodes that should hold a partition, its probable leader first. */
   nodesOf(id: GroupId): readonly NodeId[] {
     const leader = this.leaderOf(id)
     const members = this.find(id)?.partition.members ?? []
@@ -170,11 +171,11 @@ export class Partitions {
     return this.#known.get(id)
   }
 
-  /** What a request for a partition is told that is not here, and cannot be passed on. */
+  /** The error for a request to a partition that is not hosted here and cannot be forwarded. */
   notHostedError(id: GroupId): ErrorResponse {
-    // Whoever asks for it should look at the map.
+    // The client must reload the map.
     if (this.#ancestor(id) !== undefined) return errorResponse('unsupported', `partition ${id} was split`)
-    // This node may not have heard of a partition that was made lately, and others may: with this code clients ask them.
+    // Other nodes may know a recently created partition that this one does not. This code makes clients try them.
     const message = `asked for group ${id}, which this node does not have`
     return errorResponse('not-leader', message, { retryable: true, retryAfterMs: 20 })
   }
@@ -183,7 +184,7 @@ export class Partitions {
   refusesWatch(id: GroupId, request: WatchRequest): ErrorResponse | undefined {
     const { system } = this.#dependencies
     if (id === system.id) {
-      // A watch from before the split is first sent what changed here until then.
+      // A watch positioned before the split first receives the changes made here until then.
       const split = system.stateMachine.keyspaces.splitWithin(request, request.after.index)
       return split === undefined ? undefined : watchesSplit(split)
     }
@@ -191,7 +192,7 @@ export class Partitions {
     if (this.#ancestor(id)?.isGone === true) return partitionGone(id)
     const members = this.find(id)?.partition.members ?? []
     if (members.includes(this.#dependencies.self))
-      return errorResponse('unavailable', `partition ${id} has not begun on this node`, { retryable: true })
+      return errorResponse('unavailable', `partition ${id} has not started on this node`, { retryable: true })
     const message = `partition ${id} is on other nodes (${members.join(', ')}): watch it there`
     return errorResponse('not-leader', message, { retryable: true })
   }
@@ -204,7 +205,7 @@ export class Partitions {
     return undefined
   }
 
-  /** Whether a node may leave the cluster, asked by its leader; the answer says what keeps it. */
+  /** On the leader: checks whether a node may leave the cluster, and replies with what blocks it. */
   askToLeave(node: NodeId, reply: (problem: string | undefined) => void): void {
     this.#leavingNodes.ask(node, reply)
   }
@@ -227,7 +228,7 @@ export class Partitions {
       return true
     }
     if (id !== this.#dependencies.system.id) {
-      // The guard has judged the request by what it asks, so no other question may be answered with a count.
+      // The authorizer checked the request by its action, so no other action may be answered with a count.
       if (request.action === 'distribution') this.#inspection.count(id, reply)
       else reply(errorResponse('invalid', `partition ${id} was asked ${request.action}: ask the first group`))
       return true
@@ -243,7 +244,7 @@ export class Partitions {
     return true
   }
 
-  /** A message between the nodes of a group. False when it is not hosted here. */
+  /** Delivers a Raft message. Returns false if its group is not hosted here. */
   receive(id: GroupId, message: Message): boolean {
     const group = this.#dependencies.groups.get(id)
     group?.receive(message)
@@ -251,32 +252,39 @@ export class Partitions {
     return group !== undefined
   }
 
-  /** Has others serve a request for a partition that they have. False when it is served here, or nobody has it. */
+  /**
+   * Forwards a request to the partition's replicas. Returns false if it is to be served here, or there is no replica to
+   * forward to.
+   */
   forward(id: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
     if (this.localReplica(id) !== undefined || this.#dependencies.groups.get(id)?.holdsViewOf(request))
       return false
     const isCurrent = this.#known.has(id)
     if (hops === 0 && (isCurrent || this.#mayBeRemembered(id, request)))
       return this.#forwarder.send(id, request, timeoutMs, open)
-    // A copy that has moved away would show its old rows for ever. Other requests need a leader, and the group names that.
+    // A replica that was moved away would serve stale rows forever. Other requests need a leader, to which the group
+    // redirects them.
     const isRefused = !isCurrent || ('consistency' in request && request.consistency === 'eventual')
     if (isRefused) this.#dependencies.open.finish(open, this.notHostedError(id))
     return isRefused
   }
 
-  /** A write to a partition that was split may be a retry, and only the nodes that still have it know whether it happened. */
+  /** A write to a split partition may be a retry, and only the nodes that still hold the parent know its outcome. */
   #mayBeRemembered(id: GroupId, { kind }: Request): boolean {
     return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#forwarder.canReach(id)
   }
 
-  /** Who leads a partition, as far as is known. */
+  /** The partition's leader, if known. */
   leaderOf(id: GroupId): NodeId | undefined {
     const kept = this.localReplica(id)
     if (kept !== undefined) return kept.raft.leader
     return this.#known.has(id) ? this.#forwarder.leaderOf(id) : undefined
   }
 
-  /** Not a replica that has gone to another node: it hears nothing any more. Nor one that is coming: it may know nothing yet. */
+  /**
+   * The usable local replica. That excludes one that was moved away, which receives no updates, and one that is still
+   * joining, which may be empty.
+   */
   localReplica(id: GroupId): Group | undefined {
     const { self, groups, system } = this.#dependencies
     const group = groups.get(id)
@@ -285,7 +293,7 @@ export class Partitions {
     const { voters, votersOutgoing } = group.raft.membership
     const isVoter = voters.includes(self) || votersOutgoing.includes(self)
     if (found === undefined && group.stateMachine.ownedRange.isSealed) return group
-    // A copy that was cut off while it moved away still counts itself a voter, and never hears of a later seal.
+    // A replica that was partitioned during its move still considers itself a voter, and never learns of a later seal.
     const isKept =
       isVoter &&
       (group.raft.leader !== undefined || (found?.partition.members ?? this.#lastMembers(id)).includes(self))
@@ -343,7 +351,10 @@ export class Partitions {
     if (known.length > 0) this.#schedulePoll()
   }
 
-  /** Partitions that were split, as far as this node has them: one that was away when they were sealed needs a majority that still tells it. */
+  /**
+   * Hosts the parents of a partition that this node still holds, because a node that missed the seal needs a majority
+   * of the parent to learn of it.
+   */
   #hostParents({ keyspace, map, partition: { parents = [] } }: LocatedPartition): void {
     const { groups, isKnown } = this.#dependencies
     for (const { id, isGone } of parents) {
@@ -359,7 +370,8 @@ export class Partitions {
     const { self, groups, isKnown } = this.#dependencies
     if (groups.get(id) !== undefined) return false
     if (founders.includes(self) || members.includes(self)) return true
-    // The map changes before the voters do: a copy that it no longer names may still vote, and so may the successors of one.
+    // The map changes before the voters do: a replica that it no longer names may still vote, and so may that replica's
+    // successors.
     return isKnown(id) || parents.some((parent) => groups.get(parent.id) !== undefined)
   }
 
@@ -367,7 +379,7 @@ export class Partitions {
     const { runtime, self, host, groups } = this.#dependencies
     assert(groups.get(id) === undefined, 'a partition is hosted once')
     this.#copies.forget(id)
-    // Who came later is told by the others what there is, its voters first. So is who did not have the partition that was split.
+    // A node that is not a founder, or did not hold the parent, starts without voters and learns them from the others.
     const voters = founders.includes(self) && parents === undefined ? founders : []
     let group: Group
     try {

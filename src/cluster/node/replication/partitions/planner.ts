@@ -23,12 +23,15 @@ interface PlannerDependencies {
 }
 
 /**
- * While this node leads the first group: gives a keyspace that is to be split its partitions, and partitions other nodes where some have
- * left. What it decides is one commit that compares all it has looked at, so a leader that others have replaced changes nothing.
+ * On the first group's leader: creates the partitions of new split keyspaces, and replaces nodes that have left. Each
+ * decision is one commit that compares everything it has read, so a deposed leader changes nothing.
  */
 export class Planner {
   readonly #dependencies: PlannerDependencies
-  /** The maps and nodes for which nothing had to move: a look at all partitions is too dear for each turn. */
+  /**
+   * Identifies the maps and nodes for which nothing had to move. Checking all partitions in every iteration would be
+   * too expensive.
+   */
   #idle = ''
   #isRequestInFlight = false
   #isClosed = false
@@ -43,11 +46,11 @@ export class Planner {
     if (this.#isRequestInFlight || this.#isClosed || raft.role !== 'leader') return
     const splitRequest = keyspaces.splitRequests.find(([keyspace]) => this.#isEmpty(keyspace))
     if (splitRequest !== undefined) return this.#split(...splitRequest)
-    // What is between two memberships is looked at when it is over.
+    // Wait until a joint configuration has ended.
     if (keyspaces.maps.size > 0 && raft.membership.votersOutgoing.length === 0) this.#replace()
   }
 
-  /** On any node: commits a map in the place of the one that was applied here, unless another commit is under way. */
+  /** On any node: commits a map to replace the one applied here, unless another commit is in flight. */
   propose(keyspace: string, map: PartitionMap): void {
     if (this.#isRequestInFlight || this.#isClosed) return
     const key = partitionsKey(keyspace)
@@ -66,7 +69,7 @@ export class Planner {
     this.#isClosed = true
   }
 
-  /** Somebody may have written between the wish and now. Then it stays as it is. */
+  /** Keys may have been written since the split was requested. The keyspace then stays unsplit. */
   #isEmpty(keyspace: string): boolean {
     return this.#count(utf8(`${keyspace}\0`)).rowCount === 0
   }
@@ -81,7 +84,7 @@ export class Planner {
         { key: partitionsKey(keyspace), version: absent },
         { key: splitRequest, version: stateMachine.get(splitRequest).version },
       ],
-      // Ids are never given twice, so no other map may have come either.
+      // Partition IDs are never reused, so no other map may have been added either.
       ranges: [this.#count(utf8(`${keyspace}\0`)), this.#count(partitionsKey(''))],
     })
   }

@@ -11,15 +11,15 @@ interface RemovedReplicaCleanerDependencies extends VotersDependencies {
 }
 
 interface Removal {
-  /** Where the copy stood then. It moves on only when the copy is a member again. */
+  /** The replica's log state at the removal. It changes only if the replica becomes a member again. */
   readonly logState: string
   /** An entry at which all members knew of the removal. */
   readonly index: number
 }
 
 /**
- * Frees the rows of partitions that have moved away from this node. It waits until the table of every member says on its disk that this node
- * has left: before that, a member that starts again could need this copy for a majority.
+ * Frees the rows of partitions that have moved away from this node. It waits until every member's durable table records
+ * the removal. Before that, a restarting member could need this replica for a majority.
  */
 export class RemovedReplicaCleaner {
   readonly #dependencies: RemovedReplicaCleanerDependencies

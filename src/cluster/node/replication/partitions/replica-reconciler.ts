@@ -8,11 +8,11 @@ import type { OpenRequests } from '../../group/requests/open-requests.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { nextMembership } from './next-membership.ts'
 
-/** A node that came back is given so many looks before it leads again. */
+/** A node that has returned must be healthy for this many polls before it leads again. */
 const HEALTHY_POLLS_MIN = 10
-/** Entries that the next leader may lack: it has them before anybody notices. */
+/** How many entries the next leader may lag. It catches up on that many without a noticeable delay. */
 const LAG_MAX = 100
-/** What is not in force by then is asked for again. */
+/** A change that has not taken effect after this time is requested again. */
 const CHANGE_MS_MAX = 5_000
 
 export interface ReplicaReconcilerDependencies {
@@ -24,14 +24,17 @@ export interface ReplicaReconcilerDependencies {
 }
 
 /**
- * Whoever leads a partition brings it to the nodes that the map names, and then hands the lead to the first of them, once that has been well
- * for a while. The map alone says what should be, so this comes to rest.
+ * On each partition's leader: moves the partition to the nodes that the map names, then transfers leadership to the
+ * first of them once it has been healthy for a while. Only the map defines the target, so this converges.
  */
 export class ReplicaReconciler {
   readonly #dependencies: ReplicaReconcilerDependencies
-  /** For how many looks the node has been well that should lead in our place. */
+  /** For how many polls each partition's preferred leader has been healthy. */
   #healthyPolls: ReadonlyMap<GroupId, number> = new Map()
-  /** Who should lead each partition, as of the last time that it did or was offered the lead. Any other node has been named since. */
+  /**
+   * Each partition's preferred leader at the last time it led or was offered leadership. A different one means that the
+   * map has changed since.
+   */
   readonly #offered = new Map<GroupId, NodeId>()
   readonly #handedOver = new Map<GroupId, Term>()
 
@@ -59,7 +62,10 @@ export class ReplicaReconciler {
     this.#healthyPolls = healthyPolls
   }
 
-  /** A leader that removed itself would leave the partition without one for an election timeout. It tries once in a term to hand over first. */
+  /**
+   * A leader that removed itself would leave the partition leaderless for an election timeout. So it first attempts a
+   * transfer, once per term.
+   */
   #handsOver(group: Group, members: readonly NodeId[]): boolean {
     const { id, raft } = group
     if (members.includes(raft.id) || this.#handedOver.get(id) === raft.term) return false
@@ -73,7 +79,7 @@ export class ReplicaReconciler {
   #checkLeader(group: Group, should: NodeId, healthyPolls: Map<GroupId, number>): void {
     if (should === this.#dependencies.self || !this.#isHealthy(group.raft, should)) return
     const polls = (this.#healthyPolls.get(group.id) ?? 0) + 1
-    // A move need not wait as the return of a node does.
+    // A move does not wait for the healthy polls that a returning node needs.
     const isMove = this.#offered.get(group.id) !== should
     this.#offered.set(group.id, should)
     if (polls < HEALTHY_POLLS_MIN && !isMove) healthyPolls.set(group.id, polls)

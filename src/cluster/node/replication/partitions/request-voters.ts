@@ -21,11 +21,11 @@ export interface VotersDependencies {
 
 export interface VoterAtLeader {
   readonly node: number
-  /** Its log has something that the leader has, too. */
+  /** Whether its log matches at least one entry of the leader's. */
   readonly hasBegun: boolean
 }
 
-/** Who votes in a partition, as its leader has it; undefined when nobody says. */
+/** A partition's voters according to its leader; undefined if no leader responds. */
 export function requestVoters(
   dependencies: VotersDependencies,
   id: GroupId,
@@ -42,7 +42,8 @@ export function requestVoters(
       raft.id,
     )
   }
-  // After a move the probable leader may know nothing. Each node is asked once, and one that is named as the leader comes next.
+  // After a move, the probable leader may not hold the partition. Each node is queried once, and a node named as the
+  // leader is queried next.
   const asked = new Set([self])
   const ask = (named: NodeId | undefined): void => {
     const node = [named ?? self, ...nodesOf(id)].find(
@@ -58,7 +59,7 @@ export function requestVoters(
   ask(undefined)
 }
 
-/** How another node sees a partition; undefined when it does not answer. */
+/** Another node's view of a partition; undefined if it does not respond. */
 export function requestStatus(
   { router, open }: VotersDependencies,
   node: NodeId,

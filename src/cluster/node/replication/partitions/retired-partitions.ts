@@ -9,7 +9,10 @@ import { partitionGone } from '../../watch/watch-errors.ts'
 import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
 const POLL_INTERVAL_MS = 5_000
-/** From when all successors are sure: clients may still ask what became of their writes. Later ones are told that it is unknown. */
+/**
+ * How long a parent is kept after all its successors have started, so that clients can still learn the outcomes of
+ * their writes. Later retries get `unknown`.
+ */
 const RETENTION_MS = 15_000
 
 export interface RetiredPartitionsDependencies extends VotersDependencies {
@@ -21,13 +24,13 @@ export interface RetiredPartitionsDependencies extends VotersDependencies {
 }
 
 /**
- * Partitions that were split. They stay until every voter of their successors has begun; then the map says that they are gone, and each node removes
- * what it has of them.
+ * Retires split partitions. A parent stays until every voter of its successors has started. Then the map marks it as
+ * gone, and each node removes its data.
  */
 export class RetiredPartitions {
   readonly #dependencies: RetiredPartitionsDependencies
   readonly #removed = new Set<GroupId>()
-  /** Since when nobody needs them any more, as far as this node has asked. */
+  /** Since when each parent has been unneeded, according to this node's polls. */
   #unneededMs: ReadonlyMap<GroupId, number> = new Map()
   #isPolling = false
   #isClosed = false
@@ -36,7 +39,7 @@ export class RetiredPartitions {
     this.#dependencies = dependencies
   }
 
-  /** The map is another one. */
+  /** Called when the map has changed. */
   follow(): void {
     let isSomethingLeft = false
     for (const { parents = [] } of this.#partitions) {
@@ -48,7 +51,7 @@ export class RetiredPartitions {
     if (isSomethingLeft && !this.#isPolling) this.#schedulePoll()
   }
 
-  /** The map that says which partitions are gone by now; undefined when it says so already. */
+  /** The map with the unneeded parents marked as gone; undefined if there is nothing to mark. */
   withoutUnneeded(map: PartitionMap): PartitionMap | undefined {
     if (this.#unneededMs.size === 0) return undefined
     const beforeMs = this.#dependencies.runtime.clock.monotonicMs() - RETENTION_MS
@@ -86,7 +89,7 @@ export class RetiredPartitions {
     })
   }
 
-  /** Asks the leaders of all partitions that came from others. */
+  /** Queries the leaders of all successor partitions. */
   #poll(): void {
     const { runtime, wake } = this.#dependencies
     const nowMs = runtime.clock.monotonicMs()
@@ -110,13 +113,16 @@ export class RetiredPartitions {
     }
   }
 
-  /** First the rows and then the log, which never begins behind them. After a crash both are done again. */
+  /**
+   * Removes the rows first and then the log, which must never start after the table's position. After a crash, both
+   * steps are repeated.
+   */
   #remove(id: GroupId): void {
     const { groups, isKnown, tableOf, log, runtime } = this.#dependencies
     this.#removed.add(id)
     const group = groups.get(id)
     if (group === undefined && !isKnown(id)) return
-    // Whoever reads so slowly that it has not come to the end has lost the rest.
+    // A watcher that has not reached the end by now loses the rest.
     group?.watches.close(partitionGone(id))
     group?.close()
     groups.remove(id)
@@ -126,7 +132,7 @@ export class RetiredPartitions {
       if (error !== undefined) runtime.abort(error)
       return error !== undefined
     }
-    // After a crash an older map may name it again. Without members it then neither serves nor votes.
+    // After a crash, an older map may name the partition again. Without members, it then neither serves nor votes.
     const receiver = table.receiveSnapshot({ index, term, membership: noMembers })
     receiver.write(0, encodeChunk([]), (error) => {
       if (failed(error) || this.#isClosed) return

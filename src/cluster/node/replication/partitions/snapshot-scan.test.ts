@@ -19,7 +19,7 @@ async function values(of = dure): Promise<number[]> {
   return found
 }
 
-/** Runs `poll` while `write` is called again and again. */
+/** Runs `poll` while `write` is called repeatedly. */
 async function beside(write: (round: number) => Promise<unknown>, poll: () => Promise<void>): Promise<void> {
   await write(0)
   let isOver = false

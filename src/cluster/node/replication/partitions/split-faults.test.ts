@@ -11,10 +11,10 @@ test('nodes that lose each other for long right after a split make its partition
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
   const orders = dure.keyspace<number>('orders')
   for (const key of ['a', 'd', 'z']) await orders.put(key, 1)
-  // Without a plan before it, so that the moment of the change is known.
+  // Skips the planning phase, so that the moment of the change is known.
   const map = decodeMap((await dure.store.get(partitionsKey('orders'))).value!)!
   await dure.store.put(partitionsKey('orders'), encodeMap(splitPartition(map, { at: 'c' }, groupId(2))))
-  // All know of the split, and nobody has sealed the partition.
+  // All nodes know of the split, but the partition is not sealed yet.
   await cluster.sleep(12)
   await cluster.partition([[1], [2], [3]])
   await cluster.sleep(40_000)
@@ -68,7 +68,7 @@ test('a node that missed a split goes on with one that was started again since',
   await cluster.kill(3)
   await dure.splitKeyspace('orders', { at: 'c' })
   await orders.put('a', 2)
-  // Until the tables have all of it.
+  // Wait until the tables are flushed.
   await cluster.sleep(60_000)
   await cluster.kill(2)
   await cluster.start(2)

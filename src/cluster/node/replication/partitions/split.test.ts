@@ -17,7 +17,7 @@ test('a partition is split while clients count, and each write counts once', asy
     return count
   })
   expect(await dure.splitKeyspace('orders', { at: 'c' })).toEqual({ partition: 1, into: [3, 4] })
-  // What was never written to a table lies in the log of a node that dies.
+  // Unflushed rows exist only in the log of the node that is killed.
   await cluster.kill(2)
   expect(await dure.splitKeyspace('orders', { at: 'f' })).toEqual({ partition: 4, into: [5, 6] })
   await cluster.start(2)

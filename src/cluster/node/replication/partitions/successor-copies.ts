@@ -23,11 +23,14 @@ interface SuccessorCopiesDependencies {
   readonly system: Group
   readonly groups: HostedGroups
   readonly tableOf: (id: GroupId) => Table
-  /** Commits another map in the place of the one that this node has applied. Nothing happens when that is outdated. */
+  /** Commits a map to replace the one that this node has applied. Does nothing if that one is outdated. */
   readonly propose: (keyspace: string, map: PartitionMap) => void
 }
 
-/** The tables of successors that this node fills. It begins when a split is planned, and the leader of the parent carries the plan out when it is ready. */
+/**
+ * The successor tables that this node is filling. Copying starts when a split is planned, and the parent's leader
+ * applies the plan once its own copies are ready.
+ */
 export class SuccessorCopies {
   readonly #dependencies: SuccessorCopiesDependencies
   readonly #copies = new Map<GroupId, SuccessorCopy>()
@@ -38,7 +41,7 @@ export class SuccessorCopies {
     this.#dependencies = dependencies
   }
 
-  /** The map may have plans now. */
+  /** Called when the map may have new plans. */
   follow(): void {
     const { runtime, system } = this.#dependencies
     const plans = () =>
@@ -54,7 +57,7 @@ export class SuccessorCopies {
     })
   }
 
-  /** The copy for a successor, begun now if need be. Undefined while readers have all views of the parent. */
+  /** The copy for a successor, started now if necessary. Undefined while readers use all of the parent's views. */
   of({ keyspace, map, partition: { id } }: LocatedPartition, parent: Group): SuccessorCopy | undefined {
     const running = this.#copies.get(id)
     if (running?.isCancelled === false) return running
@@ -69,7 +72,7 @@ export class SuccessorCopies {
     return copy
   }
 
-  /** The successor is hosted, with this copy or without it, or it is gone. */
+  /** Drops the copy, because the successor is hosted or gone. */
   forget(id: GroupId): void {
     this.#copies.get(id)?.cancel()
     this.#copies.delete(id)
@@ -84,7 +87,7 @@ export class SuccessorCopies {
   #prepare(keyspace: string, map: PartitionMap, id: GroupId, successors: readonly Partition[]): void {
     const { groups, propose, tableOf } = this.#dependencies
     const parent = groups.get(id)
-    // After a start this node applies old maps again, whose plans it may have carried out.
+    // After a restart, this node applies old maps again, whose plans it may already have completed.
     if (successors.some((found) => tableOf(found.id).position.index > 0)) return
     if (parent === undefined || parent.stateMachine.ownedRange.isSealed) return
     if (!parent.raft.membership.voters.includes(parent.raft.id)) return

@@ -9,19 +9,19 @@ import type {
   TablePosition,
 } from '../../../storage/table/table.ts'
 
-/** Read at a time: some milliseconds in which nobody else is served. */
+/** Bytes read per step, which blocks the node for a few milliseconds. */
 const STEP_BYTES = 512 << 10
 const IDLE_MS = 20
-/** A parent that changes faster than it is copied is split all the same, after so many steps of catching up. */
+/** A parent that changes faster than it is copied is split anyway after this many catch-up steps. */
 const CATCH_UP_STEPS_MAX = 500
 
 interface SuccessorCopyDependencies {
   readonly runtime: Pick<Runtime, 'timer' | 'abort'>
   readonly parent: Table
-  /** Of the parent, taken in this very moment. */
+  /** A view of the parent, frozen when the copy is created. */
   readonly view: FrozenTable
   readonly table: Table
-  /** Whether the successor gets a row. */
+  /** Whether a row belongs to the successor. */
   readonly isOwn: (key: Uint8Array) => boolean
 }
 
@@ -32,8 +32,8 @@ interface End {
 }
 
 /**
- * Fills the table of a successor while its parent goes on: first from a frozen view, then again each row that has changed since. Nothing of it
- * shows in the table, or survives a crash, before `finish` is done.
+ * Fills a successor's table while its parent keeps serving: first from a frozen view, then by recopying each row that
+ * has changed since. Nothing is visible in the table, or survives a crash, until `finish` completes.
  */
 export class SuccessorCopy {
   readonly #dependencies: SuccessorCopyDependencies
@@ -62,17 +62,17 @@ export class SuccessorCopy {
     this.#step()
   }
 
-  /** So little is left that the parent can be sealed. */
+  /** Whether so little is left to copy that the parent can be sealed. */
   get isReady(): boolean {
     return this.#isReady
   }
 
-  /** Also when a snapshot has replaced the rows of the parent. Then another copy must begin. */
+  /** Also true if a snapshot has replaced the parent's rows. A new copy must then be started. */
   get isCancelled(): boolean {
     return this.#isCancelled
   }
 
-  /** The parent is sealed: installs its rows as they are now, and `added`. From here on the parent may go. */
+  /** Called once the parent is sealed: installs its final rows, plus `added`. The parent is not needed afterwards. */
   finish(added: Row, position: TablePosition, done: () => void): void {
     this.#stopObserving()
     const changes = [...this.#takeChanged()].filter(({ key }) => this.#dependencies.isOwn(key))
@@ -140,7 +140,7 @@ export class SuccessorCopy {
   }
 }
 
-/** Copies what it keeps: the rows of a view are valid only until its iterator goes on. */
+/** Copies the rows that it keeps, because a view's rows are valid only until its iterator advances. */
 function takeSome(rows: Iterator<RowChange>, isKept: (key: Uint8Array) => boolean) {
   const some: RowChange[] = []
   for (let left = STEP_BYTES; left > 0; ) {

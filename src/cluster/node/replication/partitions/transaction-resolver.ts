@@ -27,17 +27,20 @@ import {
 import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { GroupStores } from './group-stores.ts'
 
-/** A transaction that has been in the way for this long is aborted, whatever its age: its client is probably gone. */
+/**
+ * A transaction that has blocked others for this long is aborted regardless of its age, because its client has probably
+ * failed.
+ */
 const WAIT_MS_MAX = 500
 const REMEMBERED_MS = 60_000
-/** A record that nobody needs any more is kept this long: no request is on its way for longer. */
+/** How long an unneeded record is kept. No request is in flight for longer. */
 const RECORD_TTL_MS = 60 * 60_000
 const ABORTED: TransactionRecord = { state: 'aborted' }
 
 type TransactionHome = Pick<TransactionRef, 'id' | 'home'>
 type RequestOfKind<Kind> = Extract<ResolveRequest, { kind: Kind }>
 
-/** An intent where it lies. */
+/** An intent with its row key and version. */
 interface FoundIntent {
   readonly row: Uint8Array
   readonly intent: Intent
@@ -45,13 +48,13 @@ interface FoundIntent {
 }
 
 /**
- * Ends transactions over several partitions as the record in their home says. Clients only say where to look, so a user cannot change
- * what becomes of the transaction of another. See `cluster/client/partitions/DESIGN.md`.
+ * Resolves cross-partition transactions according to the record in their home partition. Clients only say where to
+ * look, so one user cannot change the outcome of another's transaction. See `cluster/client/partitions/DESIGN.md`.
  */
 export class TransactionResolver {
   readonly #runtime: Runtime
   readonly #stores: GroupStores
-  /** When undecided transactions were first in the way, by their ids, the earliest first. */
+  /** When each undecided transaction first blocked a request, by ID, oldest first. */
   readonly #metMs = new Map<string, number>()
 
   constructor(runtime: Runtime, stores: GroupStores) {
@@ -63,11 +66,11 @@ export class TransactionResolver {
     try {
       return { status: 'json', json: JSON.stringify(await this.#resolve(decodeResolveRequest(json))) }
     } catch (error) {
-      // An administrator can write any bytes into these rows, and that must not end the node.
+      // An administrator can write arbitrary bytes to these rows, which must not crash the node.
       if (!(error instanceof DureError))
         return errorResponse('invalid', `an intent or its record is malformed: ${error}`)
       if (error.code === 'invalid') return errorResponse('invalid', error.message)
-      const message = `a transaction over several partitions could not be settled yet: ${error.message}`
+      const message = `a transaction over several partitions could not be resolved yet: ${error.message}`
       return errorResponse('unavailable', message, { retryable: true })
     }
   }
@@ -88,13 +91,14 @@ export class TransactionResolver {
       await this.#endAt(group, key, place, record)
       return true
     }
-    // The record of a commit goes after its intents, and a late abort may take its place. So only an intent that is still there has not happened.
+    // A commit record is deleted after its intents, and a late abort may then replace it. So the write has not happened
+    // only if its intent is still there.
     const now = await this.#intentOn(group, key)
     if (record !== undefined) inBackground(this.#endAt(group, key, place, record))
     return now?.version !== version
   }
 
-  /** An older writer wins at once, so nobody waits in a circle. */
+  /** An older writer wins at once (wound-wait), which prevents deadlocks. */
   async #free({ group, key, writer }: RequestOfKind<'free'>): Promise<boolean> {
     const intent = (await this.#intentOn(group, key))?.intent
     if (intent === undefined) return true
@@ -118,7 +122,7 @@ export class TransactionResolver {
     return isOver
   }
 
-  /** From now on the transaction cannot happen, unless it has. Answers how it ended. */
+  /** Aborts the transaction unless it has already committed. Returns its outcome. */
   async #abort(place: TransactionHome): Promise<TransactionRecord> {
     if (!(await this.#stores.exists(place.home))) return ABORTED
     const key = recordKey(place)
@@ -129,7 +133,10 @@ export class TransactionResolver {
     return committed ? ABORTED : ((await this.#recordOf(place)) ?? ABORTED)
   }
 
-  /** Ends a transaction in the partition of a key. The caller does not wait for other partitions, which may have no leader. */
+  /**
+   * Resolves a transaction in one key's partition. The caller does not wait for other partitions, which may have no
+   * leader.
+   */
   async #endAt(
     group: GroupId,
     key: string,
@@ -144,7 +151,10 @@ export class TransactionResolver {
     if (hasEnded) inBackground(this.#finish(place, record, false))
   }
 
-  /** Does everywhere what was committed. The record stays for a while, unless the client of the transaction knows how it ended. */
+  /**
+   * Applies a committed transaction in all its partitions. The record is kept for a while, unless the transaction's
+   * client knows the outcome.
+   */
   async #finish(
     place: TransactionHome,
     record: TransactionRecord | undefined,
@@ -155,14 +165,14 @@ export class TransactionResolver {
     const key = recordKey(place)
     const store = this.#stores.ofRecords(place.home)
     if (isKnown) {
-      // Not while a backup is taken: a snapshot may still have an intent whose end only the record tells.
+      // Not during a backup: a snapshot may still hold an intent whose outcome only the record shows.
       const comparisons = [{ key: pauseKey, version: absent }]
       if ((await store.commit({ comparisons, operations: [{ kind: 'delete', key }] })).committed) return
     }
     await store.put(key, encodeRecord(record), { ttlMs: RECORD_TTL_MS })
   }
 
-  /** One commit for each partition. False when others had done all of it. */
+  /** Resolves the intents with one commit per partition. Returns false if others had already resolved all of them. */
   async #end(
     place: TransactionHome,
     record: TransactionRecord,
@@ -202,7 +212,7 @@ export class TransactionResolver {
   }
 
   async #intentsOn(group: GroupId, keys: readonly Uint8Array[]): Promise<FoundIntent[]> {
-    // The first group holds no keys for others.
+    // The first group holds no intents.
     if (group === 0 || !(await this.#stores.exists(group))) return []
     const rows = keys.flatMap((key) => [intentKey(key), intentKey(key, 'read')])
     const found = await this.#stores.of(group).getMany(rows, { consistency: 'strong' })
@@ -225,7 +235,7 @@ function operationsOf({ row, intent: { kind, value, ttlMs } }: FoundIntent): rea
   return [kind === 'delete' ? { kind, key } : { kind, key, value, ...(ttlMs !== undefined && { ttlMs }) }]
 }
 
-/** Where it fails, the next request that meets an intent does the rest. */
+/** If the work fails, the next request that meets an intent completes it. */
 const inBackground = (work: Promise<unknown>): void => void work.catch(() => {})
 
 const isOlder = (own: TransactionRef, other: TransactionRef): boolean =>

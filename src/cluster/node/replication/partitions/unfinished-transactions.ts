@@ -7,15 +7,18 @@ import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { storedRow } from '../../state-machine/row.ts'
 import type { TransactionResolver } from './transaction-resolver.ts'
 
-/** An undecided transaction is aborted after so many looks, although it is in nobody's way. */
+/** An undecided transaction is aborted after this many polls, even if it blocks nothing. */
 const POLLS_MAX = 20
 const RESOLVING_MAX = 64
 
-/** Ends transactions over several partitions whose clients are gone. A read of their keys does that too, but watches should not wait for one. */
+/**
+ * Resolves cross-partition transactions whose clients have failed. Reading their keys does that too, but watches should
+ * not depend on a read.
+ */
 export class UnfinishedTransactions {
   readonly #groups: HostedGroups
   readonly #resolver: TransactionResolver
-  /** How often the intents of each commit were seen. */
+  /** In how many polls the intents of each commit were seen. */
   #polls: ReadonlyMap<string, number> = new Map()
   #resolving = 0
 
@@ -33,14 +36,14 @@ export class UnfinishedTransactions {
         const name = `${id} ${storedRow(row).version}`
         const before = this.#polls.get(name) ?? 0
         polls.set(name, before + 1)
-        // Most transactions take a few milliseconds.
+        // Skip intents on first sight, because most transactions finish within milliseconds.
         if (before > 0) this.#resolve(id, row, before >= POLLS_MAX)
       }
     }
     this.#polls = polls
   }
 
-  /** Where it fails, the next look tries again. */
+  /** If this fails, the next poll retries. */
   #resolve(group: GroupId, row: Row, isOverdue: boolean): void {
     const { key, value, version } = storedRow(row)
     const intent = wellFormed(() => decodeIntent(key, value), Boolean)

@@ -16,7 +16,7 @@ test('a watch over partitions shows each change once, also while they are split,
     for (const key of keys) await written.put(key, count)
   }
   const seen = new Map<string, number[]>(keys.map((key) => [key, []]))
-  /** Shows what comes until the last write of all keys was seen. */
+  /** Collects the changes until the last write of every key has been seen. */
   const follow = async (from?: Cursor): Promise<Cursor> => {
     await using watch = orders.watch({ ...(from && { from }) })
     if (from === undefined) await watch.ready

@@ -7,11 +7,14 @@ interface AwaitedWrite {
   readonly response: Response
   readonly index: number
   readonly epoch: number
-  /** Nodes that must have it, this one included. */
+  /** The number of nodes that must hold the write, including this one. */
   readonly needed: number
 }
 
-/** Writes that are to be on more nodes than their keyspace asks for: answered when they are. What is too late is `unknown`. */
+/**
+ * Holds the responses to writes that request more replicas than their keyspace's setting, until enough replicas have
+ * them. A write that times out has the outcome `unknown`.
+ */
 export class AwaitedWrites {
   readonly #open: OpenRequests
   readonly #raft: () => Raft
@@ -22,7 +25,7 @@ export class AwaitedWrites {
     this.#raft = raft
   }
 
-  /** The request to serve in place of `open`. */
+  /** Returns the request to serve instead of `open`. */
   add(needed: number, timeoutMs: number, open: OpenRequest): OpenRequest {
     open.outcomeOnTimeout = 'unknown'
     return this.#open.add((response) => {
@@ -34,7 +37,7 @@ export class AwaitedWrites {
     }, timeoutMs)
   }
 
-  /** Copies may have come further, or this one is the primary no more. */
+  /** Called when replicas may have advanced, or this node is no longer the primary. */
   poll(): void {
     if (this.#waiting.length === 0) return
     const { role, term, progress } = this.#raft()

@@ -7,9 +7,9 @@ import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Group } from '../../group/group.ts'
 import { type SendRequest, writePlacement } from './write-placement.ts'
 
-/** Groups of keyspaces have numbers from here on, far from those that a node begins with. */
+/** The group IDs of primary keyspaces start here, far from those that a node starts with. */
 export const FIRST_GROUP = 0x1_0000
-/** Its row has the last number that was given. No keyspace has an empty name. */
+/** The row with the last assigned group ID. It cannot collide, because no keyspace has an empty name. */
 const lastGroupKey = placementKey('')
 
 /** Identifies a cluster in placement rows. Rows of another history came with a backup or a recovery, and are never served. */
@@ -43,8 +43,8 @@ interface FoundingDependencies {
 }
 
 /**
- * Gives new keyspaces their places, one after the other. Done by the leader of the strong store; when another one leads meanwhile, the
- * comparisons let only one of them do it.
+ * Places new primary keyspaces, one at a time. Runs on the strong store's leader; if leadership changes meanwhile, the
+ * comparisons let only one commit succeed.
  */
 export function placeNewKeyspaces(
   { system, history, options, ask, isKnown }: FoundingDependencies,

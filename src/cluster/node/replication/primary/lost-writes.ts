@@ -5,12 +5,12 @@ import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { ChangeFeed } from '../../state-machine/change-feed.ts'
 import type { SendRequest } from './write-placement.ts'
 
-/** Kept for people to look at. */
+/** Limits on the lost writes that are recorded for operators. */
 export const RECORDED_MAX = 1_000
 export const RECORDED_BYTES_MAX = 512 << 10
 const WRITE_MS_MAX = 2_000
 
-/** What the feed has after an entry: the writes that only this copy had. */
+/** The changes in the feed after an entry: the writes that only this replica had. */
 export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
   const writes: { key: string; value: string | null }[] = []
   let count = 0
@@ -29,7 +29,7 @@ export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
   return { count, isComplete: feed.compactedIndex <= after, writes }
 }
 
-/** Notes them in the strong store, once for each epoch. */
+/** Records lost writes in the strong store, once per epoch. */
 export function recordLostWrites(
   ask: SendRequest,
   {

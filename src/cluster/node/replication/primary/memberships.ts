@@ -2,7 +2,7 @@ import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
 import type { PrimaryPlacement } from '../../../../ports/key-value/primary-settings.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
 
-/** As the core wants to know it: who counts votes, and only keeps copies besides. */
+/** A placement as a Raft membership: in-sync replicas are voters, and the others are learners. */
 export const membershipOf = ({
   copies,
   inStep,
@@ -14,7 +14,7 @@ export const membershipOf = ({
   autoLeave: false,
 })
 
-/** Both sets must agree until the store has said which one holds. */
+/** A joint membership: both sets must agree until the store confirms which one applies. */
 export const betweenSets = (placement: PrimaryPlacement, next: readonly NodeId[]): Membership => ({
   ...membershipOf({ copies: placement.copies, inStep: next }),
   votersOutgoing: placement.inStep.map(nodeId),

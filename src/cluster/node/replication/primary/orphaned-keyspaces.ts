@@ -27,7 +27,7 @@ export function releaseOrphanedKeyspaces(dependencies: {
       comparisons: [{ key, version: stateMachine.get(key).version }],
       operations: [{ kind: 'delete', key }],
     })
-    // If the commit fails, the row is still there at the next look.
+    // If the commit fails, the next poll finds the row again.
     dependencies.ask({ kind: 'command', command }, WRITE_MS_MAX, () => {})
   }
 }

@@ -28,20 +28,20 @@ import {
 import { targetKeyspace, unsupported } from './target-keyspace.ts'
 
 const POLL_INTERVAL_MS = 250
-/** A primary stops when its node hears no leader of the strong store for so long. */
+/** A primary steps down after its node has heard no leader of the strong store for this long. */
 const WITHOUT_STORE_MS_MAX = 2_000
 
 interface PrimariesDependencies extends Omit<PrimaryReplicaDependencies, 'members' | 'self'> {
   readonly options: NodeOptions
-  /** Of keyspaces with a primary alone. */
+  /** The groups of primary keyspaces only. */
   readonly groups: HostedGroups
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
   readonly isKnown: (group: GroupId) => boolean
 }
 
 /**
- * The keyspaces with a primary: makes the copies that this node keeps, passes requests on to their primaries, and changes who is the
- * primary and which copies count, in the strong store.
+ * A node's primary keyspaces: hosts its replicas, forwards requests to the primaries, and records changes of the
+ * primary and the in-sync set in the strong store.
  */
 export class Primaries {
   readonly #dependencies: PrimariesDependencies & PrimaryReplicaDependencies
@@ -73,7 +73,7 @@ export class Primaries {
     return this.#byGroup.get(id)
   }
 
-  /** Takes a request that is for a keyspace with a primary, or for a copy here; false for any other one. */
+  /** Serves a request for a primary keyspace or for a local replica of one. Returns false for any other request. */
   serve(to: GroupId, request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {
     const isAcknowledged = request.kind === 'command' && request.acknowledge !== undefined
     if (this.#map.settings.size === 0 && !isAcknowledged) return false
@@ -91,13 +91,13 @@ export class Primaries {
     if (name !== undefined) this.#serve(name, request, hops, timeoutMs, open)
     else if (isAcknowledged) {
       const message =
-        'only a keyspace with a primary or without a leader can be told how many nodes a write waits for: leave out acknowledge'
+        'acknowledge applies only to a keyspace with a primary or without a leader: leave out acknowledge'
       this.#finish(open, errorResponse('unsupported', message))
     }
     return name !== undefined || isAcknowledged
   }
 
-  /** Of the copies on this node, for metrics. */
+  /** Statistics of this node's replicas, for metrics. */
   get statistics(): readonly PrimaryReplicaStatistics[] {
     return [...this.#replicas.values()].map(({ statistics }) => statistics)
   }
@@ -109,7 +109,7 @@ export class Primaries {
     return errorResponse('unsupported', unsupported(name, 'cannot be watched').message)
   }
 
-  /** Follows the map: what it says was applied here. */
+  /** Runs the groups, and applies changes of the map. */
   runIteration(): void {
     this.#dependencies.groups.runIteration()
     if (this.#isClosed || this.#revision === this.#map.revision) return
@@ -135,7 +135,7 @@ export class Primaries {
       request.kind === 'keyspace' && hops === 0 && placement?.primary !== this.#dependencies.self
     if (replica?.isPlaced && !isForPrimary) return replica.serve(request, hops, timeoutMs, open)
     if (placement?.history !== this.#dependencies.history || this.#reclaiming.has(name)) {
-      const message = `the keyspace ${name} is being made: try again in a moment`
+      const message = `the keyspace ${name} is being created: try again in a moment`
       return this.#finish(open, errorResponse('unavailable', message, { retryable: true, retryAfterMs: 50 }))
     }
     const to = nodeId(placement.primary || placement.copies[0]!)

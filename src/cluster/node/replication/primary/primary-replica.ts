@@ -25,11 +25,11 @@ import { lostWrites, recordLostWrites } from './lost-writes.ts'
 import { betweenSets, membershipOf } from './memberships.ts'
 import { type SendRequest, writePlacement } from './write-placement.ts'
 
-/** A copy that was silent for so long holds nobody up any more. */
+/** A replica that has been silent for this long no longer blocks writes. */
 const SILENT_MS_MAX = 1_000
-/** Of so many epochs the store remembers where they began. */
+/** The number of epochs whose start positions the store keeps. */
 const BEGINNINGS_MAX = 64
-/** Entries that a copy may lack and still count as caught up, where a primary acknowledges alone. */
+/** With `acknowledge: 1`, a replica that lags by at most this many entries counts as caught up. */
 const LAG_ENTRIES_MAX = 1_000
 
 export interface PrimaryReplicaDependencies extends CreateGroupDependencies {
@@ -42,12 +42,14 @@ export interface PrimaryReplicaDependencies extends CreateGroupDependencies {
   readonly ask: SendRequest
 }
 
-/** For people and metrics. */
+/** For operators and metrics. */
 export interface PrimaryReplicaStatistics {
   readonly name: string
   readonly epoch: number
   readonly isPrimary: boolean
-  /** As the primary sees them; empty elsewhere. `behind`: writes that it does not have yet. */
+  /**
+   * The replicas as the primary sees them; empty on other nodes. `behind` is the number of writes that a replica lacks.
+   */
   readonly copies: readonly {
     readonly node: number
     readonly state: 'primary' | 'in step' | 'catching up' | 'away'
@@ -70,13 +72,13 @@ export function ownedRangeOf(name: string): OwnedKeyRange {
   }
 }
 
-/** The row of the strong store that says where the keyspace lies. */
+/** The row of the strong store that holds the keyspace's placement. */
 export interface PlacementRow {
   readonly placement: PrimaryPlacement
   readonly version: Version
 }
 
-/** What this node has of one keyspace with a primary: hosts its log, and follows what the strong store says of it. */
+/** This node's replica of one primary keyspace: hosts its group, and follows its placement in the strong store. */
 export class PrimaryReplica {
   readonly #name: string
   readonly #settings: PrimarySettings
@@ -84,18 +86,24 @@ export class PrimaryReplica {
   readonly #table: Table
   #group: Group
   #row: PlacementRow
-  /** As the core knows them. */
+  /** The membership last passed to the Raft core. */
   #members = ''
-  /** A change of the place is on its way to the strong store. */
+  /** Whether a placement write to the strong store is in flight. */
   #isWriting = false
-  /** Copies that should count, and the version of the row that says so of others. */
+  /** The proposed in-sync set, and the version of the placement row that it is to replace. */
   #change: { readonly inStep: readonly NodeId[]; readonly version: Version } | undefined
-  /** Where a primary acknowledges alone: its epoch began after what this copy has, or this copy has begun anew. */
+  /**
+   * With `acknowledge: 1`: the last epoch for which this replica's log was found to agree with the primary's, or was
+   * resynchronized.
+   */
   #checkedEpoch = 0
-  /** It lost its rows, and has no vote before it has these entries. */
+  /** After discarding its rows, the replica does not vote until it has reached this index. */
   #nonVotingUntil = 0
   #isUnreachable = false
-  /** This primary is leaving and has offered its role to another copy. It accepts no writes, so the successor misses none. */
+  /**
+   * This primary is leaving and has offered its role to another replica. It accepts no writes, so the successor misses
+   * none.
+   */
   #isHandingOver = false
   readonly #awaited: AwaitedWrites
 
@@ -113,7 +121,7 @@ export class PrimaryReplica {
     this.#table = found.table
     this.#awaited = new AwaitedWrites(dependencies.open, () => this.#group.raft)
     this.#group = this.#host(found)
-    // The first primary waits for no timeout.
+    // The first primary campaigns without waiting for a timeout.
     if (row.placement.epoch === 0 && row.placement.copies[0] === dependencies.self) this.#group.campaign()
   }
 
@@ -121,7 +129,7 @@ export class PrimaryReplica {
     return this.#group
   }
 
-  /** False once this node has handed its copy over: the copy receives no more writes and must not serve reads. */
+  /** False once this node has handed over its replica, which then receives no more writes and must not serve reads. */
   get isPlaced(): boolean {
     const { copies, inStep } = this.#row.placement
     return copies.includes(this.#dependencies.self) || inStep.includes(this.#dependencies.self)
@@ -174,7 +182,7 @@ export class PrimaryReplica {
     this.#group.receive(message)
   }
 
-  /** The row is another one, or may be. */
+  /** Called when the placement row may have changed. */
   follow(row: PlacementRow): void {
     this.#row = row
     if (this.#isUnreachable) return
@@ -182,7 +190,7 @@ export class PrimaryReplica {
     const { epoch } = row.placement
     if (raft.role === 'leader') {
       if (epoch > raft.term) this.#group.appoint({ type: 'resign' })
-      // The map here is behind what the store has said already, or has not said yet.
+      // The local map does not reflect this primary's latest placement write yet.
       else if (epoch < raft.term || row.version === this.#change?.version) return
     }
     this.#change = undefined
@@ -190,7 +198,7 @@ export class PrimaryReplica {
     this.#setMembers(membershipOf(row.placement))
   }
 
-  /** Four times a second. `isAlone`: the strong store is out of reach. */
+  /** Called four times a second. `isAlone` means that the strong store is unreachable. */
   poll(nowMs: number, isAlone: boolean): void {
     const { raft } = this.#group
     if (this.#isUnreachable) return
@@ -209,7 +217,7 @@ export class PrimaryReplica {
     return this.#settings.acknowledge === 1
   }
 
-  /** The copies in step that were not removed from the cluster. */
+  /** The in-sync replicas that were not removed from the cluster. */
   get #survivors(): readonly NodeId[] {
     const { members } = this.#dependencies.system.stateMachine
     return this.#row.placement.inStep
@@ -225,14 +233,15 @@ export class PrimaryReplica {
     const { groups, options } = this.#dependencies
     const dependencies = {
       ...this.#dependencies,
-      // Invariants of simulations are those of majorities.
+      // The simulator's observer is not passed on, because its invariants assume majority quorums.
       observer: { stepped: () => this.#awaited.poll() },
       wake: () => groups.wake(found.id),
       wantsTerm: () => this.#claim(),
       membersChanged: () => this.#roleChanged(),
     }
     const { toCommit, toElect } = quorumSizes(this.#settings.acknowledge)
-    // Removed nodes never vote again. If too few copies are left, all of them must vote, and the longest log among them wins.
+    // Removed nodes never vote again. If too few replicas are left, all of them must vote, and the longest log among
+    // them wins.
     const sizes = {
       toCommit,
       toElect: (count: number) => Math.min(toElect(count), this.#survivors.length || count),
@@ -256,7 +265,10 @@ export class PrimaryReplica {
     this.#group.appoint({ type: 'members', membership: given })
   }
 
-  /** This copy could be the primary: it is when the store says so, under an epoch that no other one has. */
+  /**
+   * Claims the next epoch in the strong store. If the claim commits, this replica campaigns in an epoch that no other
+   * has.
+   */
   #claim(): void {
     const { placement, version } = this.#row
     const { self } = this.#dependencies
@@ -277,13 +289,13 @@ export class PrimaryReplica {
   }
 
   /**
-   * Where a primary acknowledges alone, the others must know which entries of earlier ones it did not have. It takes writes once the store
-   * has noted that.
+   * With `acknowledge: 1`, the other replicas must learn which entries of earlier primaries this one lacks. It accepts
+   * writes only after the store has recorded where its epoch starts.
    */
   #recordEpochStart(): void {
     const { raft } = this.#group
     const { placement, version } = this.#row
-    // Its first entry is the first of its epoch.
+    // The first entry of its term starts its epoch.
     const first = firstOfTerm(this.#group)
     if (first === undefined || placement.epoch !== raft.term) return
     const beginning = {
@@ -295,7 +307,7 @@ export class PrimaryReplica {
     this.#write({ ...placement, beginnings }, version, () => {})
   }
 
-  /** Whether all that was applied here is in the log of the present primary. */
+  /** Whether everything applied here is in the current primary's log. */
   #agrees(): boolean {
     const { raft } = this.#group
     const { epoch, beginnings } = this.#row.placement
@@ -305,7 +317,10 @@ export class PrimaryReplica {
     return true
   }
 
-  /** Keeps the writes that only this copy had where people find them, and gets everything from the primary. */
+  /**
+   * Records the writes that only this replica had for operators, discards its data, and resynchronizes from the
+   * primary.
+   */
   #resync(): void {
     const { runtime, self, log, ask } = this.#dependencies
     const { raft, id, stateMachine } = this.#group
@@ -316,13 +331,13 @@ export class PrimaryReplica {
     const empty = { ...emptyGroup(id), hardState }
     this.#isUnreachable = true
     recordLostWrites(ask, { name: this.#name, node: self, epoch, lost }, (isRecorded) => {
-      // Nothing is thrown away before it is noted: the next look tries again.
+      // Nothing is discarded until the lost writes are recorded. The next poll retries.
       if (!isRecorded) {
         this.#isUnreachable = false
         return
       }
       this.#group.close()
-      // The log first: after a crash in between the copy is as it was, and begins anew again.
+      // Reset the log first: after a crash in between, the replica is unchanged and resynchronizes again.
       log.append({ group: id, hardState, reset: empty.base }, () =>
         this.#table.flush(() =>
           this.#table
@@ -340,8 +355,8 @@ export class PrimaryReplica {
   }
 
   /**
-   * Copies that left the cluster are replaced. Where all copies in step have each write, one that is silent leaves them, and comes back
-   * when it has caught up.
+   * Replaces replicas that have left the cluster. With `acknowledge: 'all'`, an unresponsive replica leaves the in-sync
+   * set, and rejoins once it has caught up.
    */
   #checkReplicas(nowMs: number): void {
     const { placement, version } = this.#row
@@ -356,7 +371,7 @@ export class PrimaryReplica {
       const progress = new Map(raft.progress.map((each) => [each.id, each]))
       const isHeard = (replica: NodeId): boolean =>
         nowMs - (progress.get(replica)?.lastHeardMs ?? 0) < SILENT_MS_MAX
-      // Under steady load the copies of a primary that acknowledges alone are never level with it.
+      // With `acknowledge: 1` and steady load, replicas never fully catch up with the primary.
       const lagMax = this.#isLossy ? LAG_ENTRIES_MAX : 0
       const hasAll = (replica: NodeId): boolean =>
         (progress.get(replica)?.matchIndex ?? 0) >= Math.max(1, raft.commitIndex - lagMax) &&
@@ -366,7 +381,7 @@ export class PrimaryReplica {
       const inStep = nextInSyncReplicas({
         self,
         copies,
-        // Removed copies leave together, because a set that still contains one may be unable to commit.
+        // Removed replicas leave together, because a set that still contains one may be unable to commit.
         inStep: [
           ...survivors,
           ...placement.inStep
@@ -375,7 +390,7 @@ export class PrimaryReplica {
             .slice(0, 1),
         ],
         sizes: quorumSizes(acknowledge),
-        // A drained copy counts until its replacement does.
+        // A drained replica stays in the in-sync set until its replacement has joined.
         mustLeave: (replica) =>
           (!copies.includes(replica) && (isReplaced || !survivors.includes(replica))) ||
           (acknowledge === 'all' && !isHeard(replica)),
@@ -386,15 +401,15 @@ export class PrimaryReplica {
       this.#isHandingOver = successor !== undefined
       if (successor !== undefined) return this.#group.transferLeadership(successor)
       if (inStep === undefined) return
-      // Both sets must have what is acknowledged from now on, until the map says which one holds.
+      // From now on, writes need a quorum of both sets, until the map shows which one applies.
       this.#change = { inStep, version }
       this.#setMembers(betweenSets(placement, inStep))
     }
-    // Also after an answer that was lost: only a row that has changed tells that no earlier try can come true any more.
+    // Repeated after a lost response too: only a changed row proves that no earlier attempt can still commit.
     this.#write({ ...placement, inStep: this.#change.inStep }, version, () => {})
   }
 
-  /** Replaces the row of this version. When that fails the map will tell what holds. */
+  /** Replaces the row if it has this version. If that fails, the map will show the result. */
   #write(placement: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return
     this.#isWriting = true
@@ -405,7 +420,7 @@ export class PrimaryReplica {
   }
 }
 
-/** The entry with which the primary began its epoch; undefined when it has left memory. */
+/** The first entry of the primary's epoch; undefined if it is no longer in memory. */
 function firstOfTerm({ raft }: Group): number | undefined {
   let index: number = raft.lastIndex
   while (index > raft.base.index && raft.termAt(index as typeof raft.lastIndex) === raft.term) index--

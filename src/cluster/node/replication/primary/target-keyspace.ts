@@ -7,7 +7,10 @@ import type { CommitCommand } from '../../../wire/command/command.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { PrimaryKeyspaces } from '../../state-machine/primary-keyspaces.ts'
 
-/** The keyspace with a primary that a request is for; undefined for any other one. Refuses what cannot be promised there, by name. */
+/**
+ * The primary keyspace that a request is for, or undefined. Throws an error naming any operation that such a keyspace
+ * cannot guarantee.
+ */
 export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): string | undefined {
   switch (request.kind) {
     case 'get': {
@@ -47,7 +50,7 @@ export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): s
 function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): string | undefined {
   const { comparisons, ranges = [], operations } = command
   const keys = [...operations, ...comparisons].map(({ key }) => key)
-  // Who makes a keyspace compares that it is empty, also when it is made a second time.
+  // Creating a keyspace compares that it is empty, even if it already exists.
   if (theOnlyOne(keys, primaries) === undefined) return undefined
   const name = theOnlyOne([...keys, ...ranges.map(({ from }) => from)], primaries)!
   if (comparisons.length + ranges.length > 0) {
@@ -59,7 +62,7 @@ function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): s
   return name
 }
 
-/** Throws when only some of the keys lie in a keyspace with a primary, or in several of them. */
+/** Throws if only some of the keys are in a primary keyspace, or they span several. */
 function theOnlyOne(keys: readonly Uint8Array[], primaries: PrimaryKeyspaces): string | undefined {
   const name = keys.map((key) => primaries.nameOf(key)).find((found) => found !== undefined)
   if (name === undefined) return undefined

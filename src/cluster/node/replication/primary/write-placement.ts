@@ -10,7 +10,7 @@ import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { Reply } from '../../group/requests/open-requests.ts'
 
-/** The store must say so by then; what comes true later is seen in the map. */
+/** The timeout of a placement write. One that commits later shows up in the map. */
 const WRITE_MS_MAX = 2_000
 
 export type SendRequest = (request: Request, timeoutMs: number, reply: Reply) => void
@@ -18,16 +18,16 @@ export type SendRequest = (request: Request, timeoutMs: number, reply: Reply) =>
 interface PlacementChange {
   readonly name: string
   readonly placement: PrimaryPlacement
-  /** Of the row that is replaced. */
+  /** The version of the row to replace. */
   readonly version: Version
-  /** What has to hold, and changes, together with it. */
+  /** Further comparisons and operations of the same commit. */
   readonly comparisons?: readonly Comparison[]
   readonly operations?: readonly RowOperation[]
 }
 
 /**
- * Replaces the place of a keyspace in the strong store if it is still as it was. `isWritten` false means that it is not, or that nobody
- * can tell yet.
+ * Replaces a keyspace's placement in the strong store if it is unchanged. `isWritten` is false if it had changed, or
+ * the outcome is unknown.
  */
 export function writePlacement(
   ask: SendRequest,

@@ -12,11 +12,11 @@ import { absentReplicaRow, headOf, headRow, replicaRow } from './replica-codec.t
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** Of one message: the rest follows with the next one. */
+/** Maximum slots per message. */
 const SLOTS_MAX = 64
-/** Of the rows of a message before the last one. */
+/** A message takes no further rows once it has reached this size. */
 const MESSAGE_BYTES_MAX = 512 << 10
-/** Differences that are named; all are counted. */
+/** The number of differences that are listed. All are counted. */
 const NAMED_MAX = 100
 
 interface AntiEntropyDependencies {
@@ -27,20 +27,20 @@ interface AntiEntropyDependencies {
   readonly peers: Peers
 }
 
-/** A keyspace, and how many nodes keep each key of it. */
+/** A keyspace and its replication factor. */
 export interface ComparedKeyspace {
   readonly name: string
   readonly copies: number
 }
 
-/** A key of which two nodes had different versions. The newer one has taken the place of the other. */
+/** A key for which two nodes had different versions. The newer one has replaced the other. */
 export interface Difference {
   readonly key: Uint8Array
   readonly newest: NodeId
   readonly stale: NodeId
 }
 
-/** How many copies differed, and some of them. */
+/** The number of replicas that differed, and a sample of them. */
 export class Differences {
   count = 0
   readonly named: Difference[] = []
@@ -56,19 +56,19 @@ export class Differences {
   }
 }
 
-/** Undefined when the other node did not answer to the end. */
+/** Called with undefined if the other node stopped responding. */
 export type Compared = (differences: Differences | undefined) => void
 
 interface Exchange {
   readonly other: NodeId
   readonly keyspace: string
-  /** Whether this node takes what the other one has and it lacks. */
+  /** Whether this node also pulls the rows that it lacks. */
   readonly takes: boolean
 }
 
 /**
- * Brings two nodes to the same copies of a keyspace: first sums of many slots are compared, then those of single slots, then the versions
- * of keys. Nodes that agree exchange a kilobyte.
+ * Anti-entropy between two nodes: compares the checksums of slot groups, then of single slots, then the versions of
+ * keys. Nodes that agree exchange only a kilobyte.
  */
 export class AntiEntropy {
   readonly #dependencies: AntiEntropyDependencies
@@ -105,7 +105,7 @@ export class AntiEntropy {
     })
   }
 
-  /** What another node asks that compares. */
+  /** Serves the anti-entropy requests of another node. */
   respond(request: ReplicaRequest): StoredRow[] {
     return request.action === 'sums' ? this.#differingGroups(request) : this.#newerReplicas(request)
   }
@@ -123,14 +123,14 @@ export class AntiEntropy {
     )
   }
 
-  /** Sends only what the other node lacks. `done` hears whether it has everything then. */
+  /** Sends only the rows that the other node lacks. `done` reports whether it then has all of them. */
   push(other: NodeId, keyspace: string, slots: readonly number[], done: (isTaken: boolean) => void): void {
     this.#exchange({ other, keyspace, takes: false }, slots, new Differences(), (found) =>
       done(found !== undefined),
     )
   }
 
-  /** Some slots after the others, so that no message is too large. */
+  /** Exchanges a few slots at a time, so that no message is too large. */
   #exchange(exchange: Exchange, slots: readonly number[], found: Differences, done: Compared): void {
     if (slots.length === 0) return done(found)
     const { other, keyspace, takes } = exchange
@@ -157,7 +157,7 @@ export class AntiEntropy {
       const wanted = rows.filter(({ value }) => value.length === 0).map(({ key }) => key)
       for (const { key } of newer) found.add({ key, newest: other, stale: self })
       for (const key of wanted) found.add({ key, newest: self, stale: other })
-      // What did not fit into the answer comes with the next one.
+      // Rows that did not fit in the response come with the next one.
       const isCut = newer.reduce((sum, row) => sum + bytesIn(row), 0) >= MESSAGE_BYTES_MAX
       const rest = isCut ? slots : slots.slice(asked.length)
       const resume = (isTaken: boolean): void =>
@@ -185,13 +185,13 @@ export class AntiEntropy {
     const beganMs = runtime.clock.monotonicMs()
     peers.ask(to, replicaRequest('write', rows), (response) => {
       if (response.rows === undefined) return done(false)
-      // Clients have half of the time.
+      // Pause for as long as the message took, which leaves half of the time to clients.
       const tookMs = runtime.clock.monotonicMs() - beganMs
       runtime.timer(tookMs, () => this.#send(to, keys.slice(count), done))
     })
   }
 
-  /** Those that the sender lacks; and without a value those that it should send. */
+  /** The rows that the sender lacks, plus empty rows for the keys that it should send. */
   #newerReplicas({ rows: theirs, from, to }: ReplicaRequest): StoredRow[] {
     const { replicaTable } = this.#dependencies
     const keyspace = new TextDecoder().decode(from)
@@ -204,11 +204,11 @@ export class AntiEntropy {
         const head = heads.get(name)
         heads.delete(name)
         if (isSameWrite(head, headOf(row))) continue
-        // States that merge go both ways.
+        // CRDT states are exchanged in both directions.
         const isNewer = isNewerValue(headOf(row), head)
         const merges = headOf(row).sum !== undefined
         if (!isNewer) respond.push(absentReplicaRow(row.key))
-        // What does not fit is asked for again.
+        // Rows that do not fit are requested again.
         if ((isNewer || merges) && sizeBytes < MESSAGE_BYTES_MAX) {
           respond.push(row)
           sizeBytes += bytesIn(row)
@@ -220,7 +220,7 @@ export class AntiEntropy {
   }
 }
 
-/** Nodes of all machines order the bytes of numbers alike. */
+/** Big-endian, so that the encoding is the same on all machines. */
 const bytesOf = (numbers: Int32Array): Uint8Array => {
   const bytes = new Uint8Array(4 * numbers.length)
   const view = new DataView(bytes.buffer)

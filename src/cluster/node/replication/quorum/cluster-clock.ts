@@ -4,9 +4,9 @@ import type { Clock } from '../../../../runtime/clock.ts'
 import type { Peers } from './peers.ts'
 import { replicaRequest } from './replica-request.ts'
 
-/** For so long the clocks of machines stay near enough to each other. */
+/** How long a comparison of the clocks stays valid. Machine clocks drift little within this time. */
 const COMPARED_MS_MAX = 30_000
-/** A stamp that is further ahead than this does not take the clock of this node along. */
+/** A timestamp further ahead than this does not advance this node's clock. */
 const AHEAD_MS_MAX = 500
 
 const AHEAD_STAMPS_MAX = 10_000
@@ -19,7 +19,7 @@ interface ClusterClockDependencies {
 }
 
 /**
- * Gives the stamps of writes: by the median of what the clocks of all nodes say that answer. So a node whose own clock is hours wrong
+ * Issues write timestamps from the median of the clocks of all responding nodes. So a node whose own clock is hours off
  * neither wins nor loses every conflict.
  */
 export class ClusterClock {
@@ -29,7 +29,10 @@ export class ClusterClock {
   #aheadOfMonotonicMs: number | undefined
   #comparedAtMs = Number.NEGATIVE_INFINITY
   #waiting: (() => void)[] = []
-  /** Stamps that this node gave lately and that its clock has not reached. Two writes at once that are both newer than one from the future must not get the same. */
+  /**
+   * Recently issued timestamps that are ahead of this node's clock. Two concurrent writes that must both exceed a
+   * future timestamp must not get the same one.
+   */
   readonly #ahead = new Set<number>()
 
   constructor(dependencies: ClusterClockDependencies) {
@@ -37,14 +40,17 @@ export class ClusterClock {
     this.#hybrid = new HybridClock(() => this.#nowMs())
   }
 
-  /** Calls back once the clocks were compared lately: mostly at once. */
+  /** Calls back once a recent comparison of the clocks exists, which is usually at once. */
   whenCompared(go: () => void): void {
     if (this.#dependencies.clock.monotonicMs() - this.#comparedAtMs < COMPARED_MS_MAX) return go()
     this.#waiting.push(go)
     if (this.#waiting.length === 1) this.#compare()
   }
 
-  /** Newer than all that was stamped or seen here. Each member uses its own share of the stamps, so that a version names one write. */
+  /**
+   * A timestamp newer than all issued or seen here. Each member uses its own residue class of timestamps, so that a
+   * version identifies one write.
+   */
   stamp(newerThan = 0): number {
     this.sees(newerThan)
     const members = this.#dependencies.members()
@@ -61,7 +67,7 @@ export class ClusterClock {
     return stamp
   }
 
-  /** Later stamps of this node are newer than this one, unless it is too far ahead to be true. */
+  /** Makes this node's later timestamps newer than this one, unless it is implausibly far ahead. */
   sees(stamp: number): void {
     if (stamp > this.#hybrid.time && this.isPlausible(stamp)) this.#hybrid.receive(stamp)
   }
@@ -70,7 +76,7 @@ export class ClusterClock {
     return HybridClock.wallMs(stamp) <= this.#nowMs() + AHEAD_MS_MAX
   }
 
-  /** By the clocks of all nodes. */
+  /** The wall time by the median of all nodes' clocks. */
   get wallMs(): number {
     return this.#nowMs()
   }
@@ -90,10 +96,10 @@ export class ClusterClock {
     let missing = others.length
     const median = (): number => {
       found.sort((left, right) => left - right)
-      // Of two, the one that is behind: what is ahead would win against all that is written later elsewhere.
+      // With an even count, take the lower one: a clock that is ahead would win against all later writes elsewhere.
       return found[(found.length - 1) >> 1]!
     }
-    // Writes do not wait for a node that has just gone: until all have answered, the last comparison counts.
+    // Writes do not wait for a node that has just failed. Until all have responded, the last comparison applies.
     const resume = peers.onceOrSoon(() => {
       this.#aheadOfMonotonicMs ??= median()
       this.#comparedAtMs = clock.monotonicMs()
@@ -102,7 +108,7 @@ export class ClusterClock {
       for (const go of waiting) go()
     })
     const done = (): void => {
-      // It takes three clocks to outvote a wrong one. The last comparison votes for those that are cut off.
+      // It takes three clocks to outvote a wrong one. The last median votes in place of unreachable nodes.
       const last = this.#aheadOfMonotonicMs
       while (last !== undefined && others.length >= 2 && found.length < 3) found.push(last)
       this.#aheadOfMonotonicMs = median()

@@ -35,15 +35,18 @@ interface CoordinatorDependencies {
   readonly changes: CrdtUpdater
 }
 
-/** A request whose key is known, and where its answer goes. */
+/** A request that is being coordinated, and where its response goes. */
 export interface Coordinated {
   readonly request: Request
-  /** Another node sent it, to have it done here. */
+  /** Whether another node forwarded it to be executed here. */
   readonly isForwarded: boolean
   readonly open: OpenRequest
 }
 
-/** Reads and writes single keys for clients: says who takes part, and makes an answer of how it ended. */
+/**
+ * Coordinates clients' reads and writes of single keys: chooses the participating nodes, and turns the round's result
+ * into a response.
+ */
 export class Coordinator {
   readonly #dependencies: CoordinatorDependencies
 
@@ -92,7 +95,7 @@ export class Coordinator {
       rounds.write(key, copy, plan, restamp, (end) => this.#written(end, existed, asked.open))
     }
     clock.whenCompared(() => {
-      // A token comes from outside. A stamp from the future counts only if a copy really has it.
+      // A session token is untrusted. A future timestamp counts only if a replica really has it.
       if (!clock.isPlausible(after)) {
         return this.#readAfter(key, settings, after, (end) => {
           if (end.type === 'failed') this.#finish(asked.open, tooFew(end, 'write in this session'))
@@ -104,7 +107,7 @@ export class Coordinator {
     })
   }
 
-  /** Done by a node that keeps the key, while one answers. */
+  /** Changes a CRDT value. The change is made by a replica of the key, as long as one responds. */
   change(
     key: Uint8Array,
     settings: KeyspaceSettings,
@@ -141,11 +144,11 @@ export class Coordinator {
     try {
       const copy = this.#dependencies.changes.next(key, mergingTypeOf(settings)!, changes)
       const { homes, substitutes, needed } = this.#planOf(key, settings, settings.write, acknowledge)
-      // What this node does under its name it has to remember.
+      // This node must store the changes that it makes as an actor, so it is always a home of the write.
       const plan = {
         homes: [self, ...homes.filter((node) => node !== self)],
         substitutes: substitutes.filter((node) => node !== self),
-        // Only homes count for `acknowledge`.
+        // Only home nodes count towards `acknowledge`.
         needed: acknowledge > 0 && !homes.includes(self) ? needed + 1 : needed,
       }
       rounds.write(
@@ -176,7 +179,7 @@ export class Coordinator {
     )
   }
 
-  /** Finds a write that was acknowledged with the stamp `after` or a lower one, wherever it lies. */
+  /** Finds a write that was acknowledged with timestamp `after` or lower, on whichever node holds it. */
   #readAfter(
     key: Uint8Array,
     settings: KeyspaceSettings,
@@ -190,7 +193,7 @@ export class Coordinator {
       homes,
       substitutes,
       after: settings.conflicts === 'newest' ? after : Number.POSITIVE_INFINITY,
-      // A member that left may have taken one of the copies along.
+      // A member that left may have taken one of the replicas with it.
       silentMax: isMoving ? 0 : Math.min(settings.write, staying.length) - 1,
     }
     this.#dependencies.rounds.readInSession(key, plan, ended)
@@ -202,23 +205,26 @@ export class Coordinator {
     this.#finish(open, { status: 'command', result: { kind: 'committed', version, existed: [existed] } })
   }
 
-  /** `required`: a count of one call. Only nodes that keep the key count for it, so that such reads and writes can overlap. */
+  /**
+   * `required` is a per-call quorum size. Only the key's home nodes count towards it, so that such reads and writes can
+   * overlap.
+   */
   #planOf(key: Uint8Array, settings: KeyspaceSettings, usual: number, required = 0): RoundPlan {
     const { self, peers, preferenceLists } = this.#dependencies
     const isUnreachable = (node: NodeId): number => (node === self ? 0 : peers.isUnreachable(node) ? 2 : 1)
     const byNearness = (left: NodeId, right: NodeId): number => isUnreachable(left) - isUnreachable(right)
     const now = preferenceLists.of(key, settings.copies)
     const before = preferenceLists.before(key, settings.copies)
-    // Those that kept the key before the members changed come first: they have it for certain.
+    // The key's owners from before the membership change come first, because they certainly have it.
     const owners = [...new Set([...before, ...now])].sort(byNearness)
-    // As few may lack as otherwise: then enough of those before and of those now take part.
+    // Tolerate only as many missing responses as usual, so that quorums of both the old and the new owners take part.
     const needed = Math.min(required || usual, now.length)
     const enough = required > 0 || quorumsOverlap(settings) ? owners.length - (now.length - needed) : needed
     const others =
       required === 0 && usesSloppyQuorum(settings)
         ? preferenceLists.staying.filter((node) => !owners.includes(node))
         : []
-    // In a cluster with fewer nodes than copies all of them count.
+    // In a cluster with fewer nodes than replicas, all nodes count.
     return { homes: owners, substitutes: others.sort(byNearness), needed: enough }
   }
 

@@ -15,13 +15,13 @@ interface CrdtUpdaterDependencies {
   readonly clock: ClusterClock
 }
 
-/** Undefined where one write takes the place of another one. */
+/** Undefined for last-writer-wins keyspaces. */
 export const mergingTypeOf = ({ conflicts, type }: KeyspaceSettings): MergingType | undefined =>
   conflicts === 'siblings' ? 'siblings' : type
 
 /**
- * Makes the changes of values that merge. One node does it for all its clients, so a value has as many actors as nodes changed it, however
- * many clients there are.
+ * Applies changes to CRDT values. A node acts for all its clients, so a value has one actor per node that changed it,
+ * however many clients there are.
  */
 export class CrdtUpdater {
   readonly #dependencies: CrdtUpdaterDependencies
@@ -32,7 +32,7 @@ export class CrdtUpdater {
     this.#actor = this.#newActor()
   }
 
-  /** The copy that follows from what this node knows of the key. */
+  /** The value that results from applying the changes to this node's state of the key. */
   next(key: Uint8Array, type: MergingType, changes: readonly ValueChange[]): ReplicaValue {
     const { self, replicaTable, clock } = this.#dependencies
     const before = replicaTable.latest(key)
@@ -46,12 +46,15 @@ export class CrdtUpdater {
     return mergeableValue(type, { stamp: clock.stamp(before?.stamp), writer: self }, state)
   }
 
-  /** This node has forgotten copies: what it did under its name so far may be unknown to it. */
+  /**
+   * Called when this node has dropped replicas. It may no longer know its actor's earlier changes, so it takes a new
+   * name.
+   */
   forgot(): void {
     this.#actor = this.#newActor()
   }
 
-  /** Another one in each life: a crash may have taken back changes that others have heard of. */
+  /** A new name after each restart, because a crash may have lost changes that other nodes have seen. */
   #newActor(): string {
     return `${this.#dependencies.self}.${this.#dependencies.random.id().toString(36)}`
   }

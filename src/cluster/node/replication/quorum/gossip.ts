@@ -30,8 +30,8 @@ export interface MemberLiveness {
 }
 
 /**
- * Runs SWIM while the cluster has a keyspace without a leader. So a node knows who is away before a request has to wait for it, and
- * compares its copies with a node that comes back, even if it never asked that node for anything.
+ * Runs SWIM while the cluster has a leaderless keyspace. A node thus detects failed peers before a request has to wait
+ * for them, and runs anti-entropy with a returning peer even if it never sent it a request.
  */
 export class Gossip {
   readonly #dependencies: GossipDependencies
@@ -78,7 +78,7 @@ export class Gossip {
         const row = { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(effect.message)) }
         peers.sendUnreliable(effect.to, replicaRequest('gossip', [row]))
       }
-      // A gossip update alone never keeps requests from a node that this one can reach.
+      // Gossip alone never marks a node as unreachable. It only triggers a direct check.
       else peers.check(effect.node)
     }
   }

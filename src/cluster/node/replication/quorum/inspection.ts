@@ -14,40 +14,40 @@ import { absentReplicaRow, copyOf } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** How long a node may take for its part. */
+/** The timeout for one node's part. */
 const PART_MS_MAX = 60_000
-/** Differences that an answer names, of all nodes together. */
+/** The number of differences that a response lists, over all nodes. */
 const NAMED_MAX = 100
 
-/** What `dure keyspace repair` is answered. */
+/** The response to `dure keyspace repair`. */
 export interface KeyspaceRepair {
-  /** Copies that were replaced by newer ones, now and by the nodes themselves since somebody asked last. */
+  /** The number of replicas replaced by newer ones, in this run and by background repair since the last request. */
   readonly repaired: number
-  /** Some of them. */
+  /** A sample of the differences. */
   readonly differences: readonly { readonly key: string; readonly newest: number; readonly stale: number }[]
-  /** Nodes that did not answer. */
+  /** Nodes that did not respond. */
   readonly away: readonly number[]
 }
 
-/** What `dure keyspace where` is answered. */
+/** The response to `dure keyspace where`. */
 export interface KeyLocation {
   readonly key: string
   readonly slot: number
   readonly nodes: readonly {
     readonly node: number
-    /** Whether the node should have the key; others hold it until they have handed it over. */
+    /** Whether the node is a home of the key. Other nodes hold it until their hinted handoff. */
     readonly keeps: boolean
     readonly state: 'value' | 'deleted' | 'none' | 'away'
-    /** 0 without a copy. */
+    /** 0 if the node does not have the key. */
     readonly version: number
   }[]
 }
 
-/** What `dure keyspace distribution` is answered. */
+/** The response to `dure keyspace distribution`. */
 export interface KeyspaceDistribution {
   readonly nodes: readonly { readonly node: number; readonly keys: number; readonly bytes: number }[]
   readonly away: readonly number[]
-  /** The part of all copies that one more node would take over. */
+  /** The fraction of all replicas that an additional node would take over. */
   readonly movedByOneMore: number
 }
 
@@ -64,7 +64,7 @@ interface InspectionDependencies {
 
 type Reply = (response: Response) => void
 
-/** Answers people who look after a keyspace. */
+/** Serves operator requests about a leaderless keyspace. */
 export class Inspection {
   readonly #dependencies: InspectionDependencies
 
@@ -72,7 +72,7 @@ export class Inspection {
     this.#dependencies = dependencies
   }
 
-  /** `isForwarded`: another node asks for this node's part. */
+  /** `isForwarded` means that another node requests only this node's part. */
   serve(request: KeyspaceRequest, settings: KeyspaceSettings, isForwarded: boolean, reply: Reply): void {
     switch (request.action) {
       case 'repair':
@@ -105,7 +105,7 @@ export class Inspection {
     })
   }
 
-  /** One node after the other: each ends with the newest copies that any node had. */
+  /** Repairs one node after another, so that each ends with the newest values that any node had. */
   #repairAll(request: KeyspaceRequest, settings: KeyspaceSettings, reply: Reply): void {
     const found: KeyspaceRepair[] = []
     this.#requestEach(
@@ -148,7 +148,7 @@ export class Inspection {
     )
   }
 
-  /** Asks all nodes, one after the other, for their part; `own` answers for this one. */
+  /** Requests each node's part in sequence. `own` produces this node's part. */
   #requestEach(
     request: KeyspaceRequest,
     own: (node: NodeId, onResponse: Reply) => void,

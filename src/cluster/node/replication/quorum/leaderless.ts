@@ -48,9 +48,9 @@ const SETTINGS_READ_MS_MAX = 1_000
 
 /** For metrics. */
 export interface LeaderlessStatistics {
-  /** The members changed, and not all of them have what they should. */
+  /** The membership has changed, and not all members have their replicas yet. */
   readonly isMoving: boolean
-  /** The other members, as gossip tells. */
+  /** The liveness of the other members according to gossip. */
   readonly members: readonly MemberLiveness[]
   readonly keyspaces: readonly {
     readonly name: string
@@ -63,9 +63,9 @@ export interface LeaderlessStatistics {
 interface LeaderlessDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  /** Of the strong store: knows the members. */
+  /** The strong store's group, which holds the membership. */
   readonly raft: Pick<Raft, 'membership'>
-  /** Serves what the strong store is asked. */
+  /** Sends a request to the strong store. */
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
   readonly keyspaces: Keyspaces
   readonly log: Log
@@ -76,8 +76,8 @@ interface LeaderlessDependencies {
 }
 
 /**
- * Serves the keyspaces that are kept without a leader: this node coordinates what clients ask of it, and answers other nodes that
- * coordinate.
+ * Serves the leaderless keyspaces. This node coordinates its clients' requests, and acts as a replica for other
+ * coordinators.
  */
 export class Leaderless {
   readonly #dependencies: LeaderlessDependencies
@@ -97,7 +97,7 @@ export class Leaderless {
   constructor(dependencies: LeaderlessDependencies, recovered: RecoveredQuorumReplicas) {
     this.#dependencies = dependencies
     const { runtime, self, raft, keyspaces, storage } = dependencies
-    // Those that vote have the copies: one that was added, and never started, has none.
+    // Only voters hold replicas, so a node that was added but never started has none.
     const members = (): readonly NodeId[] => raft.membership.voters
     this.#replicaTable = new ReplicaTable(dependencies, recovered)
     this.#peers = new Peers(dependencies, () => this.#repairs.soon())
@@ -153,7 +153,7 @@ export class Leaderless {
       if (keyspaces.all.size === 0) return
       this.#moves.soon()
       this.#gossip.start()
-      // What was kept for earlier members is handed over.
+      // Hand over the replicas that this node held for the earlier ring.
       if (!preferenceLists.isMoving) this.#repairs.soon()
     }
     this.#inspection = new Inspection({
@@ -165,7 +165,10 @@ export class Leaderless {
     })
   }
 
-  /** Takes a request that is for keyspaces without a leader; false for any other one. `isForwarded`: another node sent it. */
+  /**
+   * Serves a request for a leaderless keyspace, and returns false for any other. `isForwarded` means that another node
+   * sent it.
+   */
   serve(request: Request, isForwarded: boolean, open: OpenRequest): boolean {
     if (request.kind === 'replica') {
       this.#serveReplicaRequest(request, (response) => this.#dependencies.open.finish(open, response))
@@ -271,7 +274,7 @@ export class Leaderless {
     this.#tombstoneCollector.close()
   }
 
-  /** Undefined for a request that is for another kind of keyspace. Throws for one that is refused. */
+  /** Undefined for a request to another kind of keyspace. Throws for an unsupported request. */
   #workFor(request: Request, isForwarded: boolean, open: OpenRequest): (() => void) | undefined {
     const { keyspaces } = this.#dependencies
     switch (request.kind) {
@@ -312,7 +315,7 @@ export class Leaderless {
     }
   }
 
-  /** What another node asks that coordinates. */
+  /** Serves a request from another node's coordinator. */
   #serveReplicaRequest(request: ReplicaRequest, reply: (response: Response) => void): void {
     const replicaTable = this.#replicaTable
     const held = () =>
@@ -332,7 +335,7 @@ export class Leaderless {
           )
         }
         for (const { version } of request.rows) this.#clock.sees(version)
-        // Most hold then what they were sent, which need not travel back.
+        // Usually the stored value is the one that was sent, and need not be sent back.
         return replicaTable.write(request.rows, () =>
           rows(
             request.rows.map((sent) => {

@@ -13,20 +13,20 @@ interface PeersDependencies {
   readonly wake: () => void
 }
 
-/** What another node answered; `isSent` false when it certainly did not get the request. */
+/** Another node's response. `isSent` is false if the node certainly did not receive the request. */
 export type PeerResponse =
   | { readonly rows: readonly StoredRow[]; readonly next: Uint8Array | undefined }
   | { readonly rows: undefined; readonly isSent: boolean; readonly problem: string }
 
-/** A node that did not answer for so long is taken to be away, until it answers again. */
+/** A node that does not respond within this time is considered unreachable until it responds again. */
 const RESPONSE_MS_MAX = 1_000
 const PROBE_INTERVAL_MS = 250
-/** A write goes on without nodes that are slower than this, where it can. */
+/** Where possible, a write proceeds without nodes that are slower than this. */
 const WAIT_MS_MAX = 200
 
 const nothing = replicaRequest('read', [])
 
-/** The other nodes, as far as keyspaces without a leader need them: asks them, and knows who does not answer. */
+/** Sends the requests of leaderless keyspaces to other nodes, and tracks which of them are unreachable. */
 export class Peers {
   readonly #dependencies: PeersDependencies
   readonly #returned: () => void
@@ -34,7 +34,7 @@ export class Peers {
   readonly #unreachable = new Map<NodeId, string>()
   #timer: Timer | undefined
 
-  /** `returned`: a node that was away, or missed a write, answers again. */
+  /** `returned` is called when a node that was unreachable, or missed a write, responds again. */
   constructor(dependencies: PeersDependencies, returned: () => void) {
     this.#dependencies = dependencies
     this.#returned = returned
@@ -44,7 +44,7 @@ export class Peers {
     return this.#unreachable.has(node)
   }
 
-  /** `onResponse` comes once: at once when the node is away. */
+  /** `onResponse` is called once; immediately if the node is unreachable. */
   ask(to: NodeId, request: ReplicaRequest, onResponse: (peerResponse: PeerResponse) => void): void {
     const problem = this.#unreachable.get(to)
     if (problem !== undefined) return onResponse({ rows: undefined, isSent: false, problem })
@@ -58,12 +58,12 @@ export class Peers {
     })
   }
 
-  /** Finds out whether a node answers, before a client's request has to. */
+  /** Probes a node, so that a client's request does not have to discover its failure. */
   check(node: NodeId): void {
     this.#send(node, nothing, () => {})
   }
 
-  /** The first of these nodes to answer; undefined when none does soon. */
+  /** Finds the first of these nodes to respond; undefined if none does soon. */
   findOne(nodes: readonly NodeId[], found: (node: NodeId | undefined) => void): void {
     const end = this.onceOrSoon(found)
     let missing = nodes.length
@@ -75,7 +75,10 @@ export class Peers {
     }
   }
 
-  /** Returns a function that passes its first call on. If answers take too long for that, `go` is called with undefined. */
+  /**
+   * Returns a function that forwards its first call to `go`. If it is not called within `WAIT_MS_MAX`, `go` is called
+   * with undefined.
+   */
   onceOrSoon<Value>(go: (value: Value | undefined) => void): (value: Value | undefined) => void {
     let isOver = false
     const end = (value: Value | undefined): void => {
@@ -88,7 +91,7 @@ export class Peers {
     return end
   }
 
-  /** Tries all that are away once more, for somebody who wants every node to take part. */
+  /** Probes all unreachable nodes once more, for a caller that needs every node. */
   probeUnreachable(done: () => void): void {
     let missing = this.#unreachable.size
     if (missing === 0) return done()
@@ -104,7 +107,7 @@ export class Peers {
     const sentMs = this.#dependencies.runtime.clock.monotonicMs()
     this.#forward(to, request, (response) => {
       const peerResponse = this.#heard(to, response, sentMs)
-      // A cut can be over before it is noticed.
+      // A network partition can end before it is detected, so a missed write also triggers a repair.
       if (peerResponse.rows === undefined && request.action === 'write' && !this.isUnreachable(to))
         this.#returned()
       onResponse(peerResponse)
@@ -125,7 +128,7 @@ export class Peers {
     const isError = response.status === 'error'
     const problem = isError ? response.message : `the node answered with '${response.status}'`
     const isSilent = isError && (response.code === 'timeout' || response.code === 'unavailable')
-    // What was lost during a cut says nothing of a node that has answered since.
+    // A lost request says nothing about a node that has responded since it was sent.
     if (isSilent && (this.#heardAtMs.get(from) ?? Number.NEGATIVE_INFINITY) <= sentMs) {
       this.#unreachable.set(from, problem)
       this.#timer ??= this.#dependencies.runtime.timer(PROBE_INTERVAL_MS, () => this.#probeLater())

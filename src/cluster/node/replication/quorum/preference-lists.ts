@@ -8,22 +8,23 @@ import { staying } from '../../state-machine/leaving-members.ts'
 import { placementOf, Rings } from './rings.ts'
 
 interface PreferenceListsDependencies {
-  /** Who has copies: those that vote. A node that was added and never started is none of them. */
+  /** The nodes that hold replicas: the voters. That excludes a node that was added but never started. */
   readonly members: () => readonly NodeId[]
   readonly runtime: Pick<Runtime, 'soon'>
   readonly keyspaces: Pick<Keyspaces, 'all' | 'stableMembers' | 'leavingMembers'>
 }
 
 /**
- * Which nodes keep a key: as the ring of `dure/placement` says for the names '1', '2' … of the members. So all nodes agree as soon as they
- * know the same members. After a change of the members those whose copies were complete last count as well.
+ * The preference list of each key, from the ring of `dure/placement` over the members' names '1', '2' …. All nodes
+ * therefore agree once they know the same members. After a membership change, the last ring whose replicas were
+ * complete counts as well.
  */
 export class PreferenceLists {
   readonly #dependencies: PreferenceListsDependencies
   readonly #rings: Rings
   #names = ''
   #placement: Placement | undefined
-  /** Of earlier members, by their names, as long as their copies count. */
+  /** The rings of earlier memberships by name, for as long as their replicas count. */
   readonly #earlier = new Map<string, Placement>()
   #stableVersion: number | undefined
 
@@ -32,7 +33,10 @@ export class PreferenceLists {
     this.#rings = new Rings(dependencies.runtime)
   }
 
-  /** Whether the rings that count are computed. The other methods work without that, but hold the node up while they compute. */
+  /**
+   * Whether the relevant rings are computed. The other methods work without that, but block the node while they
+   * compute.
+   */
   get isReady(): boolean {
     return this.#missingRing() === undefined
   }
@@ -61,20 +65,20 @@ export class PreferenceLists {
     return most
   }
 
-  /** Of the members, as one text; '' while a node that joins does not know them yet. */
+  /** The ring's members as one string; '' while a joining node does not know them yet. */
   get names(): string {
     if (this.members.length === 0) return ''
     this.#current()
     return this.#names
   }
 
-  /** The members changed, and not all of them are known to have what they should. */
+  /** Whether the membership has changed and not all members are known to have their replicas. */
   get isMoving(): boolean {
     if (this.names === '') return true
     return this.#earlier.size > 0 || this.#dependencies.keyspaces.stableMembers?.names !== this.#names
   }
 
-  /** Who kept a key before the members changed, and may have what the others lack. */
+  /** The key's owners before the membership change, which may have writes that the new ones lack. */
   before(key: Uint8Array, copies: number): NodeId[] {
     this.#current()
     return [...this.#earlier.values()].flatMap((placement) => this.#in(placement, key, copies))
@@ -84,18 +88,20 @@ export class PreferenceLists {
     return this.#dependencies.members()
   }
 
-  /** The members on the current ring. A leaving member is not, although it holds copies until it has handed them over. */
+  /**
+   * The members on the current ring. A leaving member is not, although it holds replicas until it has handed them over.
+   */
   get staying(): readonly NodeId[] {
     return staying(this.members, this.#dependencies.keyspaces.leavingMembers)
   }
 
-  /** Whether a leaving member is on no ring that counts. From then on it accepts no copies. */
+  /** Whether a leaving member is on none of the rings that count. From then on it accepts no replicas. */
   isRetired(node: NodeId): boolean {
     const { leaving } = this.#dependencies.keyspaces.leavingMembers
     return leaving.includes(node) && !this.staying.includes(node) && !this.isMoving
   }
 
-  /** Fewer than `copies` only where there are fewer members. */
+  /** The key's preference list. It is shorter than `copies` only if there are fewer members. */
   of(key: Uint8Array, copies: number): NodeId[] {
     return this.#in(this.#current(), key, copies)
   }
@@ -107,7 +113,7 @@ export class PreferenceLists {
       .map((node) => nodeId(Number(node)))
   }
 
-  /** Whether some keys have fewer than `needed` of their copies outside these nodes. */
+  /** Whether some key has fewer than `needed` replicas outside the nodes in `away`. */
   lacks(away: readonly NodeId[], copies: number, needed: number): boolean {
     return [this.#current(), ...this.#earlier.values()].some((placement) => {
       const kept = Math.min(copies, placement.nodes.length)
@@ -121,17 +127,20 @@ export class PreferenceLists {
     })
   }
 
-  /** For each slot, whether all of these nodes keep it. */
+  /** For each slot, whether all of these nodes own it. */
   slotsOwnedBy(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
     return slotsOwnedIn([this.#current()], nodes, copies)
   }
 
-  /** For each slot, whether reads and writes count all of these nodes. While copies move that includes those that kept it before. */
+  /**
+   * For each slot, whether reads and writes count all of these nodes. While replicas move, that includes its previous
+   * owners.
+   */
   countedFor(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
     return slotsOwnedIn([this.#current(), ...this.#earlier.values()], nodes, copies)
   }
 
-  /** The part of all copies that one more node would take over. */
+  /** The fraction of all replicas that an additional node would take over. */
   movedByOneMore(copies: number, done: (part: number) => void): void {
     const before = this.#current()
     const names = before.nodes.map(({ name }) => name)

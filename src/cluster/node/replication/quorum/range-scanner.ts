@@ -23,9 +23,10 @@ interface RangeScannerDependencies {
 type RangeRequest = Extract<Request, { kind: 'range' }>
 
 /**
- * Reads a range from all nodes at once, because each has a part of the keys.
+ * Reads a range from all nodes in parallel, because each holds some of the keys.
  *
- * When so many nodes are away that some keys may be kept by them alone, the range is refused. Who asks for `eventual` gets what is there.
+ * If so many nodes are unreachable that some keys may exist only on them, the read is rejected. With `eventual`, it
+ * returns what the other nodes have.
  */
 export class RangeScanner {
   readonly #dependencies: RangeScannerDependencies
@@ -37,7 +38,7 @@ export class RangeScanner {
   run(request: RangeRequest, settings: KeyspaceSettings, reply: (response: Response) => void): void {
     const { self, replicaTable, peers, preferenceLists } = this.#dependencies
     const { from, to, reverse: isReverse = false, limit } = request
-    // One more tells whether there is a next page.
+    // One extra row shows whether there is a next page.
     const page = { from, to, isReverse, limit: limit + 1 }
     const pages: ReplicaPage[] = []
     const away: NodeId[] = []
@@ -66,11 +67,11 @@ export class RangeScanner {
 const incomplete = (away: readonly NodeId[]): Response =>
   errorResponse(
     'unavailable',
-    `some keys of the range may be kept by nodes alone that do not answer (${away.toSorted((a, b) => a - b).join(', ')}): ask with consistency eventual for what the others have`,
+    `some keys of the range may exist only on nodes that do not answer (${away.toSorted((a, b) => a - b).join(', ')}): read with consistency eventual to get what the others have`,
     { retryable: true, retryAfterMs: 100 },
   )
 
-/** The newest copies, as far as every node has told. */
+/** The newest value of each key, up to the point that all nodes' pages cover. */
 function mergePages(
   pages: readonly ReplicaPage[],
   isReverse: boolean,
@@ -96,7 +97,7 @@ function mergePages(
   }
   const found = [...newest.values()].sort((left, right) => inOrder(left.key, right.key))
   const rows = found.flatMap(({ key, copy }): StoredRow[] =>
-    // Of several siblings one: who gets the key sees them all.
+    // Only the first sibling is listed. A `get` of the key returns all of them.
     visibleValues(copy)
       .slice(0, 1)
       .map((value) => ({ key, value, version: copy!.stamp as StoredRow['version'] })),

@@ -8,9 +8,9 @@ import type { PreferenceLists } from './preference-lists.ts'
 import { headRow } from './replica-codec.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** After a start, and after a node is back: what was missed is mostly little. */
+/** The delay of a repair after a start, or after a node returns. Usually little was missed. */
 const SOON_MS = 500
-/** Of what is held for others, at a time. */
+/** Maximum slots per step of a hinted handoff. */
 const HANDED_SLOTS_MAX = 64
 
 interface RepairSchedulerDependencies {
@@ -22,28 +22,28 @@ interface RepairSchedulerDependencies {
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly antiEntropy: AntiEntropy
-  /** Copies were dropped here. */
+  /** Called when this node has dropped replicas. */
   readonly forgot: () => void
-  /** All nodes have answered, and have the same. */
+  /** Called when all nodes have responded and agree. */
   readonly compared: () => void
 }
 
 export interface Repair {
   readonly differences: Differences
-  /** Nodes that did not answer to the end. */
+  /** Nodes that stopped responding. */
   readonly away: readonly NodeId[]
 }
 
 /**
- * What makes copies equal that are not: this node compares its own with those of the others, and hands over what it holds in place of
- * nodes that were away. Nothing is remembered about who missed what.
+ * Schedules repair. This node runs anti-entropy with the others, and hands off the rows that it holds for nodes that
+ * were unreachable. It keeps no record of which node missed what.
  */
 export class RepairScheduler {
   readonly #dependencies: RepairSchedulerDependencies
   #timer: Timer | undefined
   #isRunning = false
   #isSoon = false
-  /** What was repaired without being asked, until somebody asks. */
+  /** The differences repaired in the background since the last report. */
   readonly #unreported = new Map<string, Differences>()
   /** Differences so far, by keyspace. */
   readonly #repaired = new Map<string, number>()
@@ -54,7 +54,7 @@ export class RepairScheduler {
     this.soon()
   }
 
-  /** Something may have been missed. Further calls do not put the comparison off. */
+  /** Schedules a repair because a write may have been missed. Further calls do not postpone it. */
   soon(): void {
     if (this.#isSoon) return
     this.#isSoon = true
@@ -71,7 +71,7 @@ export class RepairScheduler {
     this.#timer?.cancel()
   }
 
-  /** As `run`, with what this node has repaired by itself since it was asked last. */
+  /** Like `run`, and includes the background repairs since the last report. */
   runAndReport(keyspace: ComparedKeyspace, done: (repair: Repair) => void): void {
     const run = (): void =>
       this.run(keyspace, ({ differences, away }) => {
@@ -83,7 +83,7 @@ export class RepairScheduler {
     this.#dependencies.peers.probeUnreachable(run)
   }
 
-  /** Compares a keyspace with every other node, one after the other. */
+  /** Runs anti-entropy for a keyspace with every other node in sequence. */
   run(keyspace: ComparedKeyspace, done: (repair: Repair) => void): void {
     const { self, preferenceLists, antiEntropy } = this.#dependencies
     const others = preferenceLists.members.filter((node) => node !== self)
@@ -116,7 +116,7 @@ export class RepairScheduler {
     if (this.#isClosed) return
     this.#timer = this.#dependencies.runtime.timer(delayMs, () => {
       this.#isSoon = false
-      // What was missed since it began is for the next one.
+      // Writes missed since the current repair started need another one.
       this.#runIn(this.#isRunning ? SOON_MS : this.#dependencies.intervalMs)
       if (this.#isRunning) return
       this.runAll((isComplete) => {
@@ -125,7 +125,7 @@ export class RepairScheduler {
     })
   }
 
-  /** All keyspaces; `isComplete` when every node has answered. */
+  /** Repairs all keyspaces. `isComplete` is true if every node responded. */
   runAll(done: (isComplete: boolean) => void): void {
     const keyspaces = [...this.#dependencies.keyspaces.all].map(([name, { copies }]) => ({ name, copies }))
     this.#isRunning = true
@@ -147,7 +147,10 @@ export class RepairScheduler {
     next()
   }
 
-  /** Gives the nodes that keep a key what this node holds only because they did not answer. `done` hears who does not answer now. */
+  /**
+   * Hinted handoff: sends the rows that this node holds as a substitute to their home nodes. `done` receives the nodes
+   * that do not respond.
+   */
   #handOver({ name, copies: count }: ComparedKeyspace, done: (silent: ReadonlySet<NodeId>) => void): void {
     const { self, replicaTable, preferenceLists } = this.#dependencies
     const sums = replicaTable.sumsOf(name)
@@ -176,13 +179,13 @@ export class RepairScheduler {
     done: () => void,
   ): void {
     const { replicaTable, preferenceLists, antiEntropy } = this.#dependencies
-    // What comes meanwhile is not forgotten.
+    // Only these versions are dropped later, so writes that arrive meanwhile are kept.
     const held = slots.flatMap((slot) => [...replicaTable.inSlot(name, slot)].map(headRow))
     let isTaken = true
     const give = (index: number): void => {
       const renewer = owners[index]
       if (renewer === undefined) {
-        // While copies move, nodes that have not heard of the new members look for them here.
+        // While replicas move, nodes that do not know the new membership still look for the rows here.
         if (!isTaken || preferenceLists.isMoving) return done()
         this.#dependencies.forgot()
         return replicaTable.drop(held, done)
@@ -201,6 +204,6 @@ export class RepairScheduler {
 
 interface Owner {
   readonly node: NodeId
-  /** Whether it keeps a slot. */
+  /** Whether the node owns a slot. */
   readonly keeps: (slot: number) => boolean
 }

@@ -5,20 +5,20 @@ import { type Version, versionFromNumber } from '../../../../ports/key-value/ver
 import type { MergingType } from '../../../../protocols/quorum/merging.ts'
 import type { ReplicaValue, ReplicaValueHeader } from '../../../../protocols/quorum/replica-value.ts'
 
-/** What the first byte of a copy says; never given another meaning. */
+/** The stored codes in a replica's first byte. They must never change. */
 const kinds = { deleted: 0, value: 1, counter: 2, set: 3, siblings: 4 } as const
 const KIND_MAX = kinds.siblings
 const merging: readonly (MergingType | undefined)[] = [undefined, undefined, 'counter', 'set', 'siblings']
 
 const HEAD_BYTES = 3
-/** With the checksum of a state that merges. */
+/** The header size including the checksum of a CRDT state. */
 const MERGING_HEAD_BYTES = 7
 
 const headBytesOf = (kind: number): number => (merging[kind] === undefined ? HEAD_BYTES : MERGING_HEAD_BYTES)
 
 /**
- * A copy as it travels and as it is stored: the stamp is the version of its row. The value begins with what it is (one byte), who
- * wrote it (two bytes), and the checksum of a state that merges (four bytes).
+ * Encodes a replica for the wire and for storage. The timestamp is the row's version. The value starts with the kind
+ * (one byte), the writer (two bytes) and, for a CRDT, the checksum of its state (four bytes).
  */
 export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }: ReplicaValue): StoredRow {
   const kind = kinds[type ?? (value === undefined ? 'deleted' : 'value')]
@@ -31,7 +31,7 @@ export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }:
   return { key, value: bytes, version: versionFromNumber(stamp) }
 }
 
-/** Undefined for a row without a value: the node has no copy. Throws `corrupt`. */
+/** Undefined for an empty row, which means that the node does not have the key. Throws `corrupt`. */
 export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): ReplicaValue | undefined {
   const { value } = row
   if (value.length === 0) return undefined
@@ -47,14 +47,14 @@ export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): ReplicaValue 
   }
 }
 
-/** What a node answers that has no copy of a key. */
+/** The row that a node returns for a key it does not have. */
 export const absentReplicaRow = (key: Uint8Array): StoredRow => ({
   key,
   value: new Uint8Array(0),
   version: 0 as Version,
 })
 
-/** Says which write a copy is of, without its value. */
+/** A replica's header, which identifies its write, without its value. */
 export const headRow = ({ key, value, version }: StoredRow): StoredRow => ({
   key,
   value: value.subarray(0, headBytesOf(value[0]!)),

@@ -1,6 +1,6 @@
 import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 
-/** A request to another node; what it does not need is left empty. */
+/** A request to another node. Unused fields are left empty. */
 export const replicaRequest = (
   action: ReplicaRequest['action'],
   rows: ReplicaRequest['rows'],

@@ -28,17 +28,17 @@ interface ReplicaTableDependencies {
 }
 
 const ONLY_TERM = term(1)
-/** What an entry of the log begins with; never given another meaning. */
+/** The stored codes in a log entry's first byte. They must never change. */
 const MERGE = 1
 const DROP = 2
 const SLAB_BYTES = 1_024
 const REFERENCE_FROM_BYTES = 4_096
 
 /**
- * The copies that this node has of keyspaces without a leader.
+ * This node's replicas of leaderless keyspaces.
  *
- * What is written goes to the log of the node first, which is synced, and then into the table. So a read never shows what a crash could
- * take back. Copies merge: entries that are applied again after a start change nothing.
+ * A write goes to the node's log first, and into the table after the sync. So a read never returns what a crash could
+ * undo. Replicas merge idempotently, so replaying entries after a restart changes nothing.
  */
 export class ReplicaTable {
   readonly #dependencies: ReplicaTableDependencies
@@ -71,25 +71,25 @@ export class ReplicaTable {
     return row && copyOf(storedRow({ key, value: row }))
   }
 
-  /** With what is written and not on the disk yet: the next change of a value that merges has to know of the last one. */
+  /** Includes writes that are not durable yet, because each CRDT change must build on the previous one. */
   latest(key: Uint8Array): ReplicaValue | undefined {
     return mergeReplicaValues(this.get(key), this.#inFlight.get(nameOf(key))?.copy)
   }
 
-  /** Copies in the order of their keys, deleted ones included. */
+  /** The replicas in key order, including tombstones. */
   *scan(from: Uint8Array, to: Uint8Array | undefined, isReverse = false): Iterable<StoredRow> {
     const end = to === undefined ? userSpaceEnd : userRowKey(to)
     for (const row of this.#table.scan(userRowKey(from), end, isReverse)) yield storedRow(row)
   }
 
-  /** Of a keyspace: what this node has of it. */
+  /** The checksums of this node's data in a keyspace. */
   sumsOf(keyspace: string): SlotChecksums {
     const sums = this.#sums.get(keyspace) ?? new SlotChecksums()
     this.#sums.set(keyspace, sums)
     return sums
   }
 
-  /** Whether this node has no copy of a keyspace, not even of a deleted key, and no write is on its way to the disk. */
+  /** Whether this node has no row of a keyspace, not even a tombstone, and no write is in flight to the disk. */
   isEmpty(keyspace: string): boolean {
     if (this.#table.position.index < this.#lastIndex) return false
     const from = utf8(`${keyspace}\0`)
@@ -97,7 +97,7 @@ export class ReplicaTable {
     return true
   }
 
-  /** Copies of deleted keys with a lower stamp, the oldest first, behind `after`. */
+  /** The tombstones with a lower timestamp, oldest first, starting after `after`. */
   deletedBefore(stamp: number, after: StoredRow | undefined, limit: number): StoredRow[] {
     const from =
       after === undefined ? Uint8Array.of(space.deleted) : afterKey(deletedKey(after.version, after.key))
@@ -111,7 +111,7 @@ export class ReplicaTable {
     return found
   }
 
-  /** The copies of a keyspace that lie in one slot of the ring. */
+  /** The replicas of a keyspace in one slot of the ring. */
   *inSlot(keyspace: string, slot: number): Iterable<StoredRow> {
     const from = slotKey(slot, utf8(`${keyspace}\0`))
     for (const { key } of this.#table.scan(from, prefixEnd(from))) {
@@ -120,7 +120,7 @@ export class ReplicaTable {
     }
   }
 
-  /** Merges copies into those that are here; `done` once that is on the disk. */
+  /** Merges rows into the local replicas, and calls `done` once that is durable. */
   write(rows: readonly StoredRow[], done: () => void): void {
     for (const row of rows) {
       const copy = copyOf(row)
@@ -144,7 +144,7 @@ export class ReplicaTable {
     else inFlight.writes--
   }
 
-  /** Forgets copies, unless there are newer ones by now. */
+  /** Drops replicas, unless they have been superseded by newer writes. */
   drop(rows: readonly StoredRow[], done: () => void): void {
     this.#append(DROP, rows.map(headRow), done)
   }
@@ -179,7 +179,7 @@ export class ReplicaTable {
       }
       done()
     }
-    // The sums are of the very moment that the flush takes.
+    // The checksums must match exactly the state that the flush captures.
     this.#table.flush(flushed, () => {
       const changes = [...this.#sums].map(([keyspace, sums]) => sumsRow(keyspace, sums))
       this.#table.commit(changes, this.#table.position)
@@ -272,13 +272,13 @@ const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 const sizeOf = (key: Uint8Array, copy: ReplicaValue | undefined): number =>
   copy === undefined ? 0 : key.length + (copy.value?.length ?? 0)
 
-/** Rows of the table beside the copies themselves. */
+/** The table's auxiliary rows, besides the replicas themselves. */
 const space = {
-  /** By keyspace: its sums. */
+  /** By keyspace: its checksums. */
   sums: 0x01,
-  /** By slot and key: which keys lie in a slot of the ring. */
+  /** By slot and key: the keys in each slot of the ring. */
   slot: 0x02,
-  /** By stamp and key: which keys are deleted. */
+  /** By timestamp and key: the tombstones. */
   deleted: 0x03,
 } as const
 const SLOT_BYTES = 3
@@ -299,7 +299,7 @@ function deletedKey(stamp: number, key: Uint8Array): Uint8Array {
 
 const afterKey = (key: Uint8Array): Uint8Array => concatBytes([key, Uint8Array.of(0)])
 
-/** Where a key lies: the slot is that of its last part on the ring. */
+/** A key's keyspace and ring slot. The slot is computed from the part after the keyspace name. */
 function locationOf(key: Uint8Array): { readonly keyspace: string; readonly slot: number } {
   const end = key.indexOf(0)
   return { keyspace: text(key.subarray(0, Math.max(end, 0))), slot: slotOf(text(key.subarray(end + 1))) }

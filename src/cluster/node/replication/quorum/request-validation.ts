@@ -15,12 +15,15 @@ export interface LeaderlessWrite {
   /** Undefined to delete. */
   readonly value: Uint8Array | undefined
   readonly settings: KeyspaceSettings
-  /** Copies that this write waits for; 0 for as many as the keyspace says. */
+  /** The number of replicas that this write waits for; 0 for the keyspace's setting. */
   readonly acknowledge: number
   readonly requirements: WriteRequirements | undefined
 }
 
-/** What an encoded command writes into a keyspace without a leader; undefined where it touches none. Refuses what cannot be promised there. */
+/**
+ * The write that an encoded command makes to a leaderless keyspace; undefined if it touches none. Throws for anything
+ * that such a keyspace cannot guarantee.
+ */
 export function writeOf(
   { command: bytes, acknowledge = 0, requirements }: Extract<Request, { kind: 'command' }>,
   keyspaces: Keyspaces,
@@ -47,7 +50,7 @@ export function refuseRead(
 ): void {
   const read = requirements?.read || settings.read
   refuseCount('read', read, settings)
-  // Substitutes may have acknowledged a write, and then no count of homes is sure to find it.
+  // With a sloppy quorum, substitutes may have acknowledged a write, so no number of home nodes is sure to find it.
   const canBeCausal = !usesSloppyQuorum(settings) && isCausal({ ...settings, read })
   if (consistency !== 'strong' && (canBeCausal || !requirements?.isCausal)) return
   const offered = `its reads can be ${canBeCausal ? 'causal, ' : ''}read-your-writes or eventual`

@@ -15,42 +15,46 @@ import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
 const RETRY_INTERVAL_MS = 500
-/** A write that began before its node knew the members has ended after this, or was not acknowledged. */
+/** After this time, a write that started before its node knew the new members has finished, or was not acknowledged. */
 const IN_FLIGHT_MS = 2_100
 const RECORD_MS = 2_000
 
 interface RingTransitionDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  /** All that may be asked for a key, those that only listen among them. */
+  /** All nodes that may be asked for a key, including learners. */
   readonly allMembers: () => readonly NodeId[]
   readonly keyspaces: Keyspaces
   readonly replicaTable: ReplicaTable
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly repairs: RepairScheduler
-  /** Of the strong store. */
+  /** Sends a request to the strong store. */
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
 }
 
-/** What a node says of where it stands after a change of the members. */
+/** A node's progress after a membership change. */
 export interface TransitionStatus {
-  /** The members that it knows. */
+  /** The ring members that it knows. */
   readonly members: string
-  /** It has compared its copies with those of all others since all knew these members. */
+  /** It has run anti-entropy with all other nodes since they all learned of these members. */
   readonly isSettled: boolean
-  /** It is leaving, holds no copies and accepts none. Missing in the response of a version that cannot hand over its data. */
+  /**
+   * It is leaving, holds no replicas and accepts none. Missing in the response of a version that cannot hand over its
+   * data.
+   */
   readonly isEmpty?: boolean
 }
 
 /**
- * After members came or went, the nodes that kept a key before and those that keep it now both count, until all members have said that they
- * have what they should, and the strong store knows that. So no read misses what was acknowledged on the way, whoever starts again.
+ * After a membership change, a key's old and new owners both count, until all members report that they have their
+ * replicas and the strong store records that. So no read misses a write acknowledged during the transition, even if
+ * nodes restart.
  */
 export class RingTransition {
   readonly #dependencies: RingTransitionDependencies
   #members = ''
-  /** Since when all nodes know the members. */
+  /** Since when all nodes have known the current members. */
   #knownSinceMs: number | undefined
   #isSettled = false
   #timer: Timer | undefined
@@ -62,7 +66,7 @@ export class RingTransition {
     this.soon()
   }
 
-  /** The members or the keyspaces changed, or this node has just started. */
+  /** Schedules a poll, after a start or a change of the members or keyspaces. */
   soon(): void {
     if (this.#isClosed || this.#isBusy || this.#timer !== undefined) return
     this.#timer = this.#dependencies.runtime.timer(RETRY_INTERVAL_MS, () => {
@@ -91,7 +95,7 @@ export class RingTransition {
     return { ...absentReplicaRow(new Uint8Array(0)), value: utf8(JSON.stringify(transitionStatus)) }
   }
 
-  /** What was true of other members begins anew. */
+  /** The current ring members. Resets the progress if they have changed. */
   #present(): string {
     const { names } = this.#dependencies.preferenceLists
     if (names !== this.#members) {
@@ -104,7 +108,7 @@ export class RingTransition {
 
   #poll(): void {
     const { self, allMembers, keyspaces, preferenceLists, peers } = this.#dependencies
-    // Most clusters have none: then there is no ring to make.
+    // Most clusters have no leaderless keyspace, and need no ring.
     if (keyspaces.all.size === 0) return
     const members = this.#present()
     if (members === '') return this.soon()
@@ -132,7 +136,7 @@ export class RingTransition {
     }
   }
 
-  /** Everybody sends new writes to the new nodes by now: what came before is fetched. */
+  /** By now all nodes send new writes to the new owners, so anti-entropy can fetch the earlier ones. */
   #synchronize(members: string): void {
     this.#isBusy = true
     this.#dependencies.repairs.runAll((isComplete) => {
@@ -142,7 +146,10 @@ export class RingTransition {
     })
   }
 
-  /** From then on earlier members do not count, for any node. Unless somebody else has said something newer meanwhile. */
+  /**
+   * Records the new members, after which the earlier ones no longer count on any node. Fails if another node has
+   * recorded something newer meanwhile.
+   */
   #record(members: string): void {
     this.#isBusy = true
     const version = this.#dependencies.keyspaces.stableMembers?.version ?? absent

@@ -4,12 +4,12 @@ import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Runtime } from '../../../../runtime/runtime.ts'
 
 /**
- * Computes rings in small steps, one in each turn of the event loop. Computed at once, a ring would delay the heartbeats and requests of
- * all other keyspaces. A ring is named by its members, as in '1,2,3'.
+ * Computes rings in small steps, one per event-loop iteration. Computed at once, a ring would delay the heartbeats and
+ * requests of all other keyspaces. A ring is named by its members, as in '1,2,3'.
  */
 export class Rings {
   readonly #runtime: Pick<Runtime, 'soon'>
-  /** For how many copies each ring is computed. */
+  /** The number of replicas for which each ring is computed. */
   readonly #computed = new Map<string, number>()
   readonly #waiting = new Map<string, (() => void)[]>()
   #isClosed = false
@@ -30,7 +30,8 @@ export class Rings {
     if (waiting.push(again) > 1) return
     const placement = placementOf(names)
     const kept = Math.min(copies, placement.nodes.length)
-    // All steps are taken even if another node of this process did the work: a simulated run depends on its seed alone.
+    // All steps are taken even if another node of this process has done the work, so that a simulated run depends only
+    // on its seed.
     let stepsLeft = kept * STEPS_PER_REPLICA
     const step = (): void => {
       if (this.#isClosed) return
@@ -48,7 +49,7 @@ export class Rings {
   }
 }
 
-/** Members that come and go lead back to the same rings, and simulated nodes share them. */
+/** The size of the ring cache. Membership changes often return to the same rings, and simulated nodes share them. */
 const RINGS_MAX = 32
 const rings = new Map<string, Placement>()
 

@@ -12,7 +12,7 @@ import { absentReplicaRow, copyOf, replicaRow } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** After this others are asked as well. */
+/** After this time, a round is hedged to further nodes. */
 const SLOW_MS = 50
 
 export type RoundEnd = Extract<RoundEffect, { type: 'done' | 'failed' }>
@@ -21,7 +21,7 @@ interface Running {
   readonly key: Uint8Array
   readonly round: { step(event: RoundEvent): RoundEffect[] }
   readonly slowAtMs: number
-  /** Undefined once it was called. */
+  /** Cleared once it has been called. */
   ended: ((end: RoundEnd) => void) | undefined
 }
 
@@ -32,10 +32,10 @@ interface RoundsDependencies {
   readonly peers: Peers
 }
 
-/** Carries out what the rounds of `protocols/quorum` ask for: on the copies of this node, and on those of others. */
+/** Performs the effects of the rounds in `protocols/quorum`, on this node's replicas and on those of other nodes. */
 export class Rounds {
   readonly #dependencies: RoundsDependencies
-  /** In the order in which they become slow. */
+  /** Ordered by the time at which they become slow. */
   readonly #running = new Queue<Running>()
   #isWaiting = false
 

@@ -7,11 +7,11 @@ const PAGE_BYTES_MAX = 512 << 10
 
 export interface ReplicaPage {
   readonly rows: StoredRow[]
-  /** Where the next page begins, backwards where it ends; undefined when this was the last one. */
+  /** Where the next page starts, or for a reverse scan where it ends. Undefined after the last page. */
   readonly next: Uint8Array | undefined
 }
 
-/** Copies of this node in order, deleted ones included. */
+/** One page of this node's replicas in key order, including tombstones. */
 export function scanReplica(
   replicaTable: ReplicaTable,
   { from, to, isReverse, limit }: Pick<ReplicaRequest, 'from' | 'to' | 'isReverse' | 'limit'>,

@@ -11,7 +11,7 @@ import { absentReplicaRow, copyOf, headOf, headRow } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** Of one message. */
+/** Maximum keys per message. */
 const KEYS_MAX = 256
 
 interface TombstoneCollectorDependencies {
@@ -22,19 +22,20 @@ interface TombstoneCollectorDependencies {
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly clock: ClusterClock
-  /** Longer than any message may be on its way. */
+  /** Must exceed the longest message delay. */
   readonly forgetAfterMs: number
 }
 
-/** What is known of deleted keys by the nodes that were asked. */
+/** What one queried node holds for the deleted keys. */
 interface PeerState {
   readonly node: NodeId
   readonly rows: readonly StoredRow[]
 }
 
 /**
- * Forgets that keys were deleted. A node that has an older value would bring it back, so every node is asked first: all that keep the key know that it is
- * deleted, and no other one has it. A node that does not answer keeps all others from forgetting.
+ * Removes old tombstones. A node with an older value would resurrect the key, so every node is queried first: all home
+ * nodes must have the tombstone, and no other node may have an older value. An unresponsive node blocks the removal
+ * everywhere.
  */
 export class TombstoneCollector {
   readonly #dependencies: TombstoneCollectorDependencies
@@ -71,7 +72,7 @@ export class TombstoneCollector {
         this.#isBusy = false
         return
       }
-      // Clients have half of the time.
+      // Pause for as long as the batch took, which leaves half of the time to clients.
       runtime.timer(runtime.clock.monotonicMs() - beganMs, () => this.#next(last))
     })
   }
@@ -105,7 +106,7 @@ export class TombstoneCollector {
     )
   }
 
-  /** Whether all know that a key is deleted that have to; who does not is noted in `missing`. */
+  /** Whether every node that needs the tombstone has it. Adds the row to `missing` for each node that does not. */
   #isKnown(
     row: StoredRow,
     place: number,
@@ -116,7 +117,7 @@ export class TombstoneCollector {
     const settings = keyspaces.of(row.key)
     if (settings === undefined) return false
     const owners = preferenceLists.of(row.key, settings.copies)
-    // What a node has that does not keep the key it hands over.
+    // A node that is not a home of the key hands off its tombstone instead of collecting it.
     let isKnown = owners.includes(self)
     for (const { node, rows } of responses) {
       const copy = copyOf(rows[place]!)
@@ -127,7 +128,7 @@ export class TombstoneCollector {
     return isKnown
   }
 
-  /** Undefined when one of them does not answer. */
+  /** Calls back with undefined if any node does not respond. */
   #requestAll(
     nodes: readonly NodeId[],
     request: (node: NodeId) => ReturnType<typeof replicaRequest>,

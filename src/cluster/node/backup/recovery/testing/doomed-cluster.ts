@@ -57,7 +57,7 @@ export function doomedCluster(nodeCount: number, seed = 1) {
     let report: DirectoryReport | undefined
     node.process.start((runtime) => {
       const tables = new MemoryTableStore({ runtime, durable: node.tables, faults: tableFaults })
-      // A simulated node knows no other id for its cluster.
+      // A simulated node always uses this cluster ID.
       run(
         { runtime, openTables: (done) => done(undefined, tables), newClusterId: 'simulated' },
         (error, found) => {
