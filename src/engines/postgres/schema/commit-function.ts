@@ -20,6 +20,7 @@ as $function$
 declare
   at_commit bigint;
   first_commit bigint;
+  recorded_batch bigint;
   place int;
   request jsonb;
   parts jsonb;
@@ -43,14 +44,14 @@ declare
   now_at timestamptz;
   previous ${schema}.answer;
 begin
-  select results into result from ${schema}.client where id = client_id and batch = batch_number;
-  if found then
+  select batch, results into recorded_batch, result from ${schema}.client where id = client_id and batch >= batch_number;
+  if recorded_batch = batch_number then
     -- The first attempt may have ended before a synchronous replica had it. Only a transaction that writes waits for replicas.
     update ${schema}.client set at = clock_timestamp() where id = client_id;
     return result;
   end if;
   -- A delayed duplicate of an older batch. No caller waits for it.
-  if jsonb_array_length(requests) > 0 and exists (select from ${schema}.client where id = client_id and batch > batch_number) then
+  if recorded_batch > batch_number and jsonb_array_length(requests) > 0 then
     return null;
   end if;
   if current_setting('transaction_isolation') <> 'read committed' then

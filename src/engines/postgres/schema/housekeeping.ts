@@ -50,20 +50,20 @@ export const cleanUpSql = (schema: string): string => {
 /**
  * Notifies the listeners that registered a range with a change after `first_commit`. It sends nothing if there are none,
  * because any NOTIFY wakes every listening session of the database, whatever its channel. The prefixes of a key are
- * those of `prefixOf` in registrations.ts.
+ * those of `prefixOf` in registrations.ts. Keys are grouped by the longest of them. PostgreSQL drops duplicate notifications.
  */
 export const notifySql = (schema: string): string => `
     perform pg_notify(interested.channel, interested.id::text) from (
-      select prefix, array_agg(key) as keys from (
-        select key, position(${ZERO} in key) as first_end from ${schema}.change where commit > first_commit
-      ) as changed, unnest(array[
-        ''::bytea,
-        substring(key for first_end),
-        substring(key for first_end + position(${ZERO} in substring(key from first_end + 1)))
-      ]) as prefix group by prefix
+      select array_agg(key) as keys,
+        substring(key for position(${ZERO} in key) + position(${ZERO} in substring(key from position(${ZERO} in key) + 1))) as longest
+      -- The array hides the table's size from the planner, which would allocate groups for a third of it.
+      from (select unnest(array(select key from ${schema}.change where commit > first_commit)) as key) as changed
+      group by longest
     ) as grouped, lateral (
-      select channel, id from ${schema}.watcher where watcher.prefix = grouped.prefix and due > now_at and exists (
-        select from unnest(grouped.keys) as key where key >= from_key and (to_key is null or key < to_key)
+      select channel, id from ${schema}.watcher
+      where prefix = any(array[''::bytea, substring(longest for position(${ZERO} in longest)), longest]) and due > now_at and exists (
+        -- In a select list, unnest stops at the first match.
+        select from (select unnest(grouped.keys) as key) as changed where key >= from_key and (to_key is null or key < to_key)
       ) offset 0
     ) as interested;`
 
