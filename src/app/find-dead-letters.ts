@@ -7,16 +7,37 @@ import { Dure } from './dure.ts'
 /** A dead-lettered job or event. An event also has its topic, and the key by which operators recognize it. */
 export type AnyDeadLetter = DeadLetter & { readonly topic?: string; readonly key?: string }
 
-/** Yields the dead letters of the queue with this name, then those of the consumer group with this name in every topic. */
+/**
+ * Yields the dead letters of the queue with this name, then those of the consumer group with this name in every topic.
+ * With `after`, it continues after the one with that id.
+ */
 export async function* findDeadLetters(
   store: KeyValueStore,
   name: string,
+  { timeoutMs, after }: { readonly timeoutMs: number; readonly after?: string | undefined },
+): AsyncIterable<AnyDeadLetter> {
+  if (after !== undefined) {
+    // The dead letters of a consumer group are not sorted by id, so the id has to be searched.
+    let isFound = false
+    for await (const letter of findDeadEvents(store, name, { timeoutMs })) {
+      if (isFound) yield letter
+      else isFound = letter.id === after
+    }
+    if (isFound) return
+  }
+  yield* new Dure(store).queue(name).deadLetters({ timeoutMs, after })
+  yield* findDeadEvents(store, name, { timeoutMs })
+}
+
+/** Yields the dead letters of the consumer group with this name in every topic. */
+export async function* findDeadEvents(
+  store: KeyValueStore,
+  group: string,
   options: { readonly timeoutMs: number },
 ): AsyncIterable<AnyDeadLetter> {
   const dure = new Dure(store)
-  yield* dure.queue(name).deadLetters(options)
   for (const topic of await topicNames(store, options)) {
-    for await (const letter of dure.topic(topic).deadLetters(name)) yield fromEvent(topic, letter)
+    for await (const letter of dure.topic(topic).deadLetters(group)) yield fromEvent(topic, letter)
   }
 }
 

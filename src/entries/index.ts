@@ -61,7 +61,7 @@ export type { EventSource, ProjectionSource } from '../blocks/projection/run-pro
 export { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
 export type { Create } from '../blocks/projection/sql-target.ts'
 export type { View } from '../blocks/projection/store-target.ts'
-export type { DeadLetter } from '../blocks/queue/dead-letters.ts'
+export type { DeadLetter, DeadLetterOptions } from '../blocks/queue/dead-letters.ts'
 export type { JobCounts } from '../blocks/queue/job-counts.ts'
 export type { Job, WorkOptions } from '../blocks/queue/job-handler.ts'
 export type { KeyOptions, PerKey } from '../blocks/queue/keys/key-limits.ts'

@@ -1,11 +1,23 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { compareBytes, concatBytes, text, utf8 } from '../../foundation/bytes.ts'
+import type { Names } from '../../foundation/check-names.ts'
+import { described } from '../../foundation/described.ts'
 import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
-import type { CallOptions, Operation, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  Comparison,
+  Operation,
+  RangeOptions,
+  StoredRow,
+} from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { checkOptionNames } from '../core/check-option-names.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
+import { countThatFits } from './commit-size.ts'
 import { nextMoment } from './job-id.ts'
-import { enqueue, putLocator } from './job-moves.ts'
+import { enqueue, putLocator, withoutRepeats } from './job-moves.ts'
 import { completionOperations, failureOf, type Outcomes } from './job-outcome.ts'
 import {
   DATA_BYTES_MAX,
@@ -20,8 +32,24 @@ import {
 export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
   /** When the job was enqueued, in milliseconds since 1970. */
   readonly addedAtMs: number
+  /** The job's key, if it has one. */
   readonly key?: string
 }
+
+/** Selects a page of dead letters, which are sorted by id. */
+export interface DeadLetterOptions extends CallOptions {
+  /** Starts after this id, which need not be a dead letter any more. */
+  readonly after?: string | undefined
+  /** Maximum number of dead letters (default: all). */
+  readonly limit?: number | undefined
+}
+
+const listNames: Names<DeadLetterOptions> = { after: true, limit: true, ...callNames }
+/** A page ends at whichever of these it reaches first. */
+const PAGE_ROWS = 256
+const PAGE_BYTES = 4_000_000
+
+type Action = 'replay' | 'discard'
 
 interface DeadLetterMetadata extends JobMetadata {
   readonly failedAt: number
@@ -66,19 +94,98 @@ export function deadLetterOfMalformed(outcomes: Outcomes, row: StoredRow, error:
   ]
 }
 
-/** `read` decodes the data as a worker does. */
+/** Yields dead letters in id order. `read` decodes the data as a worker does. */
 export async function* readDeadLetters<Data>(
   context: BlockContext,
   queue: string,
   read: (bytes: Uint8Array) => Promise<Data>,
-  options?: CallOptions,
+  options: DeadLetterOptions = {},
 ): AsyncGenerator<DeadLetter<Data>> {
-  for await (const row of context.store.range(partRange(queue, 'dead'), options)) {
-    const { metadata, data } = decodeLetter(row)
-    const decoded = await readDeadLetterData(data, read)
-    yield letterOf(context, queue, row, { metadata, data, decoded })
+  checkOptionNames(context, options, { call: 'queue.deadLetters', names: listNames })
+  const { after, limit, signal, timeoutMs } = options
+  if (after !== undefined && typeof after !== 'string')
+    refuseArgument(`after is ${described(after)}`, 'pass the id of the last dead letter of the previous page')
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
+    refuseArgument(`limit is ${described(limit)}`, 'use a positive integer')
+  for await (const page of pagesOf(context, queue, { after, limit }, { signal, timeoutMs })) {
+    for (const row of page) {
+      const { metadata, data } = decodeLetter(row)
+      yield letterOf(context, queue, row, metadata, await readDeadLetterData(data, read))
+    }
   }
 }
+
+/** Replays or discards all dead letters, many per commit, and returns how many. */
+export async function resolveDeadLetters(
+  context: BlockContext,
+  queue: string,
+  action: Action,
+  options: CallOptions = {},
+): Promise<number> {
+  checkOptionNames(context, options, { call: `queue.${action}DeadLetters`, names: callNames })
+  // Ignoring a filter would replay or delete more than the caller asked for.
+  for (const name of ['after', 'limit', 'key', 'id'])
+    if (Reflect.get(options, name) !== undefined)
+      refuseArgument(
+        `queue.${action}DeadLetters applies to all dead letters, and has no option "${name}"`,
+        `select some with queue.deadLetters(), and call ${action}() on each`,
+      )
+  const call = { signal: options.signal, timeoutMs: options.timeoutMs }
+  const reading = action === 'discard' ? { ...call, valueBytesMax: 0 } : call
+  let count = 0
+  for await (const page of pagesOf(context, queue, {}, reading)) {
+    let left = page.map((row) => changeOf(context, queue, row, action))
+    while (left.length > 0) {
+      const batch = left.slice(0, countThatFits(left))
+      const comparisons = batch.map(({ comparison }) => comparison)
+      const operations = withoutRepeats(batch.flatMap((change) => change.operations))
+      const result = await context.store.commit({ comparisons, operations }, call)
+      if (result.committed) {
+        count += batch.length
+        left = left.slice(batch.length)
+      } else {
+        // Another caller has replayed or discarded some of them.
+        left = left.filter(
+          ({ comparison }, at) => at >= batch.length || result.found[at] === comparison.version,
+        )
+      }
+    }
+  }
+  return count
+}
+
+/**
+ * Reads each page completely before it yields it, so no snapshot stays open while the caller works. The scan only moves
+ * forward, and ends at the row that was last when it began. So it ends even while jobs keep failing, and a replayed job
+ * that fails again is not visited twice.
+ */
+async function* pagesOf(
+  { store }: BlockContext,
+  queue: string,
+  { after, limit = Number.POSITIVE_INFINITY }: Pick<DeadLetterOptions, 'after' | 'limit'>,
+  options: RangeOptions,
+): AsyncGenerator<readonly StoredRow[]> {
+  const all = partRange(queue, 'dead')
+  let from = after === undefined ? all.from : successorOf(rowKey(queue, 'dead', after))
+  let to = from
+  for await (const { key } of store.range(all, { ...options, reverse: true, limit: 1, valueBytesMax: 0 }))
+    to = successorOf(key)
+  for (let left = limit; left > 0 && compareBytes(from, to) < 0; ) {
+    const page: StoredRow[] = []
+    let sizeBytes = 0
+    for await (const row of store.range({ from, to }, { ...options, limit: Math.min(left, PAGE_ROWS) })) {
+      page.push(row)
+      sizeBytes += row.value.length
+      if (sizeBytes >= PAGE_BYTES) break
+    }
+    if (page.length === 0) return
+    from = successorOf(page.at(-1)!.key)
+    left -= page.length
+    yield page
+  }
+}
+
+const successorOf = (key: Uint8Array): Uint8Array => concatBytes([key, Uint8Array.of(0)])
 
 function decodeLetter(row: StoredRow): { readonly metadata: DeadLetterMetadata; readonly data: Uint8Array } {
   try {
@@ -91,34 +198,46 @@ function decodeLetter(row: StoredRow): { readonly metadata: DeadLetterMetadata; 
   }
 }
 
-function letterOf<Data>(
-  { store, runtime }: BlockContext,
+/** The part of a commit that replays or discards one dead letter. */
+function changeOf(
+  { runtime }: BlockContext,
   queue: string,
-  { key, version }: StoredRow,
-  { metadata, data, decoded }: ReturnType<typeof decodeLetter> & { readonly decoded: Data },
+  row: StoredRow,
+  action: Action,
+): { readonly comparison: Comparison; readonly operations: readonly Operation[] } {
+  const comparison = { key: row.key, version: row.version }
+  const remove: Operation = { kind: 'delete', key: row.key }
+  if (action === 'discard') return { comparison, operations: [remove] }
+  const { metadata, data } = decodeLetter(row)
+  const { id, errors = ['', ''], priority, isOnce, group } = metadata
+  const { atMs, order } = nextMoment(runtime)
+  const job = { id, addedAt: atMs, dueAt: atMs, order, priority, begun: 0, isOnce, errors, group, data }
+  const removeOutcome: Operation = { kind: 'delete', key: rowKey(queue, 'end', id) }
+  return { comparison, operations: [remove, ...enqueue(queue, job), putLocator(queue, job), removeOutcome] }
+}
+
+function letterOf<Data>(
+  context: BlockContext,
+  queue: string,
+  row: StoredRow,
+  { id, errors = ['', ''], begun, details, group, addedAt, failedAt }: DeadLetterMetadata,
+  data: Data,
 ): DeadLetter<Data> {
-  const { id, errors = ['', ''], begun, priority, isOnce, details, group } = metadata
-  const commit = async (operations: readonly Operation[], options?: CallOptions): Promise<boolean> => {
-    const remove: Operation = { kind: 'delete', key }
-    const comparisons = [{ key, version }]
-    return (await store.commit({ comparisons, operations: [remove, ...operations] }, options)).committed
+  const commit = async (action: Action, options?: CallOptions): Promise<boolean> => {
+    const { comparison, operations } = changeOf(context, queue, row, action)
+    return (await context.store.commit({ comparisons: [comparison], operations }, options)).committed
   }
   return {
     id,
-    data: decoded,
+    data,
     ...(group !== undefined && { key: group }),
     attempts: begun,
     firstError: errors[0],
     error: errors[1],
     ...(details && { errorDetails: details }),
-    addedAtMs: metadata.addedAt,
-    failedAtMs: metadata.failedAt,
-    discard: (options) => commit([], options),
-    replay(options) {
-      const { atMs, order } = nextMoment(runtime)
-      const job = { id, addedAt: atMs, dueAt: atMs, order, priority, begun: 0, isOnce, errors, group, data }
-      const removeOutcome: Operation = { kind: 'delete', key: rowKey(queue, 'end', id) }
-      return commit([...enqueue(queue, job), putLocator(queue, job), removeOutcome], options)
-    },
+    addedAtMs: addedAt,
+    failedAtMs: failedAt,
+    discard: (options) => commit('discard', options),
+    replay: (options) => commit('replay', options),
   }
 }

@@ -5,6 +5,9 @@ import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
 import { COUNTED_KINDS, countJobs, type JobCounts, JobTally } from './job-counts.ts'
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
+import { type PerKey, readLimits } from './keys/key-limits.ts'
+
+export type { PerKey }
 
 export interface QueueSummary extends JobCounts {
   readonly name: string
@@ -85,6 +88,16 @@ export async function* countQueues(
 export async function* queueNames(store: KeyValueStore, options?: ReadOptions): AsyncGenerator<string> {
   // The internal queues of sagas begin with `+`.
   for await (const name of listNames(store, '+queue\0', options)) if (!name.startsWith('+')) yield name
+}
+
+/** The stored `perKey` limits of a queue, or undefined if it has none. */
+export async function readPerKey(
+  store: KeyValueStore,
+  queue: string,
+  options?: ReadOptions,
+): Promise<PerKey | undefined> {
+  const { concurrency, perSecond } = await readLimits({ store }, queue, options)
+  return concurrency === undefined && perSecond === undefined ? undefined : { concurrency, perSecond }
 }
 
 interface SampleLimits {

@@ -23,7 +23,12 @@ import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import type { Participant } from '../transaction/participant.ts'
-import { type DeadLetter, readDeadLetters } from './dead-letters.ts'
+import {
+  type DeadLetter,
+  type DeadLetterOptions,
+  readDeadLetters,
+  resolveDeadLetters,
+} from './dead-letters.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import type { Job, WorkOptions } from './job-handler.ts'
 import { nextMoment } from './job-id.ts'
@@ -262,9 +267,22 @@ export class Queue<Data, Result = void> {
     return countJobs(this.#context, this.name, options)
   }
 
-  /** Lists the jobs that have failed permanently. */
-  deadLetters(options?: CallOptions): AsyncIterable<DeadLetter<Data>> {
+  /** Lists the jobs that have failed permanently, sorted by id. The loop may take any time, and may replay or discard them. */
+  deadLetters(options?: DeadLetterOptions): AsyncIterable<DeadLetter<Data>> {
     return readDeadLetters<Data>(this.#context, this.name, (bytes) => this.#read(bytes), options)
+  }
+
+  /**
+   * Enqueues every dead letter again, once, and returns how many. It commits in batches: after an error some may have
+   * been replayed, and another call replays the rest.
+   */
+  replayDeadLetters(options?: CallOptions): Promise<number> {
+    return resolveDeadLetters(this.#context, this.name, 'replay', options)
+  }
+
+  /** Deletes every dead letter, in batches, and returns how many. */
+  discardDeadLetters(options?: CallOptions): Promise<number> {
+    return resolveDeadLetters(this.#context, this.name, 'discard', options)
   }
 
   get [internal](): Participant<Data, JobOptions | undefined> {

@@ -1,53 +1,66 @@
 import type { Command } from 'commander'
-import { findDeadLetters } from '../../app/find-dead-letters.ts'
+import { Dure } from '../../app/dure.ts'
+import { findDeadEvents, findDeadLetters } from '../../app/find-dead-letters.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
-import { listDeadLetters } from './list-dead-letters.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+import { listDeadLetters, TABLE_ROWS } from './list-dead-letters.ts'
 
 export function addDeadLetterCommands(program: Command, context: CommandContext): void {
   const deadLetter = withExamples(program.command('dead-letter'), [
-    ['dure dead-letter list mails', 'the jobs that have failed for good, and why'],
-    ['dure dead-letter replay payment o-17', 'gives the events with that key to the group once more'],
-    ['dure dead-letter replay mails welcome-alice', 'tries one again; without an id all of them'],
-  ]).description('jobs and events that have failed for good: list, replay, discard')
+    ['dure dead-letter list mails', 'lists the jobs that have failed permanently, with their errors'],
+    ['dure dead-letter replay mails welcome-alice', 'enqueues one job again'],
+    ['dure dead-letter replay mails', 'enqueues all of them again'],
+    ['dure dead-letter replay payment o-17', 'redelivers the events with this key to the consumer group'],
+  ]).description('jobs and events that have failed permanently: list, replay, discard')
   deadLetter
     .command('list <name>')
+    .description('list the dead letters of a queue or a consumer group, with their attempts and last error')
     .option('--stack', 'print the stack and the causes of each error')
-    .description(
-      'of a queue or of a group of readers: what has failed for good, how often it was tried, and its last error',
+    .option(
+      '--limit <count>',
+      `maximum number of dead letters (default: ${TABLE_ROWS}, or all with --json)`,
+      wholeNumber(1, 1_000_000_000),
     )
+    .option('--after <id>', 'continue after the dead letter with this id')
     .action((name, _own, command) => listDeadLetters(context, name, command.optsWithGlobals()))
   deadLetter
     .command('replay <name> [id]')
-    .description('enqueue it again, by its id or the key of an event; without one, all of them')
+    .description('enqueue the dead letters with this id or key again; without an id, all of them')
     .action((name, id, _own, command) => resolve(context, 'replay', name, id, command.optsWithGlobals()))
   deadLetter
     .command('discard <name> <id>')
-    .description('remove it permanently')
+    .description('permanently delete the dead letters with this id or key')
     .action((name, id, _own, command) => resolve(context, 'discard', name, id, command.optsWithGlobals()))
+  deadLetter
+    .command('discard-all <name>')
+    .description('permanently delete all dead letters of a queue or a consumer group')
+    .action((name, _own, command) => resolve(context, 'discard', name, undefined, command.optsWithGlobals()))
 }
 
+/** Replays or discards the dead letters with this id or key, or all of them if `id` is undefined. */
 async function resolve(
   context: CommandContext,
-  what: 'replay' | 'discard',
+  action: 'replay' | 'discard',
   name: string,
   id: string | undefined,
   options: GlobalOptions,
 ): Promise<void> {
-  const { timeoutMs } = options
+  const call = { timeoutMs: options.timeoutMs }
   let count = 0
   await withStore(context, options, 'dead-letter', async (store) => {
-    for await (const letter of findDeadLetters(store, name, { timeoutMs })) {
+    if (id === undefined) count += await new Dure(store).queue(name)[`${action}DeadLetters`](call)
+    for await (const letter of (id === undefined ? findDeadEvents : findDeadLetters)(store, name, call)) {
       if (id !== undefined && letter.id !== id && letter.key !== id) continue
-      if (await letter[what]({ timeoutMs })) count++
+      if (await letter[action](call)) count++
     }
   })
   if (id !== undefined && count === 0) {
-    say(context, `${name} has no dead letter ${id}: dure dead-letter list ${name} shows those there are`)
+    say(context, `${name} has no dead letter with the id or key ${id}: see \`dure dead-letter list ${name}\``)
     context.exitCode = exitCodes.no
     return
   }
-  say(context, `${count} ${what === 'replay' ? 'replayed' : 'removed'}`)
+  say(context, `${count} ${action === 'replay' ? 'replayed' : 'removed'}`)
 }

@@ -7,43 +7,70 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 
 const ERROR_CHARACTERS_MAX = 60
+/** The default limit of the table, which is built in memory. JSON is streamed, and has no default limit. */
+export const TABLE_ROWS = 1_000
+
+interface ListOptions extends GlobalOptions {
+  readonly stack?: boolean
+  readonly limit?: number
+  readonly after?: string
+}
+
+/** A dead letter without its data, which may be large. */
+type Summary = Pick<AnyDeadLetter, 'id' | 'attempts' | 'failedAtMs' | 'error'> & {
+  readonly key: string | undefined
+}
 
 /** `dure dead-letter list`. */
 export async function listDeadLetters(
   context: CommandContext,
   name: string,
-  options: GlobalOptions & { readonly stack?: boolean },
+  options: ListOptions,
 ): Promise<void> {
-  const deadLetters: AnyDeadLetter[] = []
-  await withStore(context, options, 'dead-letter list', async (store) => {
-    const { timeoutMs } = options
-    for await (const deadLetter of findDeadLetters(store, name, { timeoutMs })) {
-      // One after the other: there may be many.
-      if (options.json) await writeJson(context, shownIn(deadLetter))
-      else deadLetters.push(deadLetter)
+  const { timeoutMs, after, json, stack, limit = json ? Number.POSITIVE_INFINITY : TABLE_ROWS } = options
+  const summaries: Summary[] = []
+  let count = 0
+  let lastId = ''
+  const hasMore = await withStore(context, options, 'dead-letter list', async (store) => {
+    for await (const letter of findDeadLetters(store, name, { timeoutMs, after })) {
+      if (count === limit) return true
+      const { id, key, attempts, failedAtMs, error } = letter
+      if (json) await writeJson(context, toJson(letter))
+      else if (stack) await writeData(context, `${count === 0 ? '' : '\n'}${withStack(letter)}`)
+      else summaries.push({ id, key, attempts, failedAtMs, error: shortened(printable(error)) })
+      count++
+      lastId = id
     }
+    return false
   })
-  if (options.json) return
-  if (deadLetters.length === 0) return say(context, `${name} has no dead letters`)
-  deadLetters.sort((left, right) => left.failedAtMs - right.failedAtMs)
-  if (options.stack) return writeData(context, deadLetters.map(withStack).join('\n'))
-  const columns = ['ID', 'TRIED', 'FAILED', 'ERROR'].map((title) => ({ title, align: 'left' as const }))
-  const rows = deadLetters.map(({ id, key = id, attempts, failedAtMs, error }): Cell[] => [
-    { text: printable(key) },
-    { text: `${attempts}×` },
-    { text: `${formatDuration(Math.max(0, Date.now() - failedAtMs))} ago` },
-    { text: shortened(printable(error)), tone: 'bad' },
-  ])
-  await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  if (summaries.length > 0) await writeTable(context, summaries)
+  if (hasMore) say(context, `there are more dead letters: continue with --after ${JSON.stringify(lastId)}`)
+  if (count === 0 && !json)
+    say(context, `${name} has no dead letters${after === undefined ? '' : ` after ${printable(after)}`}`)
 }
 
-function withStack({ id, key = id, attempts, failedAtMs, error, errorDetails }: AnyDeadLetter): string {
+function writeTable(context: CommandContext, summaries: readonly Summary[]): Promise<void> {
+  const hasKeys = summaries.some(({ key }) => key !== undefined)
+  const titles = ['ID', ...(hasKeys ? ['KEY'] : []), 'ATTEMPTS', 'FAILED', 'ERROR']
+  const columns = titles.map((title) => ({ title, align: 'left' as const }))
+  const rows = summaries.map(({ id, key = '', attempts, failedAtMs, error }): Cell[] => [
+    { text: printable(id) },
+    ...(hasKeys ? [{ text: printable(key) }] : []),
+    { text: `${attempts}×` },
+    { text: `${formatDuration(Math.max(0, Date.now() - failedAtMs))} ago` },
+    { text: error, tone: 'bad' },
+  ])
+  return writeData(context, renderTable(columns, rows, context.styles.stdout))
+}
+
+function withStack({ id, key, attempts, failedAtMs, error, errorDetails }: AnyDeadLetter): string {
   const lines = (errorDetails === undefined ? error : formatErrorDetails(errorDetails)).split('\n')
-  const title = `${printable(key)}: failed at ${new Date(failedAtMs).toISOString()}, attempt ${attempts}`
+  const label = printable(key === undefined ? id : `${id} (key ${key})`)
+  const title = `${label}: failed at ${new Date(failedAtMs).toISOString()}, attempt ${attempts}`
   return `${title}\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`
 }
 
-const shownIn = ({ addedAtMs, failedAtMs, ...rest }: AnyDeadLetter) => ({
+const toJson = ({ addedAtMs, failedAtMs, ...rest }: AnyDeadLetter) => ({
   ...rest,
   addedAt: new Date(addedAtMs).toISOString(),
   failedAt: new Date(failedAtMs).toISOString(),

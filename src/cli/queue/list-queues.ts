@@ -1,5 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { type QueueSummary, queueNames } from '../../blocks/queue/inspect.ts'
+import { type PerKey, type QueueSummary, queueNames, readPerKey } from '../../blocks/queue/inspect.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount, formatDuration } from '../output/format.ts'
@@ -10,9 +10,10 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
   const { timeoutMs } = options
   const queues = await withStore(context, options, 'queue list', async (store) => {
     const dure = new Dure(store)
-    const found: QueueSummary[] = []
+    const found: (QueueSummary & { readonly perKey?: PerKey })[] = []
     for await (const name of queueNames(store, { timeoutMs })) {
-      found.push({ name, ...(await dure.queue(name).count({ timeoutMs })) })
+      const perKey = await readPerKey(store, name, { timeoutMs })
+      found.push({ name, ...(await dure.queue(name).count({ timeoutMs })), ...(perKey && { perKey }) })
     }
     return found
   })
@@ -21,17 +22,23 @@ export async function listQueues(context: CommandContext, options: GlobalOptions
     return
   }
   if (queues.length === 0) return say(context, 'no queue has jobs')
-  const titles = ['QUEUE', 'WAITING', 'DELAYED', 'RUNNING', 'FAILED', 'OLDEST WAITS', '']
-  const columns = titles.map((title, at) => ({
+  const hasLimits = queues.some(({ perKey }) => perKey !== undefined)
+  const counted = ['WAITING', 'DELAYED', 'RUNNING', 'FAILED', 'LONGEST WAIT']
+  const titles = ['QUEUE', ...counted, ...(hasLimits ? ['PER KEY'] : []), '']
+  const columns = titles.map((title) => ({
     title,
-    align: at === 0 || title === '' ? ('left' as const) : ('right' as const),
+    align: counted.includes(title) ? ('right' as const) : ('left' as const),
   }))
-  const rows = queues.map(({ name, ...counts }): Cell[] => [
+  const rows = queues.map(({ name, perKey, ...counts }): Cell[] => [
     { text: name },
     ...[counts.waiting, counts.delayed, counts.running].map((count) => ({ text: formatCount(count) })),
     { text: formatCount(counts.failed), tone: counts.failed > 0 ? 'bad' : 'plain' },
     { text: counts.waiting > 0 ? formatDuration(counts.oldestWaitMs) : '' },
+    ...(hasLimits ? [{ text: formatPerKey(perKey) }] : []),
     { text: counts.isPaused ? 'paused' : '', tone: 'warn' },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
+
+const formatPerKey = ({ concurrency, perSecond }: PerKey = {}): string =>
+  [concurrency && `concurrency ${concurrency}`, perSecond && `${perSecond}/s`].filter(Boolean).join(', ')

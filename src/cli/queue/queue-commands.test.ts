@@ -76,3 +76,28 @@ test('dead letters are listed with their stack and cause', async () => {
     /^a: failed at .*, attempt 1\n {2}Error: declined\n +at .*Caused by: Error: no funds/s,
   )
 })
+
+test('keyed dead letters are listed in pages by id, and replayed and discarded in bulk', async () => {
+  await using dure = new Dure(new ReferenceStore(model))
+  const perKey = { concurrency: 2, perSecond: 500 }
+  const queue = dure.queue<string>('hooks', { key: () => 'acme', perKey })
+  const fail = async () => {
+    await using _worker = await queue.work(() => Promise.reject(new Error('gone')), { attempts: 1 })
+    await expect.poll(() => queue.count()).toMatchObject({ failed: 3 })
+  }
+  await queue.addMany(['a', 'b', 'c'], { idempotencyKey: (id) => id })
+  await fail()
+  expect((await run('queue', 'list')).stdout).toMatch(/^hooks +0 +0 +0 +3 +concurrency 2, 500\/s/m)
+  expect((await run('queue', 'list', '--json')).stdout).toContain(`"perKey":${JSON.stringify(perKey)}`)
+
+  const first = await run('dead-letter', 'list', 'hooks', '--limit', '2')
+  expect(first.stdout).toMatch(/^ID +KEY .*\na +acme .*\nb +acme .*\n$/)
+  expect(first.stderr).toContain('--after "b"')
+  const rest = await run('dead-letter', 'list', 'hooks', '--after', 'b', '--json')
+  expect([JSON.parse(rest.stdout), rest.stderr]).toMatchObject([{ id: 'c', key: 'acme' }, ''])
+
+  expect((await run('dead-letter', 'replay', 'hooks')).stderr).toContain('3 replayed')
+  await fail()
+  expect((await run('dead-letter', 'discard-all', 'hooks')).stderr).toContain('3 removed')
+  expect(await queue.count()).toMatchObject({ waiting: 0, failed: 0 })
+})

@@ -9,29 +9,32 @@ import { listQueues } from './list-queues.ts'
 
 export function addQueueCommands(program: Command, context: CommandContext): void {
   const queue = withExamples(program.command('queue'), [
-    ['dure queue list', 'how many jobs wait, run and have failed'],
-    ['dure queue pause mails', 'no job begins until dure queue resume mails'],
+    ['dure queue list', 'counts the waiting, delayed, running and failed jobs'],
+    ['dure queue pause mails', 'workers claim no jobs until dure queue resume mails'],
     [
       'dure queue run mails --processes 1-8 -- node worker.js',
-      'more of them while jobs wait, fewer when none does',
+      'runs 1 to 8 worker processes, depending on the backlog',
     ],
-  ]).description('queues of jobs: list, pause, resume, run')
+  ]).description('job queues: list, pause, resume, run')
   queue
     .command('list')
-    .description('how many jobs wait, run and have failed, and since when the oldest waits')
+    .description('show the job counts of each queue, its longest wait, and its perKey limits')
     .action((_own, command) => listQueues(context, command.optsWithGlobals()))
   queue
     .command('pause <queue>')
-    .description('no job begins any more; those that run go on')
+    .description('stop workers from claiming jobs; running jobs continue')
     .action((name, _own, command) => setPaused(context, name, true, command.optsWithGlobals()))
   queue
     .command('resume <queue>')
-    .description('jobs begin again')
+    .description('let workers claim jobs again')
     .action((name, _own, command) => setPaused(context, name, false, command.optsWithGlobals()))
   queue
     .command('run <queue> <program...>')
-    .description('run a program that works on a queue: more processes while jobs wait, fewer when none does')
-    .option('--processes <least-most>', 'how many at a time', fromTo(999), { least: 1, most: 4 })
+    .description('run a worker program, and scale the number of its processes with the backlog')
+    .option('--processes <least-most>', 'minimum and maximum number of processes', fromTo(999), {
+      least: 1,
+      most: 4,
+    })
     .action((name, words, _own, command) => runQueueWorkers(context, name, words, command.optsWithGlobals()))
 }
 
@@ -46,5 +49,8 @@ async function setPaused(
     const queue = new Dure(store).queue(name)
     await (isPaused ? queue.pause({ timeoutMs }) : queue.resume({ timeoutMs }))
   })
-  say(context, isPaused ? `${name} is paused: go on with \`dure queue resume ${name}\`` : `${name} goes on`)
+  say(
+    context,
+    isPaused ? `${name} is paused: resume it with \`dure queue resume ${name}\`` : `${name} is resumed`,
+  )
 }

@@ -130,11 +130,13 @@ const readers: Readers = {
   async *letters(store, of) {
     // Such names are those of sagas.
     if (of === '' || of.includes('/')) return
-    for await (const { id: name, key = name, attempts, error, failedAtMs, data } of findDeadLetters(
+    for await (const { id: name, attempts, error, failedAtMs, data, ...letter } of findDeadLetters(
       store,
       of,
       READING,
     )) {
+      // An event is labelled with its key, and a job with its id.
+      const key = letter.topic === undefined ? name : (letter.key ?? name)
       const text = typeof data === 'string' ? data : stringifyAnyDepth(data)
       yield {
         name,

@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/described.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
+import type { Comparison, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -101,9 +101,13 @@ export interface StoredLimits extends PerKey {
   readonly row: Comparison
 }
 
-export async function readLimits({ store }: BlockContext, queue: string): Promise<StoredLimits> {
+export async function readLimits(
+  { store }: Pick<BlockContext, 'store'>,
+  queue: string,
+  options?: ReadOptions,
+): Promise<StoredLimits> {
   const key = rowKey(queue, 'limits')
-  const { value, version } = await store.get(key)
+  const { value, version } = await store.get(key, options)
   try {
     const { perKey } = checkKeyOptions({ perKey: value === undefined ? {} : JSON.parse(text(value)) })
     return { ...perKey, row: { key, version } }
