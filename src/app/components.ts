@@ -1,5 +1,6 @@
 import type { BlockContext } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
+import { monitorOf } from '../blocks/core/monitor.ts'
 import type { EventStoreCounts } from '../blocks/event-store/event-store.ts'
 import { Locks } from '../blocks/lock/lock.ts'
 import { Outbox } from '../blocks/outbox/outbox.ts'
@@ -83,10 +84,19 @@ export class Components {
   async close(options: { readonly timeoutMs?: number } | undefined): Promise<void> {
     validateCloseOptions(options)
     const { timeoutMs = CLOSE_TIMEOUT_MS } = options ?? {}
+    const { clock } = this.context.runtime
+    const startMs = clock.monotonicMs()
+    if (timeoutMs > 0)
+      await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
+    // The store gets time to release the lease, even if the workers have used all of it.
+    const leftMs = Math.max(
+      Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)),
+      Math.min(timeoutMs, CLOSE_TIMEOUT_MS),
+    )
     // These two write to the store, so they finish before it closes.
     await this.#outbox?.stopRelay()
-    if (timeoutMs > 0) await this.databases.flush(timeoutMs)
-    await this.context.store.close(options)
+    if (timeoutMs > 0) await this.databases.flush(leftMs)
+    await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs })
     // Stops the timers of the worker that `reserve` started. Its steps have lost their claims, so nothing waits for them.
     void this.#reservations?.close()
     await this.#externalLog?.[Symbol.asyncDispose]()

@@ -469,7 +469,11 @@ export class Dure implements AsyncDisposable {
     return this.store.cursor(options)
   }
 
-  /** Closes the store and releases its leases. Calls in flight get `timeoutMs` (default 2,000) to finish. */
+  /**
+   * Graceful shutdown: closes the workers, and then the store. Running handlers and calls in flight get `timeoutMs`
+   * (default 2,000) to finish. After that the handlers' signals are aborted, and their work is released without using an
+   * attempt.
+   */
   close(options?: { readonly timeoutMs?: number }): Promise<void> {
     return this.#components.close(options)
   }

@@ -3,7 +3,8 @@ import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext, BlockRuntime } from './block-context.ts'
 import { hasCode } from './classify-error.ts'
-import { callHook } from './monitor.ts'
+import { errorText } from './error-text.ts'
+import { callHook, logOf } from './monitor.ts'
 import { checkOnTrouble } from './trouble.ts'
 
 export const DEFAULT_ATTEMPTS = 5
@@ -23,11 +24,25 @@ export const PROJECTION_STUCK_AFTER_FAILURES = 3
 export const HANDLER_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 60_000, jitter: 'equal' }
 export const PROJECTION_BACKOFF: JitteredBackoff = { firstMs: 500, maxMs: 30_000, jitter: 'equal' }
 
-/** What `onError` may return for a job or an event: retry it if it has attempts left, dead-letter it now, or drop it. */
-export type AfterError = 'retry' | 'dead-letter' | 'skip'
+/** The longest delay: about a thousand years. A due time has to fit into a row key. */
+export const DELAY_MS_MAX = 1_000 * 365 * 24 * 60 * 60_000
+/** The limit of a timer, about 24 days. */
+const TIMEOUT_MS_MAX = 2 ** 31 - 1
+
+/** A retry at a time that the application chooses. A snooze uses no attempt, and does not count for the circuit breaker. */
+export type RetryLater = { readonly retryInMs: number } | { readonly snoozeMs: number }
+
+/**
+ * What `onError` may return for a job or an event: retry it if it has attempts left, dead-letter it now, drop it, or
+ * choose the time of the retry, for example from a `Retry-After` header.
+ */
+export type AfterError = 'retry' | 'dead-letter' | 'skip' | RetryLater
 
 /** `fail` is a permanent failure: a job or an event is dead-lettered, and a saga step throws. */
-export type FailureAction = 'retry' | 'fail' | 'skip'
+export type FailureAction = 'retry' | 'fail' | 'skip' | RetryLater
+
+/** The delay before a retry: a fixed number, or a function of the attempt that has failed, starting at 1. */
+export type BackoffMs = number | ((attempt: number) => number)
 
 /** The attempts of one job, event or step. Consumer groups store this object, so its field names are fixed. */
 export interface AttemptCounts {
@@ -42,7 +57,12 @@ export interface AttemptCounts {
 }
 
 export type FailureDecision =
-  | { readonly action: 'retry'; readonly counts: AttemptCounts; readonly delayMs: number }
+  | {
+      readonly action: 'retry'
+      readonly counts: AttemptCounts
+      readonly delayMs: number
+      readonly isSnoozed?: true
+    }
   | { readonly action: 'fail'; readonly counts: AttemptCounts }
   | { readonly action: 'skip'; readonly counts: AttemptCounts }
 
@@ -50,6 +70,7 @@ export type FailureDecision =
 interface FailureOptions<Item> {
   readonly attempts?: number | undefined
   readonly outageMs?: number | undefined
+  readonly backoffMs?: BackoffMs | undefined
   readonly onError?: ((error: unknown, item: Item) => unknown) | undefined
 }
 
@@ -86,6 +107,11 @@ export class FailurePolicy<Item> {
     )
     if (kind === 'step') return verdict === 'fail' ? 'fail' : 'retry'
     if (verdict === 'skip') return 'skip'
+    for (const name of ['snoozeMs', 'retryInMs'] as const) {
+      const delayMs: unknown = (verdict as Partial<Record<typeof name, unknown>> | null | undefined)?.[name]
+      if (delayMs !== undefined && this.#isDelay(delayMs, `${name} from onError`))
+        return { [name]: delayMs } as RetryLater
+    }
     // Job data that cannot be decoded now will fail every retry. An event is decoded before its handler is called.
     return verdict === 'dead-letter' || (kind === 'job' && hasCode(error, 'corrupt')) ? 'fail' : 'retry'
   }
@@ -96,10 +122,51 @@ export class FailurePolicy<Item> {
    * retry was requested.
    */
   decide(requested: FailureAction, counts: AttemptCounts, recordFailure?: () => boolean): FailureDecision {
-    if (requested !== 'retry') return { action: requested, counts }
+    if (requested === 'fail' || requested === 'skip') return { action: requested, counts }
+    if (requested !== 'retry' && 'snoozeMs' in requested) {
+      const { counted, spared, failedAt } = counts
+      return {
+        action: 'retry',
+        counts: { counted: counted - 1, spared, failedAt },
+        delayMs: requested.snoozeMs,
+        isSnoozed: true,
+      }
+    }
     const next = this.#countFailure(counts, recordFailure?.() ?? false)
     if (next.counted >= this.attempts) return { action: 'fail', counts: next }
-    return { action: 'retry', counts: next, delayMs: retryDelayMs(this.#context.runtime, next.counted) }
+    const delayMs = requested === 'retry' ? this.#backoffMs(counts.counted) : requested.retryInMs
+    return {
+      action: 'retry',
+      counts: next,
+      delayMs: delayMs ?? retryDelayMs(this.#context.runtime, next.counted),
+    }
+  }
+
+  /** The application's backoff. Undefined if it has none, or if that is faulty, which is logged. */
+  #backoffMs(attempt: number): number | undefined {
+    const { backoffMs: own } = this.#options
+    if (typeof own !== 'function') return own
+    try {
+      const delayMs = own(attempt)
+      // An exponential function overflows after enough attempts.
+      if (delayMs > DELAY_MS_MAX) return DELAY_MS_MAX
+      return this.#isDelay(delayMs, 'the result of backoffMs') ? delayMs : undefined
+    } catch (err) {
+      const { where } = this.#handler
+      logOf(this.#context).error(
+        { event: 'hook-failed', where, err },
+        `${where}: backoffMs threw: ${errorText(err)}`,
+      )
+      return undefined
+    }
+  }
+
+  #isDelay(value: unknown, what: string): value is number {
+    if (isDelay(value)) return true
+    const { where } = this.#handler
+    const message = `${where}: ${what} is ${described(value)}, so the default backoff applies: use a number of milliseconds from 0`
+    logOf(this.#context).error({ event: 'hook-failed', where }, message)
+    return false
   }
 
   #countFailure(counts: AttemptCounts, isOutage: boolean): AttemptCounts {
@@ -116,11 +183,33 @@ export class FailurePolicy<Item> {
 export const retryDelayMs = ({ random }: BlockRuntime, failures: number, backoff = HANDLER_BACKOFF): number =>
   backoffMs(backoff, failures - 1, random.next())
 
+const isDelay = (value: unknown): value is number =>
+  typeof value === 'number' && value >= 0 && value <= DELAY_MS_MAX
+
+/** Throws `invalid` unless the option is a valid delay. */
+export function checkDelay(name: string, value: unknown): void {
+  if (!isDelay(value))
+    refuseArgument(`${name} is ${described(value)}`, 'use a number of milliseconds from 0, up to 1,000 years')
+}
+
 /** Throws `invalid` for a malformed option. The limit of `attempts` differs between blocks, so each block checks that. */
 export function checkFailureOptions(
-  options: { readonly [Name in 'onError' | 'outageMs' | 'onTrouble']?: unknown },
+  options: { readonly [Name in 'onError' | 'outageMs' | 'onTrouble' | 'backoffMs' | 'timeoutMs']?: unknown },
 ): void {
-  const { onError, outageMs, onTrouble } = options
+  const { onError, outageMs, onTrouble, backoffMs: backoff, timeoutMs } = options
+  if (backoff !== undefined && typeof backoff !== 'function' && !isDelay(backoff))
+    refuseArgument(
+      `backoffMs is ${described(backoff)}`,
+      'use milliseconds, or a function from the attempt to milliseconds',
+    )
+  if (
+    timeoutMs !== undefined &&
+    !(typeof timeoutMs === 'number' && timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)
+  )
+    refuseArgument(
+      `timeoutMs is ${described(timeoutMs)}`,
+      `use milliseconds above 0, and at most ${TIMEOUT_MS_MAX}`,
+    )
   if (onError !== undefined && typeof onError !== 'function') {
     refuseArgument(`onError is ${described(onError)}`, 'pass a function')
   }

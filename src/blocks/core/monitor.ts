@@ -9,6 +9,8 @@ import type { WorkerHealth } from './worker-health.ts'
 export class Monitor {
   readonly log: Log
   readonly workers = new Set<{ readonly health: WorkerHealth }>()
+  /** The workers that `dure.close` shuts down. */
+  readonly closables = new Set<{ close(options: { readonly timeoutMs: number }): Promise<void> }>()
 
   constructor(logger: Logger | undefined) {
     this.log = new Log(logger)

@@ -1,0 +1,56 @@
+import { DureError } from '../../foundation/errors.ts'
+import { validateCloseOptions } from '../../ports/key-value/validation.ts'
+import { type BlockContext, pause } from './block-context.ts'
+import { monitorOf } from './monitor.ts'
+
+/** How long `close` waits for the store to record the release of unfinished work. */
+const RELEASE_TIMEOUT_MS = 2_000
+
+export interface CloseOptions {
+  /** How long running handlers may take to finish. By default there is no limit. */
+  readonly timeoutMs?: number | undefined
+}
+
+/** A worker that runs until it is closed. `await using` closes it without a timeout. */
+export interface Closable extends AsyncDisposable {
+  /**
+   * Graceful shutdown: stops claiming work, and waits for the running handlers. After `timeoutMs` it aborts their
+   * signals, and releases their work to other workers without using an attempt.
+   */
+  close(options?: CloseOptions): Promise<void>
+}
+
+/** The two stages of a worker's shutdown. Each is called at most once, and `stop` first. */
+interface Shutdown {
+  /** Stops claiming. Resolves when the work in flight has ended or was released. */
+  stop(): Promise<void>
+  /** Aborts the signals of the running handlers with this reason, and starts to release their work. */
+  release(reason: DureError): void
+}
+
+/** Builds the `close` method of a worker, and registers the worker with `dure.close`. */
+export function closable(context: BlockContext, where: string, shutdown: Shutdown): Closable {
+  const { runtime } = context
+  const { closables } = monitorOf(context)
+  const stopped = new AbortController()
+  let stopping: Promise<void> | undefined
+  let isReleased = false
+  const close = async (options?: CloseOptions): Promise<void> => {
+    validateCloseOptions(options)
+    stopping ??= shutdown.stop().finally(() => {
+      closables.delete(worker)
+      stopped.abort()
+    })
+    if (options?.timeoutMs === undefined) return stopping
+    await Promise.race([stopping, pause(runtime, options.timeoutMs, stopped.signal)])
+    if (stopped.signal.aborted) return stopping
+    if (!isReleased)
+      shutdown.release(new DureError('closed', `${where}: the worker was closed before the handler finished`))
+    isReleased = true
+    // If the store cannot be reached, the work passes to other workers when this process's lease ends.
+    await Promise.race([stopping, pause(runtime, RELEASE_TIMEOUT_MS, stopped.signal)])
+  }
+  const worker: Closable = { close, [Symbol.asyncDispose]: () => close() }
+  closables.add(worker)
+  return worker
+}

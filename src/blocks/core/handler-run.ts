@@ -1,0 +1,90 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { BlockContext } from './block-context.ts'
+import { logOf } from './monitor.ts'
+
+/** A handler that is still running this long after its signal fired is logged. */
+const IGNORED_SIGNAL_MS = 5_000
+
+/**
+ * One call of a handler, which can be interrupted by a timeout, a cancellation or a shutdown. JavaScript cannot stop a
+ * function, so an interruption aborts its signal and stops waiting for it. The caller then ends the claim, which fences
+ * off whatever the handler still writes.
+ */
+export class HandlerRun {
+  readonly #context: BlockContext
+  readonly #where: string
+  readonly #claimSignal: AbortSignal
+  #controller: AbortController | undefined
+  #interruption: { readonly reason: unknown } | undefined
+  #reject: ((reason: unknown) => void) | undefined
+  #timer: { cancel(): void } | undefined
+  #hasEnded = false
+  readonly #onClaimLost = (): void => this.#controller?.abort(this.#claimSignal.reason)
+
+  /** `claimSignal` fires when the claim may be lost. That aborts the handler's signal, but is not an interruption. */
+  constructor(context: BlockContext, where: string, claimSignal: AbortSignal) {
+    this.#context = context
+    this.#where = where
+    this.#claimSignal = claimSignal
+  }
+
+  /** The handler's signal. It is created on demand, because most handlers never read it. */
+  get signal(): AbortSignal {
+    if (this.#controller !== undefined) return this.#controller.signal
+    this.#controller = new AbortController()
+    if (this.#interruption !== undefined) this.#controller.abort(this.#interruption.reason)
+    else if (this.#claimSignal.aborted) this.#onClaimLost()
+    else if (!this.#hasEnded) this.#claimSignal.addEventListener('abort', this.#onClaimLost)
+    return this.#controller.signal
+  }
+
+  /** Settles like the handler, or rejects with the reason of an interruption, whichever comes first. */
+  run<Result>(handler: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      if (this.#interruption !== undefined) return reject(this.#interruption.reason)
+      this.#reject = reject
+      handler().then(
+        (result) => resolve(this.#end(result)),
+        (error: unknown) => reject(this.#end(error)),
+      )
+    })
+  }
+
+  /** Interrupts the handler with a `timeout` error unless it ends within `timeoutMs`. */
+  startTimeout(timeoutMs: number | undefined): void {
+    if (timeoutMs === undefined || this.#interruption !== undefined) return
+    const message = `the handler did not finish within its timeoutMs of ${timeoutMs} ms`
+    this.#timer = this.#context.runtime.timer(timeoutMs, () =>
+      this.interrupt(new DureError('timeout', message, { outcome: 'unknown' })),
+    )
+  }
+
+  /** Has no effect once the handler has ended or was interrupted. */
+  interrupt(reason: DureError): void {
+    if (this.#hasEnded || this.#interruption !== undefined) return
+    this.#interruption = { reason }
+    this.#timer?.cancel()
+    this.#claimSignal.removeEventListener('abort', this.#onClaimLost)
+    this.#reject?.(reason)
+    // The timer would keep a process alive that is shutting down.
+    if (this.#reject !== undefined && reason.code !== 'closed')
+      this.#timer = this.#context.runtime.timer(IGNORED_SIGNAL_MS, () => this.#logOverrun())
+    this.#controller?.abort(reason)
+  }
+
+  #end<Value>(value: Value): Value {
+    this.#hasEnded = true
+    this.#timer?.cancel()
+    if (this.#controller !== undefined) this.#claimSignal.removeEventListener('abort', this.#onClaimLost)
+    return value
+  }
+
+  #logOverrun(): void {
+    if (this.#claimSignal.aborted) return
+    const where = this.#where
+    logOf(this.#context).warn(
+      { event: 'handler-overrun', where },
+      `${where}: a handler is still running ${IGNORED_SIGNAL_MS / 1_000} s after its timeout or cancellation, and no longer counts towards concurrency: pass its signal to the calls that it awaits`,
+    )
+  }
+}
