@@ -70,7 +70,9 @@ export class SortedRuns {
     let least = Number.POSITIVE_INFINITY
     for (let i = 1; i < runs.length; i++) {
       const together = runs[i - 1]!.length + runs[i]!.length
-      if (together >= least) continue
+      // Merging each new small run into a large one would make every scan cost as much as the large run.
+      const isUneven = together > FEW_ROWS && runs[i - 1]!.length > 2 * runs[i]!.length
+      if (isUneven || together >= least) continue
       at = i
       least = together
     }
