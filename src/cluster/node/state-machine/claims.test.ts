@@ -1,6 +1,9 @@
+import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import { leaseId, sessionId } from '../../../foundation/ids.ts'
+import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
+import { absent } from '../../../ports/key-value/version.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
 import { SKIPPED_ROWS_MAX } from './claim-selection.ts'
 import { stateMachineBounds } from './state-machine.ts'
@@ -99,4 +102,54 @@ test.for([
 ] as const)('a claim from %j into %j is refused, because it could write reserved rows', ([prefix, into]) => {
   const result = withThreeJobs().apply(claim({ selections: [{ sources: [source(prefix, into)], limit: 1 }] }))
   expect(result.kind).toBe('elsewhere')
+})
+
+test('claims select and move the same rows as the reference model', () => {
+  const anySuffix = fc.constantFrom('', 'a', 'b', 'b\0', 'c', 'x'.repeat(1_022))
+  const anyKey = fc.tuple(fc.constantFrom('p/', 'q/'), anySuffix).map((parts) => parts.join(''))
+  const anyPut = fc
+    .tuple(anyKey, fc.constantFrom('', 'v', 'skip', 'v\nskip'))
+    .map(([key, value]) => commit({ operations: [put(key, value)] }))
+  const anySelection = (prefix: string, into: string) =>
+    fc
+      .tuple(anySuffix, fc.option(anySuffix, { nil: undefined }), fc.integer({ min: 1, max: 3 }))
+      .map(([from, to, limit]) => ({
+        sources: [{ ...source(prefix, into), from: utf8(from), to: to === undefined ? to : utf8(to) }],
+        limit,
+      }))
+  const anyClaim = fc
+    .tuple(anySelection('p/', 'longer/'), anySelection('q/', 'r/'), fc.boolean(), fc.boolean(), anyKey)
+    .map(([first, second, isJoined, skips, guard]) =>
+      claim({
+        selections: isJoined
+          ? [{ ...first, sources: [...first.sources, ...second.sources] }]
+          : [first, second],
+        skipMarker: skips ? utf8('skip') : undefined,
+        comparisons: [{ key: utf8(guard), version: absent }],
+      }),
+    )
+  const anySteps = fc.array(fc.oneof({ weight: 3, arbitrary: anyPut }, anyClaim), {
+    minLength: 10,
+    maxLength: 40,
+  })
+  fc.assert(
+    fc.property(anySteps, (steps) => {
+      const [machine, model] = [new Machine(), new ReferenceModel()]
+      for (const command of steps) {
+        const result = machine.apply(command)
+        if (command.kind === 'commit') {
+          model.commit({ operations: command.operations as ReturnType<typeof put>[] })
+          continue
+        }
+        const expected = model.claim(command)
+        const plain = (value: unknown) =>
+          JSON.stringify(value, function (name, part) {
+            return this[name] instanceof Uint8Array ? text(this[name]) : part
+          })
+        expect(result.kind).toBe(expected.committed ? 'claimed' : 'comparison-failed')
+        if (result.kind === 'claimed' && expected.committed)
+          expect(plain(result.selected)).toBe(plain(expected.selected))
+      }
+    }),
+  )
 })

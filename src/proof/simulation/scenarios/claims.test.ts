@@ -17,7 +17,8 @@ const request: ClaimRequest = {
   selections: [{ sources: [{ prefix: utf8('+wait/'), from: utf8(''), into: utf8('+run/') }], limit: 2 }],
   label: utf8('w:'),
 }
-const enqueue = (id: string) => ({ operations: [{ kind: 'put', key: utf8(`+wait/${id}`), value: utf8(id) }] }) as const
+const enqueue = (id: string) =>
+  ({ operations: [{ kind: 'put', key: utf8(`+wait/${id}`), value: utf8(id) }] }) as const
 
 /** Like `overSeeds`, whose final check would reject the rows that these tests write. */
 function onEachSeed(shape: () => ClusterShape, scenario: (cluster: ScenarioCluster) => void): void {
@@ -48,25 +49,30 @@ test('a commit and a claim of one tick are synced to the log together, in that o
       syncs.push(commands.map(({ data }) => decodeCommand(data).kind).join())
     },
   }
-  onEachSeed(() => ({ nodes: 3, invariants: [recorder] }), (cluster) => {
-    let isDone = false
-    startClient(cluster, 'worker', (client) =>
-      client.commit(enqueue('a'), TIMEOUT_MS, () => {
-        syncs.length = 0
-        client.commit(enqueue('b'), TIMEOUT_MS, () => {})
-        client.claim(request, TIMEOUT_MS, () => (isDone = true))
-      }),
-    )
-    cluster.until('the claim is answered', () => isDone)
-    const withClaim = syncs.filter((kinds) => kinds.includes('claim'))
-    expect(withClaim.length).toBeGreaterThanOrEqual(2)
-    for (const kinds of withClaim) expect(kinds).toContain('commit,claim')
-  })
+  onEachSeed(
+    () => ({ nodes: 3, invariants: [recorder] }),
+    (cluster) => {
+      let isDone = false
+      startClient(cluster, 'worker', (client) =>
+        client.commit(enqueue('a'), TIMEOUT_MS, () => {
+          syncs.length = 0
+          client.commit(enqueue('b'), TIMEOUT_MS, () => {})
+          client.claim(request, TIMEOUT_MS, () => (isDone = true))
+        }),
+      )
+      cluster.until('the claim is answered', () => isDone)
+      const withClaim = syncs.filter((kinds) => kinds.includes('claim'))
+      expect(withClaim.length).toBeGreaterThanOrEqual(2)
+      for (const kinds of withClaim) expect(kinds).toContain('commit,claim')
+    },
+  )
 })
 
 test('on a lossy network, through restarts and snapshots, each row reaches one caller and all feeds agree', () => {
   const storage = { flushIntervalMs: 300, logKeepBytes: 0 }
-  onEachSeed(() => ({ nodes: 3, storage, invariants: [new CommittedChanges()] }), (cluster) => {
+  onEachSeed(
+    () => ({ nodes: 3, storage, invariants: [new CommittedChanges()] }),
+    (cluster) => {
       const added: string[] = []
       const claimed: string[] = []
       let roundsLeft = 0
@@ -102,5 +108,6 @@ test('on a lossy network, through restarts and snapshots, each row reaches one c
         cluster.agree()
       }
       expect(claimed.sort()).toEqual(added.sort())
-    })
+    },
+  )
 })
