@@ -88,7 +88,7 @@ async function install(project: string, source: string, node?: string): Promise<
 async function runs(node: string, project: string): Promise<void> {
   await rm(join(project, 'data'), { recursive: true, force: true })
   const { stdout } = await execute(node, ['first.mjs'], { cwd: project })
-  expect(stdout).toBe('alice { balance: 90 }\n')
+  expect(stdout).toBe("1\n{ id: 'o-1' }\n")
 }
 
 /** The Node of this machine, the one that builds Dure and runs this test, and the oldest ones. */
