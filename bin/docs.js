@@ -16,8 +16,6 @@ if (command !== 'dev' && command !== 'build') {
 }
 
 ensureInstalled(docs)
-// From the root, esbuild would read the root's tsconfig.json, whose target it does not know.
-process.chdir(docs)
 const vitepress = join(docs, 'node_modules/vitepress/bin/vitepress.js')
 process.argv.splice(1, process.argv.length, vitepress, command, docs, ...args)
 await import(pathToFileURL(vitepress).href)

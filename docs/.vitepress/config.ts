@@ -54,7 +54,7 @@ export default defineConfig({
     sidebar: sections.map(({ title, entries }, index) => ({
       text: title,
       // The section of the current page opens by itself.
-      collapsed: index > 1,
+      collapsed: index > 0,
       items: entries.map(sidebarItem),
     })),
     outline: [2, 3],
@@ -64,13 +64,15 @@ export default defineConfig({
         detailedView: true,
         miniSearch: {
           searchOptions: {
-            // Guides rank above pages that only mention a term. VitePress sends this function to the browser as text.
-            boostDocument: (id) =>
-              /^\/(README|decisions\/|benchmarks|mutants|proof|verify|famous-failures|reference\/cli)/.test(
-                id,
-              )
-                ? 0.4
-                : 1,
+            // Guides rank above the reference, and both above pages that only mention a term.
+            // VitePress sends this function to the browser as text.
+            boostDocument: (id) => {
+              const isAside =
+                /^\/(#|README|decisions|benchmarks|mutants|proof|verify|maelstrom|famous|reference\/cli)/.test(
+                  id,
+                )
+              return isAside ? 0.4 : id.startsWith('/reference/') ? 0.7 : 1
+            },
           },
         },
       },

@@ -20,7 +20,7 @@ export function renderCliPage(): string {
   const groups = Map.groupBy(subcommands(program), (command) => command.helpGroup().replace(/:$/, ''))
   const parts = [
     INTRODUCTION,
-    fenced(before),
+    examples(before),
     '## Global options',
     optionTable(program),
     fenced(after),
@@ -53,7 +53,7 @@ function describe(command: Command): string[] {
     heading,
     sentence(command.description()),
     `Usage: \`${usage}\``,
-    fenced(before),
+    examples(before),
     table(
       'Argument',
       described.map((each) => [each.name(), command.createHelp().argumentDescription(each)]),
@@ -101,5 +101,8 @@ const sentence = (text: string): string =>
     .replace(/^[a-z]/, (first) => first.toUpperCase())
     .replace(/[^.]$/, '$&.')
 
-const fenced = (text: string): string =>
-  text.trim() === '' ? '' : `\`\`\`text\n${text.replace(/^\n+|\s+$/g, '')}\n\`\`\``
+/** The help puts an explanation beside its command. Above it, as a comment, it fits a narrow page. */
+const examples = (text: string): string => fenced(text.replace(/^(\S.*?) {2,}(\S.*)$/gm, '# $2\n$1'), 'sh')
+
+const fenced = (text: string, language = 'text'): string =>
+  text.trim() === '' ? '' : `\`\`\`${language}\n${text.replace(/^\n+|\s+$/g, '')}\n\`\`\``
