@@ -35,6 +35,8 @@ test('the end of a prefix is the first key behind all that begin with it', () =>
 
 test('nothing comes after the keys that begin with the largest bytes', () => {
   expect(prefixEnd(new Uint8Array([255, 255]))).toBeUndefined()
+  const buffer = Buffer.from('a')
+  expect([prefixEnd(buffer)?.[0], buffer[0]]).toEqual([0x62, 0x61])
   expect(prefixEnd(new Uint8Array([1, 255]))).toEqual(new Uint8Array([2]))
 })
 
