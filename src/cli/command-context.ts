@@ -5,15 +5,15 @@ import { openStore } from './open-store.ts'
 import type { GlobalOptions } from './options.ts'
 import type { Shell, Styles } from './shell.ts'
 
-/** What every command stands on. */
+/** The dependencies of every command. */
 export interface CommandContext {
   readonly shell: Shell
   readonly styles: Styles
-  /** The exit code when all went well; a command may set another. */
+  /** The exit code if the command does not throw. A command may change it. */
   exitCode: number
 }
 
-/** Writes data; resolves once it left, so that a slow reader slows the command down. */
+/** Writes to stdout, and waits for `drain` so that a slow reader applies backpressure. */
 export function writeData({ shell }: CommandContext, text: string | Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     if (shell.stdout.write(text)) resolve()
@@ -28,7 +28,7 @@ export function say({ shell }: CommandContext, text: string): void {
   shell.stderr.write(`${redactPasswords(text)}\n`)
 }
 
-/** Runs with the store that the options mean, and closes it. */
+/** Opens the store that the options select, calls `run`, and closes the store. */
 export async function withStore<Result>(
   { shell }: CommandContext,
   options: GlobalOptions,

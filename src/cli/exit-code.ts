@@ -1,14 +1,17 @@
 import { AssertionError } from '../foundation/assert.ts'
 import { DureError, type ErrorCode } from '../foundation/errors.ts'
 
-/** How the command ends: programs may branch on these. */
+/** Exit codes. They are stable, so scripts may depend on them. */
 export const exitCodes = {
   fine: 0,
-  /** The answer is no: a key that is not there, a comparison that failed, a lease that is gone, a history that is wrong. */
+  /** A negative result: a missing key, a failed comparison, a lost lease or an invalid history. */
   no: 1,
-  /** A checker could not decide in the time it had. */
+  /** A checker reached its limits before it could decide. */
   undecided: 2,
-  /** Nobody answered in time, or what answered cannot serve. For a write, `outcome` says whether it may have happened. */
+  /**
+   * The store did not respond in time or cannot serve the request. For a write, `outcome` says whether it may have
+   * been applied.
+   */
   unavailable: 3,
   usage: 64,
   bug: 70,

@@ -44,7 +44,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
   })
 
   test('status: one leads, all others follow', async () => {
-    // A node of a busy machine may take longer than a status waits.
+    // On a busy machine, a node may respond later than `dure status` waits.
     await vi.waitFor(async () => {
       expect((await states()).toSorted()).toEqual(['follower', 'follower', 'follower', 'follower', 'leader'])
       const { stdout, stderr, code } = await cluster.run('status')
@@ -121,7 +121,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
   test('a keyspace without a leader: both sides of a cut go on with it, and agree afterwards', async () => {
     const of = ['--keyspace', 'features']
     const made = await cluster.run('keyspace', 'create', 'features', '--write', '1', '--read', '1')
-    expect(made.stderr).toMatch(/^done {2}features: any node that is up takes reads and writes/)
+    expect(made.stderr).toMatch(/^done {2}features: any running node accepts reads and writes/)
     expect((await cluster.run('keyspace', 'list')).stdout).toMatch(
       /features +copies 3, write 1, read 1, conflicts newest/,
     )
@@ -162,7 +162,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
 
   test('pacelc measures who answers during a cut, and heals it', async () => {
     const { stdout, stderr } = await cluster.run('pacelc', 'features', 'accounts', '--calls', '3')
-    expect(stderr).toMatch(/stay for the next run: pacelc-\w+, pacelc-\w+/)
+    expect(stderr).toMatch(/are kept for the next run: pacelc-\w+, pacelc-\w+/)
     const [features, accounts] = stdout.split('\n\n')
     expect(features).toMatch(/refuses strong, causal\nCALL +WHOLE .+ CUT 1,2 .+ CUT 3,4,5 /)
     // The columns are: whole, the minority, the majority.
@@ -191,7 +191,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
 
   test('a keyspace with a primary: each write is on two nodes, and it is told how far the copies are', async () => {
     const made = await cluster.run('keyspace', 'create', 'orders', '--copy', 'primary')
-    expect(made.stderr).toBe('done  orders: no read is old; 2 of the 3 copies must be up\n')
+    expect(made.stderr).toBe('done  orders: reads are never stale; 2 of the 3 replicas must be up\n')
     const put = ['put', 'o-1', '40', '--keyspace', 'orders', '--acknowledge', '3']
     expect((await cluster.run(...put)).code).toBe(0)
     const copies = await vi.waitFor(async () => {
@@ -226,7 +226,9 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     await expect.poll(async () => (await cluster.run('keyspace', 'rebalance', '--plan')).stdout).toBe('')
     expect((await cluster.run('keyspace', 'distribution', 'tenants')).stdout).toContain('LAST MOVED BECAUSE')
     await cluster.run('keyspace', 'rebalance', '--auto', 'on')
-    expect((await cluster.run('keyspace', 'rebalance', '--plan')).stderr).toContain('by themselves')
+    expect((await cluster.run('keyspace', 'rebalance', '--plan')).stderr).toContain(
+      'automatic rebalancing is on',
+    )
     expect(await cluster.json('keyspace', 'rebalance', '--auto', 'off')).toEqual({ auto: false })
     const found = await cluster.run(
       'query',
@@ -300,7 +302,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect(asked.stderr).toContain(`the cluster in ${cluster.directory} is stopped: start it with dure up`)
 
     await cluster.up('--import', join(cluster.directory, 'places.jsonl'), '--key', '{country}/{name}')
-    expect(cluster.messages).toContain('was imported before')
+    expect(cluster.messages).toContain('already imported')
     expect((await cluster.run('get', 'kept')).stdout).toBe('yes')
     await cluster.stop()
 
@@ -324,7 +326,7 @@ describe('without a cluster', () => {
     [['list', '--lmit', '3'], 64, 'Did you mean --limit?'],
     [['put', 'only-a-key'], 64, "missing required argument 'value'"],
     [['get', 'a', '--node', '120'], 64, 'Use a whole number from 1 to 99.'],
-    [['get', 'a', '--connect', 'nowhere'], 64, 'is no address'],
+    [['get', 'a', '--connect', 'nowhere'], 64, 'is not an address'],
     [['get', 'a', '--connect', 'http://127.0.0.1:8080'], 64, 'is a URL'],
     [['get', 'a', '--consistency', 'maybe'], 64, 'Allowed choices are strong, causal, eventual'],
     [['up', '--import', 'x.json'], 64, '--import needs --key'],
@@ -332,8 +334,8 @@ describe('without a cluster', () => {
     [['kill', 'one'], 64, 'Use a whole number from 1 to 99.'],
     [['member', 'remove', 'one'], 64, 'Use a whole number from 1 to 65535.'],
     [['put', 'a', 'b', '--ttl', '1ms'], 64, 'Use a time from 100ms to 365d.'],
-    [['restore', 'a.dure', '--into', 'b', '--connect', 'a:1'], 64, 'leave out --connect'],
-    [['conformance', '--engine', 'embedded', '--connect', 'a:1'], 64, '--connect goes with --engine remote'],
+    [['restore', 'a.dure', '--into', 'b', '--connect', 'a:1'], 64, 'omit --connect'],
+    [['conformance', '--engine', 'embedded', '--connect', 'a:1'], 64, '--connect requires --engine remote'],
     [['partition'], 64, "required option '--split <groups>' not specified"],
   ] as const)('%j ends with %d', async ([args, code, message]) => {
     const found = await runInProcess([...args, '--directory', cluster.directory])

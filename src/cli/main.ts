@@ -3,7 +3,7 @@ import { DureError } from '../foundation/errors.ts'
 import { exitCodes } from './exit-code.ts'
 import { runCommandLine } from './program.ts'
 
-/** npm, npx and the launcher each pass Ctrl-C on: what comes this close behind the first is the same press of the key. */
+/** npm, npx and the launcher each forward Ctrl-C, so signals within this window count as one key press. */
 const SAME_SIGNAL_MS = 500
 
 const interrupted = new AbortController()
@@ -16,13 +16,13 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
       interrupted.abort(new DureError('aborted', `interrupted by ${signal}`, { outcome: 'unknown' }))
     } else if (performance.now() - interruptedAtMs > SAME_SIGNAL_MS) {
       killed.abort()
-      // What listens has had its turn by then.
+      // Give the listeners of `killed` a second to clean up.
       setTimeout(() => process.exit(exitCodes.interrupted), 1_000).unref()
     }
   })
 }
 
-// `dure list | head`: whoever reads has enough.
+// EPIPE, as in `dure list | head`, means that the reader has read enough.
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code === 'EPIPE') process.exit(exitCodes.fine)
   throw error
@@ -39,7 +39,7 @@ process.exitCode = await runCommandLine(
     env: process.env,
     interrupted: interrupted.signal,
     killed: killed.signal,
-    // Loaded by the commands that need it: `dure status` starts in half the time.
+    // Imported lazily, which halves the startup time of `dure status`.
     connect: async (options) => {
       const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
       return connectRemote({ token: process.env.DURE_USER_TOKEN, ...options })

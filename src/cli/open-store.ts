@@ -7,10 +7,10 @@ import { requireRunning } from './cluster/require-running.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 import type { Shell } from './shell.ts'
 
-/** Of etcd. Not on the command line, which others can see. */
+/** etcd credentials come from the environment, because other users can see a command line. */
 const [USERNAME, PASSWORD] = ['DURE_ETCD_USERNAME', 'DURE_ETCD_PASSWORD']
 
-/** The store that the options mean: a cluster, an etcd, a PostgreSQL, or a directory that a program opens by itself. */
+/** Opens the store that the options select: a Dure cluster, etcd, PostgreSQL, or the directory of an embedded store. */
 export async function openStore(
   shell: Shell,
   options: GlobalOptions,
@@ -19,7 +19,7 @@ export async function openStore(
   const given = (['connect', 'etcd', 'postgres'] as const).filter((name) => options[name] !== undefined)
   if (given.length > 1) {
     const names = given.map((name) => `--${name}`).join(' and ')
-    throw new DureError('invalid', `${names} mean different stores: give one of them`)
+    throw new DureError('invalid', `${names} select different stores: use only one of them`)
   }
   if (options.etcd !== undefined) return openEtcd(shell.env, options.etcd, options)
   if (options.postgres !== undefined) {
@@ -57,8 +57,5 @@ async function openEtcd(
 
 function refuseNode({ node }: GlobalOptions, what: string): void {
   if (node === undefined) return
-  throw new DureError(
-    'invalid',
-    `--node counts the nodes of a local cluster, and this is ${what}: leave it out`,
-  )
+  throw new DureError('invalid', `--node selects a node of a local cluster, but this is ${what}: omit it`)
 }

@@ -7,7 +7,7 @@ import { readClusterFile } from './cluster/cluster-file.ts'
 import { addressesOf, type Layout, layoutOf, NODE_NUMBER_MAX, type NodeAddress } from './cluster/layout.ts'
 import { addressList, wholeNumber } from './parse/arguments.ts'
 
-/** Options of every command, before or after its name. */
+/** Options that every command accepts, before or after its name. */
 export interface GlobalOptions {
   readonly directory: string
   readonly basePort?: number
@@ -15,61 +15,67 @@ export interface GlobalOptions {
   readonly certificates?: string
   readonly etcd?: string[]
   readonly postgres?: string
-  /** Where topics are, when not in the store. */
+  /** Kafka brokers, if the topics are not in the store. */
   readonly kafka?: string[]
   readonly node?: number
   readonly keyspace: string
-  /** Undefined for what the keyspace promises. */
+  /** Undefined means the keyspace's default level. */
   readonly consistency?: 'strong' | 'causal' | 'eventual'
   readonly timeoutMs: number
   readonly json?: boolean
 }
 
-/** A timeout that a person still waits for. */
+/** Short, because a user is waiting at the terminal. */
 const TIMEOUT_MS = 5_000
 
 export function addGlobalOptions(program: Command): void {
   program
-    .optionsGroup('Which cluster:')
-    .option('--directory <path>', 'where a local cluster keeps its data, or one process', './data/local')
+    .optionsGroup('Store options:')
+    .option('--directory <path>', 'data directory of a local cluster or an embedded store', './data/local')
     .addOption(
       new Option(
         '--base-port <port>',
-        'node i: HTTP on port + i - 1, peers on port + 100 + i (else 8080 + i - 1, 7000 + i)',
+        'first HTTP port of a local cluster; peer ports start at port + 101 (default: 8080 and 7001)',
       ).argParser(wholeNumber(1, 65_000)),
     )
     .addOption(
-      new Option('--connect <host:port,...>', 'a cluster anywhere, by its peer ports').argParser(addressList),
+      new Option('--connect <host:port,...>', 'peer addresses of a remote Dure cluster').argParser(
+        addressList,
+      ),
     )
-    .option('--certificates <path>', 'of that cluster: the directory that dure certificates create made')
-    .option('--etcd <host:port,...>', 'an etcd in its place; https:// before them for TLS', (text) =>
+    .option('--certificates <path>', 'TLS directory from dure certificates create')
+    .option('--etcd <host:port,...>', 'etcd endpoints; prefix with https:// for TLS', (text) =>
       // A comma in a password must not split it: half of a password cannot be recognized and redacted.
       text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
     )
-    .option('--postgres <url>', 'a PostgreSQL in its place; the password is read from PGPASSWORD')
+    .option('--postgres <url>', 'PostgreSQL URL; the password is read from PGPASSWORD')
+    .addOption(
+      new Option('--kafka <host:port,...>', 'Kafka brokers, if the topics are in Kafka').argParser(
+        addressList,
+      ),
+    )
+    .addOption(
+      new Option('--node <number>', 'send requests only to this node').argParser(
+        wholeNumber(1, NODE_NUMBER_MAX),
+      ),
+    )
+    .optionsGroup('Request options:')
+    .option('--keyspace <name>', 'keyspace of the keys', 'default')
     .addOption(
       new Option(
-        '--kafka <host:port,...>',
-        'the brokers that have the topics, when the store has not',
-      ).argParser(addressList),
-    )
-    .addOption(
-      new Option('--node <number>', 'ask this node and no other').argParser(wholeNumber(1, NODE_NUMBER_MAX)),
-    )
-    .optionsGroup('How:')
-    .option('--keyspace <name>', 'the keyspace of the keys', 'default')
-    .addOption(
-      new Option('--consistency <level>', 'how fresh reads are; strong unless the keyspace has no leader')
+        '--consistency <level>',
+        'read consistency; strong by default, except in leaderless keyspaces',
+      )
         .choices(readLevels)
-        // A command may have levels of its own: which it is, is known once all words are read.
+        // Validated in the hook below, once the command is known, because a command may define its own levels.
         .argParser((text) => text),
     )
     .addOption(
-      new Option('--timeout-ms <ms>', 'how long to try')
+      new Option('--timeout-ms <ms>', 'timeout of each request')
         .argParser(wholeNumber(1, 600_000))
         .default(TIMEOUT_MS),
     )
-    .option('--json', 'answer in JSON')
+    .option('--json', 'print JSON')
     .hook('preAction', (_program, command) => {
       const level = program.opts<GlobalOptions>().consistency
       const hasOwn = command.options.some(({ long }) => long === '--consistency')
@@ -81,31 +87,32 @@ export function addGlobalOptions(program: Command): void {
 
 const readLevels: readonly string[] = ['strong', 'causal', 'eventual']
 
-/** The option that names a store which `dure up` did not start. */
+/** The option that selects a store other than a local cluster, if one was given. */
 export function storeElsewhere({ connect, etcd, postgres }: GlobalOptions): string | undefined {
   if (etcd !== undefined) return '--etcd'
   if (postgres !== undefined) return '--postgres'
   return connect === undefined ? undefined : '--connect'
 }
 
-/** The cluster of this machine that the options mean. */
+/** The local cluster that the options select. */
 export interface LocalCluster {
   readonly directory: string
   readonly nodes: readonly NodeAddress[]
   readonly layout: Layout
 }
 
-/** Errors: `unavailable` when none was started there, `invalid` when `--connect` means one elsewhere. */
+/** Errors: `unavailable` if no cluster was started in the directory, `invalid` if the options select a remote store. */
 export function localCluster(options: GlobalOptions, command: string): LocalCluster {
   const elsewhere = storeElsewhere(options)
   if (elsewhere !== undefined) {
     const advice = `use --directory or --base-port instead of ${elsewhere}`
-    throw new DureError('invalid', `${command} works on a cluster of this machine: ${advice}`)
+    throw new DureError('invalid', `${command} works only on a local cluster: ${advice}`)
   }
   const directory = resolve(options.directory)
   const file = readClusterFile(directory)
   if (file === undefined && options.basePort === undefined) {
-    const advice = 'start one with `npm start` or `dure up`, or say where it is with --directory or --connect'
+    const advice =
+      'start one with `dure up`, or select a store with --directory, --connect, --postgres or --etcd'
     throw new DureError(
       'unavailable',
       `no cluster was started in ${redactArgument(options.directory)}: ${advice}`,
@@ -118,7 +125,7 @@ export function localCluster(options: GlobalOptions, command: string): LocalClus
   return { directory, nodes: addressesOf(layout), layout }
 }
 
-/** Whom to ask for keys. */
+/** The peer addresses for a client, and whether it is pinned to one node. */
 export function storeAddresses(
   options: GlobalOptions,
   command: string,
@@ -128,7 +135,7 @@ export function storeAddresses(
     if (options.node !== undefined) {
       throw new DureError(
         'invalid',
-        '--node counts the nodes of a local cluster: with --connect, name one address',
+        '--node selects a node of a local cluster: with --connect, give the address of that node instead',
       )
     }
     const tls = certificates === undefined ? undefined : clientCertificatesIn(certificates)

@@ -20,6 +20,7 @@ import { addDeadLetterCommands } from './dead-letter/dead-letter-commands.ts'
 import { addElectionCommands } from './election/election-commands.ts'
 import { exitCodeOf, exitCodes } from './exit-code.ts'
 import { addGuaranteesCommand } from './guarantees/guarantees-command.ts'
+import { helpConfiguration, styleHeadings } from './help.ts'
 import { addImportCommand } from './import/import-command.ts'
 import { addKeyCommands } from './key/key-commands.ts'
 import { addQueryCommand } from './key/query-command.ts'
@@ -34,7 +35,7 @@ import { addNodeCommand } from './node/node-command.ts'
 import { addNodeControlCommands } from './node/node-control-commands.ts'
 import { addGlobalOptions } from './options.ts'
 import { addOutboxCommand } from './outbox/outbox-command.ts'
-import { renderExamples } from './output/examples.ts'
+import { withExamples } from './output/examples.ts'
 import { styleFor } from './output/style.ts'
 import { addPacelcCommand } from './pacelc/pacelc-command.ts'
 import { withEngineAddress } from './parse/engine-address.ts'
@@ -54,7 +55,7 @@ import { addTraceCommands } from './trace/trace-commands.ts'
 import { addUserCommands } from './user/user-commands.ts'
 
 /**
- * Runs a command line and answers with its exit code. Data goes to the shell's stdout, all else to its stderr.
+ * Runs a command line and returns its exit code. Data goes to the shell's stdout, and everything else to its stderr.
  *
  * ```ts
  * process.exitCode = await runCommandLine(['status', '--json'], shell, '1.0.0')
@@ -73,7 +74,7 @@ export async function runCommandLine(
     return context.exitCode
   } catch (error) {
     if (error instanceof CommanderError) return error.exitCode === 0 ? exitCodes.fine : exitCodes.usage
-    // What failed because of Ctrl-C failed as it should.
+    // An error after Ctrl-C is expected, so it is not reported.
     if (shell.interrupted.aborted) return exitCodes.interrupted
     reportError(context, args, error)
     return exitCodeOf(error)
@@ -82,49 +83,30 @@ export async function runCommandLine(
 
 export function createProgram(context: CommandContext, version: string, args: readonly string[]): Command {
   const { shell, styles } = context
-  const program = new Command('dure')
-    .description('Distributed building blocks, with the guarantee written on each one and a way to prove it.')
+  const program = withExamples(new Command('dure'), examples)
+    .description(
+      'Inspect and operate the jobs, events, sagas and data of a Dure store, run clusters, and test them under faults.',
+    )
     .version(version, '-v, --version', 'print the version')
-    .helpOption('-h, --help', 'print this')
-    .addHelpText('before', `${renderExamples(examples)}\n`)
+    .helpOption('-h, --help', 'print this help')
     .addHelpText('after', `\n${exitCodesHelp}`)
-    .configureHelp({ showGlobalOptions: true, styleTitle: (title) => styles.stderr('strong', title) })
+    .configureHelp(helpConfiguration)
     .configureOutput({
-      writeOut: (text) => shell.stdout.write(text),
+      writeOut: (text) => shell.stdout.write(styleHeadings(text, styles.stdout)),
       writeErr: (text) => shell.stderr.write(text),
       outputError: (text, write) =>
         write(redactUsageError(text, args).replace(/^error: /, `${styles.stderr('bad', 'error')}  `)),
       getOutHelpWidth: () => Math.min(shell.stdout.columns ?? 110, 110),
       getOutHasColors: () => false,
     })
-    .showHelpAfterError('(dure --help shows examples)')
+    .showHelpAfterError('(add --help for usage and examples)')
     .addHelpCommand(
       new Command('help').argument('[command]').description('print the help of a command').helpGroup('More:'),
     )
     .exitOverride()
   addGlobalOptions(program)
   program.hook('preAction', (_program, command) => checkStoreFlags(context, command, args))
-  program.commandsGroup('A cluster on this machine:')
-  addUpCommand(program, context)
-  addStatusCommand(program, context)
-  addMemberCommand(program, context)
-  addDownCommand(program, context)
-  addNodeCommand(program, args)
-  addCertificatesCommand(program, context)
-  addUserCommands(program, context)
-  addRestartCommand(program, context)
-  addRecoverCommand(program, context)
-  program.commandsGroup('Keys and values:')
-  addKeyCommands(program, context)
-  addQueryCommand(program, context)
-  addKeyspaceCommands(program, context)
-  addWatchCommand(program, context)
-  addImportCommand(program, context)
-  addDashboardCommand(program, context)
-  program.commandsGroup('One at a time:')
-  addLockCommands(program, context)
-  addElectionCommands(program, context)
-  program.commandsGroup('Jobs and events:')
+  program.commandsGroup('Jobs, events and sagas:')
   addQueueCommands(program, context)
   addScheduleCommands(program, context)
   addDeadLetterCommands(program, context)
@@ -132,25 +114,46 @@ export function createProgram(context: CommandContext, version: string, args: re
   addProjectionCommand(program, context)
   addOutboxCommand(program, context)
   addSagaCommands(program, context)
-  program.commandsGroup('Services:')
+  program.commandsGroup('Keys and values:')
+  addKeyCommands(program, context)
+  addQueryCommand(program, context)
+  addWatchCommand(program, context)
+  addImportCommand(program, context)
+  addKeyspaceCommands(program, context)
+  program.commandsGroup('Locks and elections:')
+  addLockCommands(program, context)
+  addElectionCommands(program, context)
+  program.commandsGroup('Services and SQL databases:')
   addServiceCommands(program, context)
   addTraceCommands(program, context)
   addDatabaseCommand(program, context)
+  program.commandsGroup('Operations:')
+  addDashboardCommand(program, context)
   addMigrateCommand(program, context)
-  program.commandsGroup('Backups:')
   addBackupCommand(program, context)
   addRestoreCommand(program, context)
-  program.commandsGroup('Bad days, on purpose:')
+  program.commandsGroup('Cluster:')
+  addUpCommand(program, context)
+  addDownCommand(program, context)
+  addNodeCommand(program, args)
+  addStatusCommand(program, context)
+  addMemberCommand(program, context)
+  addLinkCommands(program, context)
+  addRestartCommand(program, context)
+  addRecoverCommand(program, context)
+  program.commandsGroup('Security:')
+  addCertificatesCommand(program, context)
+  addUserCommands(program, context)
+  program.commandsGroup('Fault injection:')
   addPartitionCommands(program, context)
   addNodeControlCommands(program, context)
   addChaosCommand(program, context)
   addPacelcCommand(program, context)
-  program.commandsGroup('Proof:')
+  program.commandsGroup('Testing and verification:')
   addTestCommand(program, context)
   addSimulateCommand(program, context)
   addCompareCommand(program, context)
   addGuaranteesCommand(program, context)
-  addLinkCommands(program, context)
   addCheckCommand(program, context)
   addMaelstromCommand(program, context)
   addConformanceCommand(program, context)
@@ -158,7 +161,10 @@ export function createProgram(context: CommandContext, version: string, args: re
   return program
 }
 
-/** Commander repeats the argument that it refuses, or the value of `--option=value`. A password is easier to recognize in a whole argument than in a sentence. */
+/**
+ * Commander echoes a rejected argument, or the value of `--option=value`. Each argument is redacted separately,
+ * because a password is easier to recognize there than in the whole message.
+ */
 function redactUsageError(text: string, args: readonly string[]): string {
   const values = args.map((argument) => argument.replace(/^--[\w-]+=/, ''))
   return redactPasswords(
@@ -168,25 +174,27 @@ function redactUsageError(text: string, args: readonly string[]): string {
 
 const examples = [
   ['dure up', 'five nodes on this machine'],
-  ['dure status', 'who leads, who lags, who is cut off'],
+  ['dure status', 'the role and lag of each node'],
+  ['dure queue list', 'queues and their backlogs'],
+  ['dure dead-letter list', 'jobs and events that failed'],
+  ['dure dashboard --postgres $DATABASE_URL', 'the dashboard, on PostgreSQL'],
   [`dure put city:seoul '{"population":9602000}'`, ''],
-  ['dure get city:seoul --json', ''],
-  ['dure list "KR/" --limit 20', ''],
-  ['dure watch "KR/"', 'every change, as it happens'],
-  ['dure lock deploy -- ./deploy.sh', 'runs it while nobody else does'],
-  ['dure partition --split "1,2|3,4,5"', 'cut the cluster in two, until dure heal'],
-  ['dure member add 6', 'then member promote 6, member remove 2'],
-  ['dure kill 3', 'and dure start 3'],
-  ['dure simulate --seeds 100', 'a hundred simulated clusters, one verdict'],
-  ['dure test --workload bank', 'real processes, real faults, a verdict'],
-  ['dure check history.edn --model register', 'a verdict on what clients saw, of any tool'],
-  ['dure maelstrom test --workload lin-kv --bin ./kv.py', 'a program in any language, as five nodes'],
+  ['dure get city:seoul --json', 'a value and its version'],
+  ['dure lock deploy -- ./deploy.sh', 'run a script under a lock'],
+  ['dure partition --split "1,2|3,4,5"', 'a network partition, until dure heal'],
+  ['dure test --workload bank', 'a fault test on real processes'],
+  ['dure simulate --seeds 100', 'fault tests on simulated clusters'],
 ] as const
 
 const exitCodesHelp = [
   'Exit codes:',
-  '  0 fine · 1 the answer is no (no such key, an invalid history) · 2 undecided',
-  '  3 nobody could answer in time · 64 usage · 70 a bug in Dure · 130 interrupted',
+  '  0    success',
+  '  1    negative result, such as a missing key or an invalid history',
+  '  2    the checker could not decide',
+  '  3    the store is unavailable, or timed out',
+  '  64   usage error',
+  '  70   a bug in Dure',
+  '  130  interrupted',
 ].join('\n')
 
 function reportError(context: CommandContext, args: readonly string[], error: unknown): void {
@@ -206,12 +214,12 @@ function reportError(context: CommandContext, args: readonly string[], error: un
     return
   }
   say(context, `${styles.stderr('bad', 'error')}  ${error.message}`)
-  // An import says itself how much of it is written.
+  // Only single writes get an outcome line. An import reports its own progress.
   const isWrite = args.some((argument) => ['put', 'delete'].includes(argument))
   if (!isWrite || error.code === 'invalid') return
   const outcome = {
-    failed: 'outcome: failed. It did not happen and will not.',
-    unknown: 'outcome: unknown. It may have happened, or may happen yet: read to find out.',
+    failed: 'outcome: failed. The write was not applied, and will not be.',
+    unknown: 'outcome: unknown. The write may have been applied, or may still be: read the key to find out.',
   }[error.outcome]
   say(context, `       ${styles.stderr(error.outcome === 'unknown' ? 'warn' : 'quiet', outcome)}`)
 }

@@ -5,24 +5,26 @@ import type { Style } from './output/style.ts'
 
 type Terminal = Writable & { readonly isTTY?: boolean; readonly columns?: number }
 
-/** What a command has of the world: streams, the environment, signals, and a way to a cluster. Tests bring their own. */
+/**
+ * A command's access to the outside: streams, environment, signals and cluster connections. Tests provide their own.
+ */
 export interface Shell {
   readonly stdin: Readable & { readonly isTTY?: boolean }
-  /** Data, and nothing else. */
+  /** For data only. */
   readonly stdout: Terminal
-  /** Messages and progress. */
+  /** For messages and progress. */
   readonly stderr: Terminal
   readonly env: NodeJS.ProcessEnv
-  /** Fires at the first Ctrl-C (or SIGTERM, SIGHUP). */
+  /** Aborts at the first Ctrl-C, SIGTERM or SIGHUP. */
   readonly interrupted: AbortSignal
-  /** Fires at the second: leave at once. */
+  /** Aborts at the second signal, which means exit immediately. */
   readonly killed: AbortSignal
   connect(options: ConnectOptions): Promise<KeyValueStore>
 }
 
 export interface ConnectOptions {
   readonly addresses: readonly string[]
-  /** Only the first address is asked, and nobody else. */
+  /** If true, requests go only to the first address. */
   readonly pinned: boolean
   /** For a cluster whose nodes have certificates. */
   readonly tls?: TlsSource
@@ -30,7 +32,7 @@ export interface ConnectOptions {
   readonly token?: string
 }
 
-/** How text is coloured on each stream. */
+/** The color style of each stream. */
 export interface Styles {
   readonly stdout: Style
   readonly stderr: Style

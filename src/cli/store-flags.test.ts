@@ -43,12 +43,12 @@ test('every command says what it does with the flags that name a store', () => {
 })
 
 test('every global flag that names a store is checked', () => {
-  const named = program.options.filter(({ helpGroupHeading }) => helpGroupHeading === 'Which cluster:')
+  const named = program.options.filter(({ helpGroupHeading }) => helpGroupHeading === 'Store options:')
   expect(named.map((option) => option.name()).toSorted()).toEqual(storeFlags.toSorted())
 })
 
 test.each([
-  ['restore --postgres postgres://db', 'refused: restore makes the directory'],
+  ['restore --postgres postgres://db', 'refused: restore creates the directory'],
   ['backup --kafka db:1', 'refused'],
   ['recover --etcd db:1', 'refused'],
   ['kill --connect db:1', 'refused'],
@@ -57,14 +57,14 @@ test.each([
   ['test --connect db:1', 'refused'],
   ['simulate --postgres postgres://db', 'refused'],
   ['member list --connect db:1 --postgres postgres://db', 'refused'],
-  ['get --connect db:1 --etcd db:2', 'refused: --connect and --etcd mean different stores'],
+  ['get --connect db:1 --etcd db:2', 'refused: --connect and --etcd select different stores'],
   ['get --postgres postgres://db --certificates here', 'refused'],
   ['--certificates here node', 'refused: node reads only the options after its name'],
   ['node --certificates here --directory there', 'used'],
   ['get --connect db:1 --certificates here', 'used'],
   ['topic list --postgres postgres://db --kafka db:1', 'used'],
   ['get --kafka db:1', 'warning  --kafka is ignored'],
-  ['get --connect db:1 --directory there', 'warning  --directory is ignored: --connect names the store'],
+  ['get --connect db:1 --directory there', 'warning  --directory is ignored: --connect selects the store'],
   ['role list --connect db:1', 'warning'],
 ])('dure %s: %s', (line, verdict) => {
   expect(verdictOf(line)).toContain(verdict)
@@ -79,5 +79,5 @@ test('a refusal comes before the command does anything', async () => {
     '--engine',
     'postgres://db',
   ])
-  expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining('leave out --postgres')])
+  expect([code, stderr]).toEqual([exitCodes.usage, expect.stringContaining('omit --postgres')])
 })

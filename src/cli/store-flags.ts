@@ -3,7 +3,7 @@ import { DureError } from '../foundation/errors.ts'
 import { requireOneStore } from './cluster/directory-use.ts'
 import { type CommandContext, say } from './command-context.ts'
 
-/** The global flags that say which store a command works on. `--engine postgres://…` has become `--postgres` by now. */
+/** The global flags that select a store. `--engine postgres://…` has already been rewritten to `--postgres`. */
 export const storeFlags = [
   'postgres',
   'etcd',
@@ -23,7 +23,7 @@ interface Rule {
   readonly harmless: readonly StoreFlag[]
   /** Follows the name of the command in a refusal. */
   readonly does: string
-  /** Replaces "leave out --flag". */
+  /** Replaces the default advice, "omit --flag". */
   readonly advice?: Partial<Record<StoreFlag, string>>
 }
 
@@ -41,7 +41,7 @@ const topics: Rule = { ...anyStore, uses: storeFlags }
 const cluster: Rule = {
   uses: CLUSTER,
   harmless: ['kafka'],
-  does: 'works on a cluster of Dure',
+  does: 'works on a Dure cluster',
   advice: {
     postgres: 'use --connect or --directory instead of --postgres',
     etcd: 'use --connect or --directory instead of --etcd',
@@ -50,10 +50,10 @@ const cluster: Rule = {
 const local: Rule = {
   uses: LOCAL,
   harmless: ['kafka', 'certificates'],
-  does: 'works on a cluster of this machine',
+  does: 'works only on a local cluster',
   advice: useLocal,
 }
-const wholeLocal: Rule = { ...local, does: 'works on all nodes of a cluster of this machine' }
+const wholeLocal: Rule = { ...local, does: 'works on all nodes of a local cluster' }
 const localNodes: Rule = { ...local, uses: [...LOCAL, 'node'] }
 /** The argument names the node. */
 const oneNode: Rule = { ...local, uses: ['directory'], harmless: [...local.harmless, 'base-port', 'node'] }
@@ -62,18 +62,21 @@ const linkPair: Rule = {
   harmless: ['directory', 'connect', 'kafka'],
   does: 'works on the two clusters that its arguments name',
 }
-/** Its verdict could be mistaken for one about the store that the flag names. */
-const ownCluster: Rule = { uses: [], harmless: [...LOCAL, 'certificates'], does: 'runs nodes of its own' }
+/**
+ * For commands that run their own nodes. A store flag is refused, because the verdict could be mistaken for one about
+ * that store.
+ */
+const ownCluster: Rule = { uses: [], harmless: [...LOCAL, 'certificates'], does: 'runs its own nodes' }
 const noStore: Rule = { uses: [], harmless: storeFlags, does: 'uses no store' }
 
 const backup: Rule = {
   uses: [...LOCAL, 'node', 'certificates'],
   harmless: [],
-  does: 'reads a cluster of Dure over HTTP, or a directory',
+  does: 'reads a Dure cluster over HTTP, or a directory',
   advice: {
     connect: '--connect names peer ports; name the HTTP addresses of its nodes instead: --http host:port,…',
-    postgres: 'leave out --postgres, and back up PostgreSQL with its own tools, such as pg_dump',
-    etcd: 'leave out --etcd, and back up etcd with its own tools, such as etcdctl snapshot save',
+    postgres: 'omit --postgres, and back up PostgreSQL with its own tools, such as pg_dump',
+    etcd: 'omit --etcd, and back up etcd with its own tools, such as etcdctl snapshot save',
   },
 }
 
@@ -83,8 +86,8 @@ function conformance({ engine }: Record<string, unknown>): Rule {
     return { ...cluster, uses: [...CLUSTER, 'postgres'], does: 'tests what --engine names', advice }
   }
   const advice = {
-    connect: `--connect goes with --engine remote: leave it out to test ${engine}`,
-    postgres: `--postgres and --engine ${engine} mean different stores: give one of them`,
+    connect: `--connect requires --engine remote: omit it to test ${engine}`,
+    postgres: `--postgres and --engine ${engine} select different stores: use only one of them`,
   }
   return { uses: [], harmless: ['kafka', 'base-port'], does: 'tests what --engine names', advice }
 }
@@ -139,13 +142,13 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   restore: {
     uses: ['base-port'],
     harmless: ['directory'],
-    does: 'makes the directory of a new cluster and writes to no other store',
+    does: 'creates the directory of a new cluster and writes to no other store',
   },
   test: {
     uses: ['certificates'],
     harmless: ['base-port'],
-    does: 'starts nodes of its own, or tests those of --endpoints',
-    advice: { postgres: 'it starts a PostgreSQL of its own: say --engine postgres, without an address' },
+    does: 'starts its own nodes, or tests those of --endpoints',
+    advice: { postgres: 'it starts its own PostgreSQL: use --engine postgres, without an address' },
   },
   conformance,
 }
@@ -154,6 +157,12 @@ export const pathOf = (command: Command): string =>
   command.parent?.parent ? `${pathOf(command.parent)} ${command.name()}` : command.name()
 
 const programOf = (command: Command): Command => (command.parent ? programOf(command.parent) : command)
+
+/** The store flags that a command uses with its default options. Undefined for a command that only groups others. */
+export function storeFlagsUsedBy(command: Command): readonly StoreFlag[] | undefined {
+  const ruleOf = rules[pathOf(command)]
+  return (typeof ruleOf === 'function' ? ruleOf(command.opts(), []) : ruleOf)?.uses
+}
 
 /** Runs before every command. Errors: `invalid` for a flag that names a store which the command would ignore. */
 export function checkStoreFlags(context: CommandContext, command: Command, args: readonly string[]): void {
@@ -164,20 +173,20 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
   const given = storeFlags.filter((flag) => program.getOptionValueSource(flag.replace('-p', 'P')) === 'cli')
   for (const flag of given) {
     if (rule.uses.includes(flag) || rule.harmless.includes(flag)) continue
-    throw new DureError('invalid', `${path} ${rule.does}: ${rule.advice?.[flag] ?? `leave out --${flag}`}`)
+    throw new DureError('invalid', `${path} ${rule.does}: ${rule.advice?.[flag] ?? `omit --${flag}`}`)
   }
-  // It parses the words after its name by itself.
+  // `dure node` parses the arguments after its name itself.
   if (path === 'node') return requireAfterName(given, args)
   const used = given.filter((flag) => rule.uses.includes(flag))
   const elsewhere = used.filter((flag) => ['connect', 'etcd', 'postgres'].includes(flag)).toSorted()
   if (elsewhere.length > 1) {
     const names = elsewhere.map((flag) => `--${flag}`).join(' and ')
-    throw new DureError('invalid', `${names} mean different stores: give one of them`)
+    throw new DureError('invalid', `${names} select different stores: use only one of them`)
   }
   const [other] = elsewhere
   if (other !== undefined && other !== 'connect' && used.includes('certificates')) {
-    const found = `--certificates is for a cluster of Dure, and does not secure the connection of --${other}`
-    throw new DureError('invalid', `${found}: leave it out`)
+    const found = `--certificates is for a Dure cluster, and does not secure the connection of --${other}`
+    throw new DureError('invalid', `${found}: omit it`)
   }
   const warn = (flag: StoreFlag, reason: string): void => {
     // With --json, stderr holds only an error in JSON.
@@ -186,9 +195,9 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
   }
   for (const flag of given) {
     if (!used.includes(flag)) warn(flag, `${path} does not need it`)
-    else if (other !== undefined && LOCAL.includes(flag)) warn(flag, `--${other} names the store`)
+    else if (other !== undefined && LOCAL.includes(flag)) warn(flag, `--${other} selects the store`)
     else if (flag === 'certificates' && other === undefined && rule.uses.includes('connect'))
-      warn(flag, 'it goes with --connect')
+      warn(flag, 'it applies only with --connect')
   }
   // Commands for a local cluster only, such as `down`, are not ambiguous.
   const opensEither = rule.uses.includes('etcd') || rule === backup

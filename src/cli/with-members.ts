@@ -6,13 +6,13 @@ import type { CommandContext } from './command-context.ts'
 import { type GlobalOptions, storeAddresses } from './options.ts'
 
 interface MembersOptions {
-  /** Only this node is asked. */
+  /** Sends requests only to this node. */
   readonly address?: string | undefined
   /** By default `DURE_USER_TOKEN`. */
   readonly token?: string | undefined
 }
 
-/** Runs with the members of the cluster that the options mean. */
+/** Calls `run` with a membership client for the cluster that the options select. */
 export async function withMembers<Result>(
   { shell }: CommandContext,
   options: GlobalOptions,
@@ -23,7 +23,10 @@ export async function withMembers<Result>(
   const { connectMembers } = await import('../cluster/client/remote/connect-members.ts')
   const target = storeAddresses(options, command)
   if (token && target.tls !== undefined && userOfToken(token) === undefined) {
-    throw new DureError('invalid', 'DURE_USER_TOKEN is not a token: copy all that dure user add has printed')
+    throw new DureError(
+      'invalid',
+      'DURE_USER_TOKEN is not a token: copy the complete output of dure user add',
+    )
   }
   await requireRunning(options, command)
   const members = await connectMembers({

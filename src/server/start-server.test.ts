@@ -1,4 +1,4 @@
-// Long because it asks one running server for everything that it serves, in the order of the routes.
+// Long because it exercises every route of one running server, in the order of the routes.
 import { request } from 'node:http'
 import { connect } from 'node:net'
 import { text as readText } from 'node:stream/consumers'
@@ -73,7 +73,7 @@ const start = (options: { allowFaults: boolean; httpPort?: number }) =>
       timeline: () => unreachable(0 as never),
     },
     serveUser: () => 'there are no users',
-    // The store of the moment: tests put another in its place.
+    // Delegates to the current store, which tests replace.
     store: new Proxy({} as KeyValueStore, {
       get: (_target, name) => {
         const part = Reflect.get(store, name)
@@ -94,12 +94,12 @@ interface Answer {
   readonly status: number
   readonly headers: Headers
   readonly body: string
-  /** Read as any shape: the assertions say which. */
-  // biome-ignore lint/suspicious/noExplicitAny: what a test expects of it is the check.
+  /** Untyped: the assertions check its shape. */
+  // biome-ignore lint/suspicious/noExplicitAny: the assertions check its shape.
   readonly json: any
 }
 
-/** Sends the path as it is written: no client tidies it first. */
+/** Sends the path verbatim, without the normalization of an HTTP client. */
 function send(
   method: string,
   path: string,
@@ -419,7 +419,7 @@ describe('faults', () => {
       mute_to: [2, 5],
       peers: { ...healthy.peers, loss_probability: 0.5, delay_ms: 7 },
     })
-    // What is not named stays; what is named is replaced.
+    // Omitted fields are unchanged, and given fields are replaced.
     expect((await set({ mute_to: [], peers: {} })).json).toEqual({ ...healthy, deaf_to: [3] })
   })
 
@@ -576,7 +576,7 @@ describe('bad input', () => {
 test('a port in use is named, with what to do', async () => {
   await expect(start({ allowFaults: false, httpPort: server.port })).rejects.toThrow(
     new RegExp(
-      `HTTP port ${server.port} on 127.0.0.1 is in use: end the program that holds it, or choose another with --http`,
+      `HTTP port ${server.port} on 127.0.0.1 is in use: stop the program that uses it, or choose another with --http`,
     ),
   )
 })

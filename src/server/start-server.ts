@@ -23,28 +23,28 @@ export interface ServerOptions {
   readonly store: KeyValueStore
   readonly leases: ServedLeases
   readonly members: ServedMembers
-  /** Hears what administrators change here. */
+  /** Records an administrator's action in the audit log. */
   readonly noted?: (what: string) => void
-  /** What somebody stands on who may not do everything. */
+  /** Authenticates a restricted user, and returns the dependencies of its routes. */
   readonly serveUser: AuthenticateUser
   readonly httpHost: string
-  /** 0 for any. */
+  /** 0 picks a free port. */
   readonly httpPort: number
-  /** Names by which clients may ask for this node, besides IP addresses, `localhost` and `httpHost`. */
+  /** Allowed `Host` names, besides IP addresses, `localhost` and `httpHost`. */
   readonly httpHostNames?: readonly string[]
-  /** Whether `/v1/faults` answers. Never on a cluster that matters. */
+  /** Enables `/v1/faults`. Never set it in production. */
   readonly allowFaults: boolean
   readonly faults: FaultControl
   readonly log: Log
-  /** Hears how long each read and write took. */
+  /** Records the latency of each read and write. */
   readonly recordLatency?: (tookMs: number, isError: boolean) => void
-  /** What the open files of this process allow, and 4,096 at most, unless said. */
+  /** By default derived from the process's file descriptor limit, and at most 4,096. */
   readonly connections?: ConnectionLimits
-  /** Without it requests are not encrypted; with it clients need a certificate of the same authority, or a token. */
+  /** Enables HTTPS. Clients then need a certificate from the same authority, or a token. */
   readonly tls?: TlsSource
-  /** By which nodes know each other beyond this machine. */
+  /** The certificate that nodes present to each other on non-loopback connections. */
   readonly peerTls?: TlsSource | undefined
-  /** Where spans are taken besides, on loopback; one node of a machine has it. */
+  /** An additional loopback port that receives spans. Only one node per machine holds it. */
   readonly otlpPort?: number | undefined
   readonly tracesTo?: TraceExportOptions | undefined
 }
@@ -52,7 +52,10 @@ export interface ServerOptions {
 export interface RunningServer {
   readonly host: string
   readonly port: number
-  /** Takes no new connections, lets requests in progress end for `timeoutMs` (2,000), then hangs up. */
+  /**
+   * Stops accepting connections, waits up to `timeoutMs` (default 2,000) for requests in flight, then closes the
+   * rest.
+   */
   close(options?: { readonly timeoutMs?: number }): Promise<void>
 }
 
@@ -64,7 +67,7 @@ export interface RunningServer {
  * await server.close()
  * ```
  *
- * Errors: `unavailable` when the port is in use or not ours to take.
+ * Errors: `unavailable` if the port is in use or cannot be bound.
  */
 export async function startServer(options: ServerOptions): Promise<RunningServer> {
   const { httpHost, httpPort, httpHostNames = [], allowFaults, faults, log } = options
@@ -83,7 +86,7 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     options.serveUser,
   )
   const server = createAdaptorServer({
-    // Of requests in HTTP/1.0 without `Host`, as health checks send them.
+    // Used for HTTP/1.0 requests without `Host`, such as those of health checks.
     hostname: 'localhost',
     fetch: (request, env) =>
       late.respond(request, (env as HttpBindings).incoming.socket, () =>
@@ -104,7 +107,7 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     log,
   )
   if (options.tls !== undefined) renewCertificates(server as unknown as TlsServer, options.tls)
-  // A client that does not read its answer.
+  // Disconnects a client that does not read its response.
   server.setTimeout(60_000)
   server.on('clientError', respondToMalformed)
   await listen(server, httpHost, httpPort)
@@ -122,7 +125,7 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     host: httpHost,
     port: (server.address() as AddressInfo).port,
     close: ({ timeoutMs = 2_000 } = {}) => {
-      const message = 'this node is stopping: go on at another node'
+      const message = 'this node is stopping: use another node'
       stopping.abort(new DureError('closed', message, { retryable: true }))
       otlp?.close()
       return Promise.all([close(server, timeoutMs), traces.close()]).then(() => {})
@@ -130,9 +133,12 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
   }
 }
 
-/** However many files there are: each takes memory, and whoever reaches the port may open one. */
+/**
+ * Applies however high the file limit is, because each connection uses memory and anyone who reaches the port can
+ * open one.
+ */
 const CLIENTS_MAX = 4_096
-/** Of these connections, for programs that send spans to a port of their own. */
+/** The fraction of the connections that is reserved for the OTLP port. */
 const SHARE_OF_SPANS = 1 / 4
 
 function httpConnections(): ConnectionLimits {
@@ -145,8 +151,8 @@ function listen(server: Server, host: string, port: number): Promise<void> {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const problem =
         cause.code === 'EADDRINUSE'
-          ? 'is in use: end the program that holds it'
-          : `cannot be taken (${cause.message})`
+          ? 'is in use: stop the program that uses it'
+          : `cannot be bound (${cause.message})`
       const advice = `HTTP port ${port} on ${host} ${problem}, or choose another with --http (--base-port moves a whole local cluster)`
       reject(new DureError('unavailable', advice, { cause }))
     })
@@ -165,7 +171,7 @@ function close(server: Server, timeoutMs: number): Promise<void> {
   })
 }
 
-/** What is not HTTP gets an answer in HTTP, and the connection ends. */
+/** Responds to a malformed request with an HTTP error, and closes the connection. */
 function respondToMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
   if (!socket.writable || error.code === 'ECONNRESET') return void socket.destroy()
   const [status, message] =
@@ -173,7 +179,7 @@ function respondToMalformed(error: NodeJS.ErrnoException, socket: Duplex): void 
       ? ['431 Request Header Fields Too Large', 'the headers are larger than 16 KiB']
       : error.code === 'ERR_HTTP_REQUEST_TIMEOUT'
         ? ['408 Request Timeout', 'the request took too long to arrive']
-        : ['400 Bad Request', 'this is not a request in HTTP/1.1']
+        : ['400 Bad Request', 'this is not a valid HTTP/1.1 request']
   const body = JSON.stringify({ code: 'invalid', outcome: 'failed', message, retryable: false })
   const head = `HTTP/1.1 ${status}\r\ncontent-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`
   socket.end(`${head}\r\n\r\n${body}`)

@@ -57,7 +57,7 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
   test('the command line runs them too', async () => {
     const words = ['conformance', '--engine', 'cassandra', '--endpoints', cluster.endpoints.join()]
     expect((await runInProcess([...words, '--only', 'ifVersion', '--timeout-ms', '60000'])).stderr).toContain(
-      '4 of 4 cases hold',
+      '4 of 4 cases passed',
     )
   })
 

@@ -167,7 +167,7 @@ describe.runIf(requireMariadb())(
           `shop=${server.url}`,
           `bank=${bankUrl()}`,
         ]
-        const state = when === 'prepare' ? 'never decided: rolls back' : 'decided: commits'
+        const state = when === 'prepare' ? 'never decided: will roll back' : 'committed: the remaining'
         await expect
           .poll(async () => (await runInProcess(command)).stdout, { timeout: 40_000 })
           .toContain(state)

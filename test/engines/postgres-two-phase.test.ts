@@ -192,7 +192,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
       `shop=${urls[0]}`,
       '--finish',
     ])
-    expect(stdout).toMatch(/dure-other-\S+ +shop +\d.* of another store/)
+    expect(stdout).toMatch(/dure-other-\S+ +shop +\d.* belongs to another store/)
     expect(await preparedCount()).toBe(2)
     for (const id of foreign) await shop.query(`rollback prepared '${id}'`)
   })

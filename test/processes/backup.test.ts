@@ -214,7 +214,7 @@ test('a node that is killed in the middle is no whole backup; another one gives 
     const errors: string[] = []
     const nodes = [{ name: 'impostor', http: `127.0.0.1:${port}` }, ...nodesOf(cluster)]
     const { from, trailer } = await take(nodes, ({ message }) => errors.push(message))
-    expect(errors[0]).toBe('it hung up before the end')
+    expect(errors[0]).toBe('it closed the connection before the end')
     expect(from.name).not.toBe(`node ${leader}`)
     expect(trailer.rowBytes).toBeGreaterThan(40 * 500_000)
   } finally {
@@ -237,6 +237,6 @@ test('without a majority there is no read point, and no file', async () => {
     onNext: () => {},
   }).catch((error: unknown) => error)
   expect(error).toMatchObject({ code: 'unavailable', outcome: 'failed' })
-  expect((error as Error).message).toMatch(/no read point for the backup|it does not answer/)
+  expect((error as Error).message).toMatch(/no read point for the backup|it refused the connection/)
   expect(readdirSync(directory)).toEqual([])
 })

@@ -54,6 +54,6 @@ test('a history whose clients stand one after the other is told that its times s
   const path = pathOf('clients-one-after-the-other.jsonl')
   const { stdout } = await runInProcess(['check', path, '--model', 'register'])
   expect(stdout.replace(/\s+/g, ' ')).toContain(
-    'The times of the events say another order than their lines do.',
+    'The timestamps of the events contradict their order in the file',
   )
 })

@@ -25,24 +25,21 @@ interface BackupOptions {
 
 export function addBackupCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('backup <file>'), [
-    ['dure backup ./snapshot.dure', 'everything that was acknowledged until now; writes go on meanwhile'],
-    ['dure backup ./snapshot.dure --http 10.0.0.5:8080', 'of a cluster elsewhere'],
-    ['dure backup ./snapshot.dure --http a.example:8080 --certificates ./certificates', ''],
-    [
-      'dure backup ./snapshot.dure --directory ./data',
-      'of the directory of one process, while that is stopped',
-    ],
-    ['dure backup --verify ./snapshot.dure', 'reads all of a backup and says what is in it'],
+    ['dure backup ./snapshot.dure', 'all acknowledged writes; the cluster stays online'],
+    ['dure backup ./snapshot.dure --http 10.0.0.5:8080', 'back up a remote cluster'],
+    ['dure backup ./snapshot.dure --http a.example:8080 --certificates ./certificates', 'over TLS'],
+    ['dure backup ./snapshot.dure --directory ./data', 'back up the directory of a stopped embedded store'],
+    ['dure backup --verify ./snapshot.dure', 'verify a backup and list its contents'],
   ])
-    .description('bring a consistent snapshot of a live cluster into one file')
+    .description('write a consistent snapshot of a store to a file')
     .option(
       '--allow-incomplete',
-      'when replicas are down: take what can be reached, and record what is missing',
+      'if replicas are down, back up what is reachable and record what is missing',
     )
-    .option('--force', 'replace the file when it is there')
-    .option('--http <host:port,...>', 'ask these nodes, by their HTTP addresses', addressList)
+    .option('--force', 'overwrite the file if it exists')
+    .option('--http <host:port,...>', 'HTTP addresses of the nodes to back up from', addressList)
     .option('--sealed', `encrypt the file with the passphrase in ${PASSPHRASE}`)
-    .option('--verify', 'take none: check the one in this file')
+    .option('--verify', 'verify an existing backup instead of taking one')
     .action((file: string, own: BackupOptions, command) =>
       own.verify === true
         ? verify(context, file, command.optsWithGlobals())
@@ -107,7 +104,7 @@ function passphraseIn(env: NodeJS.ProcessEnv): string {
   if (passphrase) return passphrase
   throw new DureError(
     'invalid',
-    `--sealed needs a passphrase: set ${PASSPHRASE}, and keep it elsewhere than the backup`,
+    `--sealed needs a passphrase: set ${PASSPHRASE}, and store it separately from the backup`,
   )
 }
 
@@ -119,7 +116,7 @@ async function verify(context: CommandContext, file: string, options: GlobalOpti
     if (!(error instanceof DureError) || error.code !== 'corrupt') throw error
     context.exitCode = exitCodes.no
     if (options.json) return writeJson(context, { valid: false, message: error.message })
-    return say(context, `${context.styles.stderr('bad', 'not whole')}  ${error.message}`)
+    return say(context, `${context.styles.stderr('bad', 'corrupt')}  ${error.message}`)
   }
   if (options.json) return writeJson(context, { valid: true, ...json(found) })
   const { header, trailer, sizeBytes, contents } = found
@@ -129,15 +126,15 @@ async function verify(context: CommandContext, file: string, options: GlobalOpti
     [
       `cluster     ${header.clusterId}, nodes ${[...voters, ...learners].join(', ')}`,
       `taken       ${new Date(header.createdAtMs).toISOString()} from node ${header.nodeId}, Dure ${header.version}`,
-      `place       index ${formatCount(header.index)}, term ${formatCount(header.term)}`,
-      `holds       ${formatCount(trailer.rows)} rows, ${formatBytes(trailer.rowBytes)}${header.partitions === undefined ? '' : `, ${formatCount(header.partitions.length)} partitions with them`}`,
+      `position    index ${formatCount(header.index)}, term ${formatCount(header.term)}`,
+      `contents    ${formatCount(trailer.rows)} rows, ${formatBytes(trailer.rowBytes)}${header.partitions === undefined ? '' : `, ${formatCount(header.partitions.length)} partitions included`}`,
       `file        ${formatBytes(sizeBytes)}, SHA-256 ${trailer.sha256}`,
       contentsText(contents, context.styles.stdout),
     ].join('\n'),
   )
   warnOfMissing(context, contents)
   const lacks = contents.missing.length > 0 ? ': the file is undamaged, but lacks the data named above' : ''
-  say(context, `${context.styles.stderr('good', 'whole')}${lacks}`)
+  say(context, `${context.styles.stderr('good', 'verified')}${lacks}`)
 }
 
 const json = ({ header, trailer, sizeBytes, contents }: BackupSummary) => ({

@@ -8,13 +8,15 @@ import { DureError } from '../../foundation/errors.ts'
 import { DiskError } from '../../runtime/disk.ts'
 import type { GlobalOptions } from '../options.ts'
 
-/** Whether `--directory` names what `open({ directory })` uses, and not a local cluster. */
+/**
+ * Whether `--directory` names the directory of an embedded store (`open({ directory })`) rather than a local cluster.
+ */
 export function isProcessDirectory({ directory, node }: GlobalOptions): boolean {
   if (!existsSync(join(directory, IDENTITY_NAME))) return false
   if (node === undefined) return true
   throw new DureError(
     'invalid',
-    `${directory} is the directory of one process, which has no nodes: leave out --node`,
+    `${directory} is the directory of one process, which has no nodes: omit --node`,
   )
 }
 

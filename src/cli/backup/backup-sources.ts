@@ -3,21 +3,27 @@ import { DureError } from '../../foundation/errors.ts'
 import { type GlobalOptions, localCluster } from '../options.ts'
 import type { NodeFetch } from './node-fetch.ts'
 
-/** A node that can be asked for a backup. */
+/** A node that can serve a backup. */
 export interface BackupNode {
   readonly name: string
-  /** `host:port` of its HTTP. */
+  /** The `host:port` of its HTTP API. */
   readonly http: string
 }
 
 const STATUS_TIMEOUT_MS = 1_000
 
-/** The nodes that the options mean. Errors: `invalid` with `--connect`, which says where peers listen and not HTTP. */
+/**
+ * The nodes that the options select. Errors: `invalid` with `--connect`, which gives peer addresses, not HTTP
+ * addresses.
+ */
 export function backupNodes(options: GlobalOptions, http: readonly string[] | undefined): BackupNode[] {
   if (http !== undefined) return http.map((address) => ({ name: address, http: address }))
   if (options.connect !== undefined) {
-    const advice = 'name the HTTP addresses of its nodes instead: --http host:port,…'
-    throw new DureError('invalid', `a backup comes over HTTP, and --connect names peer ports: ${advice}`)
+    const advice = 'pass the HTTP addresses of the nodes instead: --http host:port,…'
+    throw new DureError(
+      'invalid',
+      `backups are downloaded over HTTP, but --connect names peer ports: ${advice}`,
+    )
   }
   const nodes = localCluster(options, 'backup').nodes.map(({ node, http }) => ({
     node,
@@ -31,7 +37,7 @@ export function backupNodes(options: GlobalOptions, http: readonly string[] | un
   throw new DureError('invalid', `there is no node ${options.node}: this cluster has ${known}`)
 }
 
-/** In the order in which they are asked: followers first, who have less to do; those that do not answer last. */
+/** Orders the nodes by preference: followers first, because they are less busy, and unreachable nodes last. */
 export async function rankSources(nodes: readonly BackupNode[], ask: NodeFetch): Promise<BackupNode[]> {
   if (nodes.length === 1) return [...nodes]
   const ranked = await Promise.all(

@@ -4,14 +4,17 @@ import { userOfToken } from '../../foundation/caller.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { type TlsSource, tlsOptions } from '../../runtime/node/tls.ts'
 
-/** How a node is reached over HTTP: as `fetch`, which cannot show a certificate. */
+/** Sends an HTTP request to a node. It replaces `fetch`, which cannot present a client certificate. */
 export type NodeFetch = (http: string, path: string, signal: AbortSignal) => Promise<Response>
 
-/** With `tls` over HTTPS, and with `token` as its user. */
+/** Uses HTTPS if `tls` is given, and authenticates as the user of `token`. */
 export function createNodeFetch(tls?: TlsSource, token?: string): NodeFetch {
   // The error of `fetch` for a malformed header would quote the token.
   if (token !== undefined && userOfToken(token) === undefined)
-    throw new DureError('invalid', 'DURE_USER_TOKEN is no token that dure user add has made: copy it whole')
+    throw new DureError(
+      'invalid',
+      'DURE_USER_TOKEN is not a token from dure user add: check that it was copied completely',
+    )
   const headers: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
   if (tls !== undefined) return fetchWith(tls, headers)
   return (http, path, signal) => fetch(`http://${http}${path}`, { signal, headers })

@@ -27,7 +27,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }))
 
 const rows = [
-  // A session that makes no sense: it stays behind, so nobody looks at it.
+  // A malformed session row. A restore drops sessions without parsing them.
   { key: new Uint8Array([space.session, 1]), value: utf8('nonsense') },
   { key: new Uint8Array([space.changeStart]), value: utf8('nonsense') },
   { key: userRowKey(utf8('k')), value: userRowValue(versionFromNumber(40), utf8('v'), undefined) },

@@ -36,15 +36,18 @@ import { layoutOf } from '../cluster/layout.ts'
 
 export interface RestoreOptions {
   readonly file: string
-  /** Empty, or not there yet. */
+  /** Must be empty or not exist. */
   readonly into: string
-  /** `embedded` for what `open({ directory })` opens; else a cluster of so many nodes, for `dure up --directory`. */
+  /** `embedded` for a directory that `open({ directory })` opens; otherwise a cluster for `dure up --directory`. */
   readonly shape: 'embedded' | { readonly nodes: number; readonly basePort: number | undefined }
-  /** Of a sealed backup. */
+  /** The passphrase of a sealed backup. */
   readonly passphrase?: string | undefined
   readonly signal: AbortSignal
   readonly onVerified: (found: BackupSummary) => void
-  /** The disk failed or is full in the middle: what was made is gone again, and the process must end. */
+  /**
+   * Called if the disk fails or fills up during the restore. The partial output has been removed, and the process
+   * must exit.
+   */
   readonly onDiskFailure: (error: Error) => void
 }
 
@@ -55,15 +58,16 @@ export interface Restored extends BackupSummary {
 }
 
 /**
- * Makes the data directory of a new cluster out of a backup, all of which is checked before anything is written. The new
- * cluster has an id of its own: nodes, clients and cursors of the old one are refused.
+ * Creates the data directory of a new cluster from a backup, which is fully verified before anything is written. The
+ * new cluster has its own id, so it rejects the nodes, clients and cursors of the original.
  *
- * 1. `unfinished-restore` is made in the directory; while it is there nobody starts on it.
- * 2. The tables are made in there, then each node's log and identity.
- * 3. The nodes are moved to their places, then `cluster.json` is written, then `unfinished-restore` removed.
+ * 1. `unfinished-restore` is created in the directory. No node starts on the directory while it exists.
+ * 2. The log, identity and tables of each node are created inside it.
+ * 3. The nodes' directories are moved into place, `cluster.json` is written, and `unfinished-restore` is removed.
  *
- * Errors: those of a backup; `invalid` when the directory is not empty, `data-directory` when an earlier restore left it
- * half done, `disk`, `aborted`. Nothing is left behind then; a crash leaves what every later start refuses by name.
+ * Errors: those of reading a backup; `invalid` if the directory is not empty, `data-directory` if an earlier restore
+ * did not finish, `disk`, `aborted`. An error leaves nothing behind. After a crash, every later start is refused with
+ * a message that names the unfinished restore.
  */
 export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
   const { file, into, shape, signal, passphrase } = options
@@ -82,7 +86,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
     given: RestoreOptions,
     header: BackupHeader,
   ): Promise<Pick<Restored, 'clusterId' | 'position' | 'paused'>> {
-    // What the table's thread finds out has no caller: the process ends, and leaves nothing.
+    // An error on the table's thread has no caller to reject, so clean up and let the process exit.
     const abort = (error: Error): void => {
       cleanUp(into, isNew)
       given.onDiskFailure(error)
@@ -102,7 +106,7 @@ async function restoreCluster(
   const clusterId = newClusterId()
   const ids = Array.from({ length: nodes }, (_, i) => nodeId(i + 1))
   const staging = makeStaging(into)
-  /** Where tables of the same groups were made first. */
+  /** For each set of groups, the directory in which its tables were first created. */
   const made = new Map<string, string>()
   let paused: Paused | undefined
   for (const id of ids) {
@@ -113,7 +117,7 @@ async function restoreCluster(
     const target = { header, clusterId, nodes: ids, node: id }
     const groups = tablesKey(target)
     const same = made.get(groups)
-    // Tables do not say whose they are.
+    // Tables do not record their node, so nodes with the same groups can share a copy.
     if (same !== undefined) await copyTables(same, join(node, 'tables'))
     else paused = await makeTables(join(node, 'tables'), target, readBackup(file, signal, passphrase), abort)
     made.set(groups, join(node, 'tables'))
@@ -172,7 +176,8 @@ function makeTables(
 }
 
 async function copyTables(from: string, to: string): Promise<void> {
-  // Where the file system can, a copy costs nothing until it changes. LMDB's lock file belongs to those that have it open.
+  // Uses copy-on-write where the file system supports it. LMDB's lock file is specific to the processes that have it
+  // open.
   await cp(from, to, {
     recursive: true,
     mode: constants.COPYFILE_FICLONE,
@@ -191,7 +196,7 @@ function requireEmpty(into: string): void {
     const { code, message } = cause as NodeJS.ErrnoException
     if (code === 'ENOENT') return
     const found = code === 'ENOTDIR' ? 'is a file' : `cannot be read (${message})`
-    throw new DureError('invalid', `${into} ${found}: name a directory that is empty or not there yet`, {
+    throw new DureError('invalid', `${into} ${found}: name a directory that is empty or does not exist`, {
       cause,
     })
   }
@@ -200,7 +205,7 @@ function requireEmpty(into: string): void {
   const some = names.slice(0, 3).join(', ') + (names.length > 3 ? ', …' : '')
   throw new DureError(
     'invalid',
-    `${into} is not empty (${some}): a restore makes a new cluster and replaces none; name a directory that is empty or not there yet`,
+    `${into} is not empty (${some}): a restore creates a new cluster and never overwrites one; name a directory that is empty or does not exist`,
   )
 }
 
@@ -209,7 +214,7 @@ function makeStaging(into: string): string {
   try {
     mkdirSync(staging, { recursive: true })
   } catch (cause) {
-    const advice = 'choose a directory that is yours'
+    const advice = 'choose a writable directory'
     throw new DureError('disk', `${into} cannot be written (${(cause as Error).message}): ${advice}`, {
       cause,
     })
@@ -229,15 +234,15 @@ function finish(staging: string, into: string): void {
   syncName(into)
 }
 
-/** Everything in it is ours: it was empty when we began. */
+/** Safe to delete everything: the directory was empty when the restore started. */
 function cleanUp(into: string, isNew: boolean): void {
   if (isNew) return rmSync(into, { recursive: true, force: true })
   for (const name of readdirSync(into)) rmSync(join(into, name), { recursive: true, force: true })
 }
 
-/** A file's bytes, or a directory's names. */
+/** Calls fsync on a file or a directory. */
 function syncName(path: string): void {
-  // Windows syncs no directories.
+  // Windows cannot fsync a directory.
   if (process.platform === 'win32') return
   const descriptor = openSync(path, 'r')
   try {

@@ -23,13 +23,17 @@ const NODES = 5
 export function addRestoreCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('restore <file>'), [
     ['dure restore ./snapshot.dure --into ./new', 'then: dure up --directory ./new'],
-    ['dure restore ./snapshot.dure --into ./new --nodes 3', ''],
+    ['dure restore ./snapshot.dure --into ./new --nodes 3', 'as a cluster of three nodes'],
     ['dure restore ./snapshot.dure --into ./data --embedded', "then: open({ directory: './data' })"],
   ])
-    .description('make the directory of a new cluster out of a backup')
-    .requiredOption('--into <directory>', 'empty, or not there yet')
-    .option('--nodes <number>', `how many nodes the new cluster has (${NODES})`, wholeNumber(1, NODES_MAX))
-    .option('--embedded', 'for one process that opens the directory itself')
+    .description('create a new data directory from a backup')
+    .requiredOption('--into <directory>', 'target directory; must be empty or not exist')
+    .option(
+      '--nodes <number>',
+      `number of nodes in the new cluster (default: ${NODES})`,
+      wholeNumber(1, NODES_MAX),
+    )
+    .option('--embedded', 'create a directory for open({ directory }) instead of a cluster')
     .action((file: string, own: RestoreOptions, command) =>
       restore(context, file, own, command.optsWithGlobals()),
     )
@@ -44,13 +48,13 @@ async function restore(
   if (own.embedded && (own.nodes !== undefined || options.basePort !== undefined)) {
     throw new DureError(
       'invalid',
-      '--embedded makes a directory for one process: leave out --nodes and --base-port',
+      '--embedded creates a directory for one process: omit --nodes and --base-port',
     )
   }
   const { stderr } = context.styles
   const beganMs = performance.now()
   const nodes = own.nodes ?? NODES
-  // It writes a store's own files: what only this command needs is loaded by it.
+  // Imported lazily, because only this command needs the storage engine.
   const { restoreBackup } = await import('./restore-backup.ts')
   const restored = await restoreBackup({
     file,
@@ -61,7 +65,7 @@ async function restore(
     onVerified: ({ header, trailer, sizeBytes }) =>
       say(
         context,
-        `${stderr('good', 'whole')}     ${formatBytes(sizeBytes)}, ${formatCount(trailer.rows)} rows of cluster ${header.clusterId}, taken ${new Date(header.createdAtMs).toISOString()}`,
+        `${stderr('good', 'verified')}  ${formatBytes(sizeBytes)}, ${formatCount(trailer.rows)} rows of cluster ${header.clusterId}, taken ${new Date(header.createdAtMs).toISOString()}`,
       ),
     onDiskFailure: (error) => {
       say(context, `${stderr('bad', 'error')}  ${error.message}; nothing was left in ${own.into}`)

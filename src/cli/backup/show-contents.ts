@@ -9,7 +9,7 @@ import type { Style } from '../output/style.ts'
 import { type Cell, type Column, renderTable } from '../output/table.ts'
 
 const KEYSPACES_MAX = 20
-/** The longest name of a keyspace. */
+/** The maximum length of a keyspace name. */
 const NAME_WIDTH_MAX = 63
 const NAMES_WIDTH_MAX = NAME_WIDTH_MAX + 3
 
@@ -26,7 +26,7 @@ const columns = (...titles: readonly string[]): Column[] =>
 
 /** The tables of keyspaces and blocks, each between blank lines. Empty for a backup that has neither. */
 export function contentsText({ keyspaces, keyspaceCount, blocks }: BackupContents, style: Style): string {
-  // When not all fit, incomplete ones matter most, and then those that were created with settings.
+  // If not all fit, prefer incomplete keyspaces, then those that were created with settings.
   const rank = ({ consistency, kind }: BackedUpKeyspace): number =>
     consistency === 'incomplete' ? 0 : kind === 'strong' ? 2 : 1
   const chosen = new Set(keyspaces.toSorted((a, b) => rank(a) - rank(b)).slice(0, KEYSPACES_MAX))

@@ -11,7 +11,7 @@ export interface Resumable {
   readonly resume: string
 }
 
-/** What is paused in the directory `into`, which a restore has made. */
+/** Lists what the restore has paused in the directory `into`. */
 export function resumables({ links, outbox, twoPhase }: Paused, into: string): Resumable[] {
   const cluster = readClusterFile(into)
   const peers = cluster === undefined ? 'HOST:PORT' : addressesOf(cluster).map(({ peer }) => peer)

@@ -13,10 +13,10 @@ import type { NodeFetch } from './node-fetch.ts'
 export interface TakeOptions extends FileOptions {
   readonly nodes: readonly BackupNode[]
   readonly ask: NodeFetch
-  /** How long a node may take to begin. */
+  /** How long a node may take to start sending. */
   readonly timeoutMs: number
   readonly signal: AbortSignal
-  /** A node gave none, or not all of it; the next one is asked. */
+  /** Called when a node fails to send a complete backup, before the next node is tried. */
   readonly onNext: (failed: BackupNode, error: DureError) => void
 }
 
@@ -24,13 +24,14 @@ export interface TakenBackup extends BackupSummary {
   readonly from: BackupNode
 }
 
-/** Nothing came for so long: the node is gone, or paused. */
+/** A node that sends nothing for this long is considered down or paused. */
 const SILENCE_MS_MAX = 30_000
 
 /**
- * Downloads a backup of a cluster into one file (`writeBackupFile`). When a node fails, the next one is asked, from the start.
+ * Downloads a backup of a cluster into one file (`writeBackupFile`). If a node fails, the download restarts from the
+ * next node.
  *
- * Errors: `invalid` (the file is there already), `unavailable` (no node gave one), `disk`, `aborted`.
+ * Errors: `invalid` (the file already exists), `unavailable` (no node provided a backup), `disk`, `aborted`.
  */
 export async function takeBackup(options: TakeOptions): Promise<TakenBackup> {
   const { signal } = options
@@ -38,7 +39,7 @@ export async function takeBackup(options: TakeOptions): Promise<TakenBackup> {
   const failures: { readonly name: string; readonly message: string }[] = []
   for (const from of await rankSources(options.nodes, options.ask)) {
     try {
-      const source = `the backup that ${from.name} gives`
+      const source = `the backup from ${from.name}`
       return { ...(await writeBackupFile(source, download(from, options), options)), from }
     } catch (error) {
       if (signal.aborted) throw signal.reason
@@ -50,7 +51,9 @@ export async function takeBackup(options: TakeOptions): Promise<TakenBackup> {
   const reasons = [...groupBy(failures, ({ message }) => message)].map(
     ([message, group]) => `${group.map(({ name }) => name).join(', ')}: ${message}`,
   )
-  throw new DureError('unavailable', `no node gave a backup. ${reasons.join('; ')}`, { retryable: true })
+  throw new DureError('unavailable', `no node could provide a backup. ${reasons.join('; ')}`, {
+    retryable: true,
+  })
 }
 
 async function* download(
@@ -59,7 +62,7 @@ async function* download(
 ): AsyncGenerator<Uint8Array> {
   const silence = new AbortController()
   const given = AbortSignal.any([signal, silence.signal])
-  // A little longer than the node has: what it says is worth more than that it said nothing.
+  // Slightly longer than the node's own timeout, because its error is more informative than ours.
   const timer = setTimeout(() => silence.abort(), timeoutMs + 1_000)
   try {
     const path = `/v1/backup?timeout_ms=${Math.min(timeoutMs, 60_000)}`
@@ -79,7 +82,7 @@ async function* download(
     }
   } finally {
     clearTimeout(timer)
-    // However it ended: the node lets its snapshot go.
+    // Closing the request makes the node release its snapshot.
     silence.abort()
   }
 }
@@ -88,20 +91,24 @@ async function reached<Value>(call: Promise<Value>, silence: AbortSignal): Promi
   try {
     return await call
   } catch (cause) {
-    const found = silence.aborted ? 'it says nothing any more' : causeOf(cause as Error)
+    const found = silence.aborted ? 'it stopped responding' : causeOf(cause as Error)
     throw new DureError('unavailable', found, { cause, retryable: true })
   }
 }
 
 function causeOf(error: Error): string {
   const { code } = (error.cause ?? {}) as { code?: string }
-  if (code === 'ECONNREFUSED') return 'it does not answer'
-  if (error.message === 'terminated' || code === 'UND_ERR_SOCKET') return 'it hung up before the end'
+  if (code === 'ECONNREFUSED') return 'it refused the connection'
+  if (error.message === 'terminated' || code === 'UND_ERR_SOCKET')
+    return 'it closed the connection before the end'
   return error.message
 }
 
 async function refusal(response: Response): Promise<DureError> {
   const { message } = (await response.json().catch(() => ({}))) as { message?: string }
-  const found = response.status === 404 ? 'it serves no backups: it runs an older version of Dure' : message
-  return new DureError('unavailable', found ?? `it answered ${response.status}`, { retryable: true })
+  const found =
+    response.status === 404 ? 'it does not serve backups: it runs an older version of Dure' : message
+  return new DureError('unavailable', found ?? `it responded with status ${response.status}`, {
+    retryable: true,
+  })
 }

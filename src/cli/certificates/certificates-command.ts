@@ -20,14 +20,19 @@ export function addCertificatesCommand(program: Command, context: CommandContext
       'for three nodes and their clients',
     ],
   ])
-    .description('who may talk to the nodes of a cluster')
+    .description('create TLS certificates for nodes and clients')
     .command('create')
-    .description('write an authority, and a certificate for each node and for clients; again to renew them')
-    .option('--nodes <number>', 'how many nodes there are', wholeNumber(1, 1_000), 3)
-    .option('--hosts <names>', 'where each of them serves HTTP, between commas', names, [])
-    .option('--users <names>', 'users that show a certificate in place of a token, between commas', names, [])
-    .option('--days <number>', 'how long the certificates are good', wholeNumber(1, 3_650), 365)
-    .option('--out <path>', 'where they are written', './certificates')
+    .description('create a certificate authority and certificates for nodes and clients; run again to renew')
+    .option('--nodes <number>', 'number of nodes', wholeNumber(1, 1_000), 3)
+    .option('--hosts <names>', 'comma-separated HTTP host names, one per node', names, [])
+    .option(
+      '--users <names>',
+      'comma-separated users who authenticate by certificate instead of a token',
+      names,
+      [],
+    )
+    .option('--days <number>', 'validity period in days', wholeNumber(1, 3_650), 365)
+    .option('--out <path>', 'output directory', './certificates')
     .action((own: CreateOptions) => create(context, own))
 }
 
@@ -44,11 +49,15 @@ function create(context: CommandContext, { nodes, hosts, users, days, out: direc
   const { stderr } = context.styles
   say(
     context,
-    `${stderr('good', isRenewal ? 'renewed' : 'created')}  ${names.join(', ')} in ${directory}, good for ${days} days`,
+    `${stderr('good', isRenewal ? 'renewed' : 'created')}  ${names.join(', ')} in ${directory}, valid for ${days} days`,
   )
   say(
     context,
-    `Each node needs authority.crt and its own two files, each program authority.crt and a token (dure user add). Administrators use client.crt and client.key.`,
+    'Each node needs authority.crt and its own two files. Each application needs authority.crt and a token (dure user add). Administrators use client.crt and client.key.',
   )
-  if (!isRenewal) say(context, `Keep authority.key where no node is: whoever has it can let anybody in.`)
+  if (!isRenewal)
+    say(
+      context,
+      'Keep authority.key off the nodes: anyone who has it can issue certificates for the cluster.',
+    )
 }

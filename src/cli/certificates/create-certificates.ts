@@ -13,20 +13,20 @@ const LOOPBACK = ['localhost', '127.0.0.1']
 export interface CertificatesPlan {
   readonly directory: string
   readonly nodes: number
-  /** One for each node. Without any, a renewed certificate keeps the hosts that it has. */
+  /** One host per node. If empty, a renewed certificate keeps its current hosts. */
   readonly hosts: readonly string[]
-  /** Users that show a certificate in place of a token. */
+  /** Users who authenticate by certificate instead of a token. */
   readonly users?: readonly string[]
   readonly days: number
 }
 
 export interface Created {
-  /** Whether the authority was there before. */
+  /** Whether the certificate authority already existed. */
   readonly isRenewal: boolean
   readonly names: readonly string[]
 }
 
-/** Writes an authority, unless there is one, and new certificates for nodes and clients. */
+/** Creates a certificate authority if there is none, and issues new certificates for nodes and clients. */
 export function createCertificates({ directory, nodes, hosts, users = [], days }: CertificatesPlan): Created {
   users.forEach(checkUser)
   mkdirSync(directory, { recursive: true, mode: 0o700 })
@@ -56,11 +56,11 @@ function hostsIn(path: string): string[] {
     .filter((host) => !LOOPBACK.includes(host))
 }
 
-/** A certificate with the name of a node, or with `client`, would allow everything. */
+/** Rejects the names of nodes and `client`, because a certificate with such a name has full access. */
 function checkUser(name: string): void {
   if (isResourceName(name) && name !== AUTHORITY && name !== 'client' && nodeOfName(name) === undefined)
     return
-  const advice = 'use lower-case letters, digits and dashes, and none of client, authority and node-1'
+  const advice = 'use lower-case letters, digits and dashes; client, authority and node-N are reserved'
   throw new DureError(
     'invalid',
     `a user's certificate cannot have the name ${JSON.stringify(name)}: ${advice}`,
@@ -71,7 +71,7 @@ function readAuthority(directory: string): Issued {
   const certificate = readFileSync(join(directory, `${AUTHORITY}.crt`), 'utf8')
   const path = join(directory, `${AUTHORITY}.key`)
   if (!existsSync(path)) {
-    const advice = 'bring it back from where you keep it, or choose another directory for a new authority'
+    const advice = 'restore the key, or choose another directory to create a new authority'
     throw new DureError('invalid', `${directory} has an authority without its key (${path}): ${advice}`)
   }
   const name = /^CN=(.*)$/m.exec(new X509Certificate(certificate).subject)?.[1] ?? ''

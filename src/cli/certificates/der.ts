@@ -1,10 +1,10 @@
-/** Just enough of DER (X.690) to write a certificate. */
+/** The subset of DER (X.690) that is needed to write a certificate. */
 export const der = (tag: number, ...parts: readonly Uint8Array[]): Uint8Array => {
   const body = Buffer.concat(parts)
   return Buffer.concat([Buffer.from([tag, ...lengthOf(body.length)]), body])
 }
 
-/** Below 128 it is one byte; else a byte that counts, and then the length. */
+/** A length below 128 is one byte. A longer one is a byte count followed by the length. */
 function lengthOf(length: number): readonly number[] {
   if (length < 128) return [length]
   const bytes: number[] = []
@@ -14,7 +14,7 @@ function lengthOf(length: number): readonly number[] {
 
 export const sequence = (...parts: readonly Uint8Array[]): Uint8Array => der(0x30, ...parts)
 
-/** Bytes of a number that is not negative. */
+/** Encodes the big-endian bytes of a non-negative integer. */
 export const integer = (bytes: Uint8Array): Uint8Array =>
   der(0x02, bytes[0]! >= 0x80 ? Buffer.concat([Buffer.of(0), bytes]) : bytes)
 
@@ -24,7 +24,7 @@ export const octetString = (bytes: Uint8Array): Uint8Array => der(0x04, bytes)
 
 export const utf8String = (text: string): Uint8Array => der(0x0c, Buffer.from(text))
 
-/** `2.5.4.3`: seven bits in a byte, the two first numbers together. */
+/** Encodes an OID such as `2.5.4.3` in base 128, with the first two numbers combined. */
 export function objectId(text: string): Uint8Array {
   const [first, second, ...rest] = text.split('.').map(Number)
   const bytes = [first! * 40 + second!, ...rest].flatMap((number) => {
@@ -37,7 +37,7 @@ export function objectId(text: string): Uint8Array {
   return der(0x06, Buffer.from(bytes))
 }
 
-/** Years before 2050 have two digits, those after it four (RFC 5280, 4.1.2.5). */
+/** Years before 2050 have two digits, and later years four (RFC 5280, 4.1.2.5). */
 export function time(date: Date): Uint8Array {
   const digits = `${date.toISOString().replaceAll(/[-:T]|\.\d+Z/g, '')}Z`
   return date.getUTCFullYear() < 2050

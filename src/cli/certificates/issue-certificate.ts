@@ -9,7 +9,7 @@ import {
 import { isIP, isIPv4 } from 'node:net'
 import { bitString, der, integer, objectId, octetString, sequence, time, utf8String } from './der.ts'
 
-/** A certificate and its key, in PEM. */
+/** A certificate in PEM format, and its private key. */
 export interface Issued {
   readonly name: string
   readonly certificate: string
@@ -17,9 +17,9 @@ export interface Issued {
 }
 
 export interface CertificateRequest {
-  /** Its common name. */
+  /** The subject's common name. */
   readonly name: string
-  /** Names and addresses at which it serves. */
+  /** Host names and IP addresses for the subject alternative name. */
   readonly hosts?: readonly string[]
   readonly days: number
 }
@@ -37,15 +37,14 @@ const oid = {
   client: '1.3.6.1.5.5.7.3.2',
 } as const
 
-/** Clocks that are a little behind take a new certificate, too. */
+/** Certificates are backdated by this much, so that machines with slow clocks accept them. */
 const BEFORE_MS = 60 * 60_000
 const DAY_MS = 24 * 60 * 60_000
 const TRUE = der(0x01, Buffer.of(0xff))
 
 /**
- * A certificate (RFC 5280) with a new key on P-256. Without an issuer it is an authority that signs itself.
- *
- * Node signs and reads certificates, and does not write them; the packages that do bring a dozen others with them.
+ * Issues a certificate (RFC 5280) with a new P-256 key. Without an issuer, it is a self-signed certificate authority.
+ * Node can sign and parse certificates but cannot create them, and the packages that can have a dozen dependencies.
  */
 export function issueCertificate({ name, hosts = [], days }: CertificateRequest, issuer?: Issued): Issued {
   const { privateKey: key, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
@@ -55,18 +54,18 @@ export function issueCertificate({ name, hosts = [], days }: CertificateRequest,
     issuer === undefined
       ? [
           extension(oid.basicConstraints, sequence(TRUE), true),
-          // To sign certificates and lists of revoked ones.
+          // keyCertSign and cRLSign.
           extension(oid.keyUsage, der(0x03, Buffer.of(1, 0x06)), true),
         ]
       : [
-          // To sign.
+          // digitalSignature.
           extension(oid.keyUsage, der(0x03, Buffer.of(7, 0x80)), true),
           extension(oid.extendedKeyUsage, sequence(objectId(oid.server), objectId(oid.client))),
           extension(oid.authorityKeyId, sequence(der(0x80, keyIdOf(createPublicKey(issuer.key))))),
           ...(hosts.length === 0 ? [] : [extension(oid.alternativeName, sequence(...hosts.map(hostName)))]),
         ]
   const serial = randomBytes(16)
-  // Neither negative nor with zeros in front.
+  // The serial number must be positive and have no leading zeros.
   serial[0] = (serial[0]! & 0x3f) | 0x40
   const unsigned = sequence(
     der(0xa0, integer(Buffer.of(2))),
@@ -96,7 +95,7 @@ const keyIdOf = (publicKey: KeyObject): Uint8Array =>
 function hostName(host: string): Uint8Array {
   if (isIP(host) === 0) return der(0x82, Buffer.from(host))
   if (isIPv4(host)) return der(0x87, Buffer.from(host.split('.').map(Number)))
-  // The eight groups, with those that "::" stands for.
+  // Expand "::" to get all eight groups.
   const [head = '', tail] = host.split('::')
   const groups = (part: string): number[] =>
     part === '' ? [] : part.split(':').map((group) => Number.parseInt(group, 16))

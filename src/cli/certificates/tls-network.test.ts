@@ -43,7 +43,7 @@ async function open(
 
 const listen = '127.0.0.1:0'
 
-/** The fingerprint of the certificate that a node shows to whoever comes. */
+/** The fingerprint of the certificate that a node presents to clients. */
 const shownAt = (address: string): Promise<string> =>
   new Promise((resolve, reject) => {
     const port = Number(address.split(':')[1])

@@ -2,7 +2,7 @@ import type { Dure } from '../../app/dure.ts'
 
 const EVERY_MS = 50
 const TIMEOUT_MS = 2_000
-/** Older calls are not asked for any more. */
+/** How long calls are retained. Reports never ask for older ones. */
 const KEPT_MS = 5 * 60_000
 
 interface Call {
@@ -11,16 +11,16 @@ interface Call {
   readonly isWell: boolean
 }
 
-/** What a caller has seen for some time. */
+/** What a caller observed during a time range. */
 export interface CallStatistics {
-  /** Calls that were answered, and not with an error of the service. */
+  /** Rate of calls that got a response other than a server error. */
   readonly answeredPerSecond: number
   readonly failedShare: number
   readonly p99Ms: number
 }
 
 /**
- * Calls services as any caller does, 20 times a second, however long an answer takes: so that a report can say what callers notice.
+ * Calls each service 20 times per second, regardless of latency, so that a report can show what callers experience.
  */
 export class CallMeter {
   readonly #dure: Dure
@@ -39,9 +39,9 @@ export class CallMeter {
     }, EVERY_MS)
   }
 
-  /** Undefined when there was no call in that time. */
+  /** Returns undefined if no call started in the time range. */
   async between(service: string, fromMs: number, toMs: number): Promise<CallStatistics | undefined> {
-    // A call of that time that is still under way belongs to it.
+    // Calls that started in the range and are still in flight count too.
     await Promise.all(this.#inFlight)
     const calls = this.#calls.get(service)!.filter(({ atMs }) => atMs >= fromMs && atMs < toMs)
     if (calls.length === 0) return undefined
@@ -67,7 +67,7 @@ export class CallMeter {
       await response.body?.cancel()
       isHealthy = response.status < 500
     } catch {
-      // Callers notice it, too.
+      // Recorded as a failed call, which is what a real caller would see.
     }
     const calls = this.#calls.get(service)!
     calls.push({ atMs, tookMs: performance.now() - atMs, isWell: isHealthy })

@@ -18,7 +18,7 @@ const run = (args: readonly string[], interrupted = new AbortController().signal
     interrupted,
   })
 
-/** Whether it does so at once. */
+/** Whether the program responds within 100 ms. */
 const isAnswering = (ask: () => Promise<string>): Promise<boolean> =>
   Promise.race([ask().then(() => true), new Promise<false>((resolve) => setTimeout(resolve, 100, false))])
 
@@ -61,10 +61,10 @@ test('a service that is killed is started again, and the report says how long th
     /breaker open after .*: guard shelf, in .*\n(.*\n)* +breaker closed .*: guard shelf/,
   )
   expect(chaos.stdout).toMatch(
-    /^\d\d:\d\d:\d\d {2}stock killed: well after \d+.*\n +before \d+\/s, p99 .* · during .*% failed · after .*\n/,
+    /^\d\d:\d\d:\d\d {2}stock killed: recovered after \d+.*\n +before \d+\/s, p99 .* · during .*% failed · after .*\n/,
   )
   expect(chaos.stderr).toMatch(
-    /about 1 fault in 1 ms, on 1 process of stock \(seed 7\)\n.*1 fault: all well again/,
+    /about 1 fault in 1 ms, on 1 process of stock \(seed 7\)\n.*1 fault: recovered from each/,
   )
   expect(chaos.code).toBe(0)
   expect(await pid()).not.toBe(before)
@@ -77,7 +77,7 @@ test('a service that is killed is started again, and the report says how long th
     stderr: expect.stringContaining('invalid  stopped after fault 1: --seed 7'),
   })
 
-  // It is healed by the clock of the process that looks after it: nobody takes the fault back.
+  // The agent ends the fault on its own timer, without any further command.
   const store = new ReferenceStore(model)
   for await (const { value } of store.range(prefixRange(utf8(VICTIMS)))) {
     await store.put(faultKey(readVictim(value)), encode({ kind: 'pause', forMs: 2_000 }))

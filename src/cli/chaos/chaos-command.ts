@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto'
-import { type Command, InvalidArgumentError } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { VerdictRecord } from '../../server/contents/contents-json.ts'
@@ -35,29 +35,39 @@ interface ChaosOptions extends GlobalOptions {
 
 export function addChaosCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('chaos'), [
-    [
-      'dure chaos --target-services user,order --now',
-      'kills one of their processes at once, and others now and then',
-    ],
+    ['dure chaos --target-services user,order --now', 'kill one process now, and others at random intervals'],
     [
       'dure chaos --target-services user --pause --slow-ms 300',
-      'also stops one for 10 seconds, or makes it slow',
+      'also pause or slow down processes for 10 seconds',
     ],
   ])
+    .summary('inject random faults into service processes')
     .description('kill, pause and slow down programs that run under dure service run --allow-faults')
-    .requiredOption('--target-services <names>', 'whose processes, between commas', names)
-    .option('--interval <duration>', 'how often something may happen', duration, 30_000)
-    .option('--kill-probability <share>', 'how likely it does each time, from 0 to 1', share, 0.3)
-    .option('--pause', 'some are stopped for 10 seconds in place of being killed')
+    .requiredOption('--target-services <names>', 'comma-separated services whose processes get faults', names)
+    .addOption(
+      new Option('--interval <duration>', 'how often a fault may be injected')
+        .argParser(duration)
+        .default(30_000, '30s'),
+    )
+    .option('--kill-probability <share>', 'probability of a fault in each interval, from 0 to 1', share, 0.3)
+    .option('--pause', 'also inject pauses of 10 seconds')
     .option(
       '--slow-ms <number>',
-      'some answer so many milliseconds later for 10 seconds',
+      'also inject slowdowns that delay responses by this many ms for 10 seconds',
       wholeNumber(1, 5_000),
     )
-    .option('--for <duration>', 'how long all of it takes (10m, or 20 intervals if that is longer)', duration)
-    .option('--check <command>', 'checks your data after each fault: exit code 0 means valid')
-    .option('--now', 'the first one comes at once')
-    .option('--seed <number>', 'the same dice as in another run', wholeNumber(0, 999_999_999))
+    .option(
+      '--for <duration>',
+      'length of the run (default: 10m, or 20 intervals if that is longer)',
+      duration,
+    )
+    .option('--check <command>', 'command that checks your data after each fault; exit code 0 means valid')
+    .option('--now', 'inject the first fault immediately')
+    .option(
+      '--seed <number>',
+      'random seed, to repeat the faults of an earlier run',
+      wholeNumber(0, 999_999_999),
+    )
     .action((_own, command) => runChaos(context, command.optsWithGlobals()))
 }
 
@@ -98,25 +108,23 @@ async function runChaos(context: CommandContext, options: ChaosOptions): Promise
   const { stderr } = context.styles
   if (failed !== undefined) {
     context.exitCode = 1
-    const word = stderr('bad', failed.recoveredMs === undefined ? 'not well' : 'invalid')
+    const word = stderr('bad', failed.recoveredMs === undefined ? 'not recovered' : 'invalid')
     return say(context, `${word}  stopped after fault ${report.length}: --seed ${seed} repeats the faults`)
   }
   if (interrupted.aborted) {
     context.exitCode = exitCodes.interrupted
-    return say(context, `${stderr('warn', 'interrupted')}  a fault that is under way ends by itself`)
+    return say(context, `${stderr('warn', 'interrupted')}  any active fault ends on schedule`)
   }
   const slowestMs = Math.max(0, ...report.map(({ recoveredMs = 0 }) => recoveredMs))
   const sum =
-    report.length === 0
-      ? 'nothing happened'
-      : `all well again after each, at the latest after ${formatDuration(slowestMs)}`
+    report.length === 0 ? 'no fault was injected' : `recovered from each within ${formatDuration(slowestMs)}`
   say(
     context,
-    `${stderr('good', report[0]?.checked === undefined ? 'well' : 'valid')}  ${report.length} ${report.length === 1 ? 'fault' : 'faults'}: ${sum}`,
+    `${stderr('good', report[0]?.checked === undefined ? 'healthy' : 'valid')}  ${report.length} ${report.length === 1 ? 'fault' : 'faults'}: ${sum}`,
   )
 }
 
-/** For the page of the cluster. */
+/** Converts a report into the record that the dashboard shows. */
 function verdictOf(report: FaultReport): VerdictRecord {
   const { at, victim, fault, recoveredMs } = report
   const fromMs = at.getTime()
@@ -128,7 +136,7 @@ function verdictOf(report: FaultReport): VerdictRecord {
 function names(text: string): readonly string[] {
   const found = text.split(',').map((name) => name.trim())
   if (found.every((name) => name !== '')) return found
-  throw new InvalidArgumentError('Use names with commas between them: user,order.')
+  throw new InvalidArgumentError('Use comma-separated names, for example user,order.')
 }
 
 function share(text: string): number {

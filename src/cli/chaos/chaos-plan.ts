@@ -6,16 +6,16 @@ export const CALM_MS = 1_000
 
 export interface ChaosPlan {
   readonly services: readonly string[]
-  /** Between two ticks. After a fault it counts from the recovery. */
+  /** Time between ticks. After a fault, it counts from the recovery. */
   readonly intervalMs: number
   /** The chance of a fault at each tick. */
   readonly probability: number
   readonly faults: readonly ServiceFault[]
   readonly forMs: number
-  /** The first fault comes at once, whatever the dice say. */
+  /** Injects the first fault immediately, regardless of `probability`. */
   readonly now: boolean
   readonly seed: number
-  /** A command of the shell that checks the data after each fault. */
+  /** A shell command that checks the data after each fault. */
   readonly check?: string | undefined
 }
 
@@ -23,11 +23,11 @@ export interface PlannedFault {
   /** From the start, not counting the time that earlier faults took. */
   readonly afterMs: number
   readonly fault: ServiceFault
-  /** From 0 to below 1: where the victim stands in the list of processes. */
+  /** Selects the victim: a position in the list of processes, in [0, 1). */
   readonly place: number
 }
 
-/** The faults of a run. The plan alone decides them, so a seed repeats them in their order. */
+/** The faults of a run. They depend only on the plan, so the same seed gives the same sequence. */
 export function* plannedFaults(plan: ChaosPlan): Generator<PlannedFault> {
   const { intervalMs, forMs, probability, faults } = plan
   const random = new SeededRandom(plan.seed)

@@ -23,7 +23,7 @@ test('a paused program goes on by itself, whoever has paused it', async () => {
   program.kill('SIGKILL')
 })
 
-/** A server that sends back what it gets, with an agent, and one request to it that stays open. */
+/** An echo server with a fault agent, and one open request to it. */
 async function victim() {
   const script = `const server = require('http').createServer((request, response) => request.pipe(response))
     .listen(0, '127.0.0.1', () => console.log('http://127.0.0.1:' + server.address().port))`

@@ -9,10 +9,13 @@ import { encode, faultKey, readFault, type ServiceFault, type Victim, victimKey 
 
 const REGISTRATION_TTL_MS = 10_000
 const REGISTER_INTERVAL_MS = 3_000
-/** How long a slow program runs between two stops. */
+/** How long a slowed program runs between two SIGSTOPs. */
 const RUN_MS = 20
 
-/** Lets a program go on though this process is killed while it is paused: where the kernel does not end it, somebody else has to. */
+/**
+ * Sends SIGCONT from a detached process, so that a paused program resumes even if this process is killed. It is
+ * needed on platforms where the kernel does not end a child with its parent.
+ */
 export function continueLater({ pid }: Pick<ChildProcess, 'pid'>, afterMs: number): void {
   const script = 'sleep "$0"; kill -CONT "$1"'
   const words = ['-c', script, String(Math.ceil(afterMs / 1_000)), String(pid)]
@@ -22,8 +25,8 @@ export function continueLater({ pid }: Pick<ChildProcess, 'pid'>, afterMs: numbe
 }
 
 /**
- * Does to a program what `dure chaos` asks for. Each fault ends by the clock of this process, so it needs neither the store nor the command that asked
- * for it to end.
+ * Injects the faults that `dure chaos` requests into one program. Each fault ends on this process's own timer, so
+ * ending it depends on neither the store nor the command that requested it.
  */
 export class FaultAgent implements AsyncDisposable {
   readonly #store: KeyValueStore
@@ -39,7 +42,7 @@ export class FaultAgent implements AsyncDisposable {
     this.#ended = Promise.all([this.#keepRegistered(), this.#watchFaults()])
   }
 
-  /** The program runs, or no longer does. */
+  /** Set when the program starts, and set to undefined when it exits. */
   set child(child: ChildProcess | undefined) {
     this.#child = child
     if (child !== undefined) this.#starts++

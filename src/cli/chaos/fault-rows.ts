@@ -1,18 +1,21 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 
-/** What a program can suffer. `slow`: it stands still for most of the time, again and again. */
+/**
+ * A fault to inject into a program. `slow` stops and resumes the process repeatedly, so that it is stopped most of
+ * the time.
+ */
 export type ServiceFault =
   | { readonly kind: 'kill' }
   | { readonly kind: 'pause'; readonly forMs: number }
   | { readonly kind: 'slow'; readonly forMs: number; readonly byMs: number }
 
-/** A program that `dure service run --allow-faults` looks after. */
+/** A program that runs under `dure service run --allow-faults`. */
 export interface Victim {
   readonly service: string
   readonly id: string
   readonly by: string
   readonly isRunning: boolean
-  /** How often the program was started. */
+  /** How many times the program has been started. */
   readonly starts: number
 }
 
@@ -21,7 +24,7 @@ export const VICTIMS = '+victim\0'
 export const victimKey = ({ service, id }: Pick<Victim, 'service' | 'id'>): Uint8Array =>
   utf8(`${VICTIMS}${service}\0${id}`)
 
-/** Where its faults come from. */
+/** The key to which `dure chaos` writes the faults for a program. */
 export const faultKey = ({ service, id }: Pick<Victim, 'service' | 'id'>): Uint8Array =>
   utf8(`+fault\0${service}\0${id}`)
 

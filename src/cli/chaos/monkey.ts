@@ -10,23 +10,23 @@ import { encode, faultKey, readVictim, type ServiceFault, VICTIMS, type Victim }
 import { type Checked, runCheck } from './run-check.ts'
 
 const POLL_MS = 100
-/** A fault that was not taken up by then is gone: it must not strike later. */
+/** TTL of a fault request, so that one that was not picked up in time cannot take effect later. */
 const FAULT_MS = 5_000
 const RECOVERY_MS_MAX = 120_000
-/** A caller that calls no more never closes its breaker. */
+/** Limits the wait for circuit breakers to close: a caller that has stopped calling never closes its breaker. */
 const CLOSING_MS_MAX = 20_000
 const BEFORE_MS_MAX = 10_000
 
-/** A fault, and what came of it. */
+/** A fault and its effects. */
 export interface FaultReport {
   readonly at: Date
   readonly victim: Victim
   readonly fault: ServiceFault
-  /** Until its service was as it had been before; undefined when it was not within two minutes. */
+  /** Time until the service was healthy again. Undefined if it did not recover within two minutes. */
   readonly recoveredMs: number | undefined
-  /** What callers stopped and began to send meanwhile. */
+  /** State changes of the callers' circuit breakers during the fault. */
   readonly breakers: readonly (BreakerChange & { readonly afterMs: number })[]
-  /** What a caller of its service saw: some seconds before, until all was well, and right after. */
+  /** What a caller of the service observed shortly before the fault, until recovery, and just after it. */
   readonly seen: {
     readonly before?: CallStatistics
     readonly during?: CallStatistics
@@ -39,7 +39,7 @@ export interface FaultReport {
 export const isPassed = ({ recoveredMs, checked }: FaultReport): boolean =>
   recoveredMs !== undefined && checked?.isValid !== false
 
-/** Strikes one process at a time, and the next one only when all is well again. */
+/** Injects a fault into one process at a time, and waits for recovery before the next fault. */
 export class Monkey {
   readonly #dure: Dure
   readonly #plan: ChaosPlan
@@ -50,14 +50,14 @@ export class Monkey {
     this.#plan = plan
   }
 
-  /** Who can be struck now. */
+  /** The processes of the target services that currently allow faults. */
   async victims(): Promise<readonly Victim[]> {
     const found: Victim[] = []
     for await (const { value } of this.#dure.store.range(prefixRange(new TextEncoder().encode(VICTIMS)))) {
       const victim = readVictim(value)
       if (this.#plan.services.includes(victim.service)) found.push(victim)
     }
-    // The same dice strike the same services, whatever the ids are.
+    // Sort by service first, so that a seed hits the same services although the ids are random.
     return found.sort((a, b) => a.service.localeCompare(b.service) || a.id.localeCompare(b.id))
   }
 
@@ -78,7 +78,7 @@ export class Monkey {
         const beganMs = performance.now()
         const report = await this.#inject(planned, meter, signal)
         if (report !== undefined) yield report
-        // More faults would hide the cause, and could take the last instances.
+        // More faults would hide the cause, and could take down the last instances.
         if (report !== undefined && !isPassed(report)) return
         faultsMs += performance.now() - beganMs
       }
@@ -122,7 +122,7 @@ export class Monkey {
     ]
     const { check } = this.#plan
     const checked = check === undefined || signal.aborted ? undefined : await runCheck(check, signal)
-    // An interrupted look says nothing about the service.
+    // An interrupted observation says nothing about the service.
     if (signal.aborted) return undefined
     const breakers = this.#breakers.map(({ change, atMs }) => ({ ...change, afterMs: atMs - beganMs }))
     return {
@@ -131,7 +131,7 @@ export class Monkey {
     }
   }
 
-  /** As many instances as before, and each answers. */
+  /** Whether the service has as many instances as before the fault, and all of them respond. */
   async #isHealthy(
     { service, id, starts }: Victim,
     fault: ServiceFault,
@@ -141,17 +141,20 @@ export class Monkey {
     const victim = (await this.victims()).find((each) => each.id === id)
     const instances = await this.#dure.service(service).instances()
     if (victim?.isRunning !== true || instances.length < count) return false
-    // The program answers until the fault reaches it.
+    // The old process keeps responding until the kill reaches it.
     if (fault.kind === 'kill' && victim.starts === starts) return false
     const responses = await Promise.all(instances.map(({ url }) => isResponding(url, signal)))
     return responses.every((isHealthy) => isHealthy)
   }
 
-  /** A breaker rests for some seconds after its instance has recovered. Its closing belongs to this fault. */
+  /**
+   * A circuit breaker stays open for some seconds after its instance recovers. Wait, so that this fault's report
+   * includes its closing.
+   */
   async #untilBreakersClose(service: string, signal: AbortSignal): Promise<void> {
     const untilMs = performance.now() + CLOSING_MS_MAX
     while (!signal.aborted && performance.now() < untilMs) {
-      // A guard can call any service, whatever its name is.
+      // A standalone resilience policy has no URL and may call any service, so its breaker counts too.
       const changes = this.#breakers
         .map(({ change }) => change)
         .filter((each) => each.service === service || each.url === undefined)

@@ -26,7 +26,7 @@ function verdict(checked: FaultReport['checked'], style: Style): string {
   return `          ${word}: ${printable(checked.said)}\n`
 }
 
-/** What its callers noticed, in a line. */
+/** One line with the throughput, latency and failures that callers observed. */
 function renderCallStatistics(seen: FaultReport['seen']): string {
   const parts = Object.entries(seen).map(([when, { answeredPerSecond, failedShare, p99Ms }]) => {
     const failed = failedShare === 0 ? '' : `, ${Math.max(1, Math.round(failedShare * 100))}% failed`
@@ -35,7 +35,7 @@ function renderCallStatistics(seen: FaultReport['seen']): string {
   return parts.length === 0 ? '' : `          ${parts.join(' · ')}\n`
 }
 
-/** One fault, and below it what callers did about it. */
+/** Renders one fault, followed by what its callers observed. */
 export function renderFaultReport(
   { at, victim, fault, recoveredMs, breakers, seen, checked }: FaultReport,
   style: Style,
@@ -43,8 +43,8 @@ export function renderFaultReport(
   const time = at.toTimeString().slice(0, 8)
   const end =
     recoveredMs === undefined
-      ? style('bad', 'not well after 2 minutes')
-      : style('good', `well after ${formatDuration(recoveredMs)}`)
+      ? style('bad', 'not recovered after 2 minutes')
+      : style('good', `recovered after ${formatDuration(recoveredMs)}`)
   const line = `${style('quiet', time)}  ${printable(victim.service)} ${describeFault(fault)}: ${end}\n`
   return (
     line + renderCallStatistics(seen) + breakers.map(renderBreakerChange).join('') + verdict(checked, style)

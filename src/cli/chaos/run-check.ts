@@ -5,16 +5,16 @@ const TIMEOUT_MS = 120_000
 const OUTPUT_KEPT = 4_096
 const LINE_MAX = 300
 
-/** What the user's check of the data said. */
+/** The result of the user's `--check` command. */
 export interface Checked {
   readonly isValid: boolean
-  /** Its last line, or how it ended. */
+  /** The last line of its output, or how it exited. */
   readonly said: string
 }
 
-/** Runs a command of the shell. The data is valid if it exits with 0 within two minutes. */
+/** Runs a shell command. The data is valid if the command exits with 0 within two minutes. */
 export async function runCheck(command: string, interrupted: AbortSignal): Promise<Checked> {
-  // A group of its own, so that what the shell has started can be ended with it.
+  // Detached into its own process group, so that the shell's children can be killed with it.
   const child = spawn(command, { shell: true, detached: true, stdio: ['ignore', 'pipe', 'inherit'] })
   let output = ''
   child.stdout.setEncoding('utf8').on('data', (text) => (output = (output + text).slice(-OUTPUT_KEPT)))
@@ -28,7 +28,7 @@ export async function runCheck(command: string, interrupted: AbortSignal): Promi
     try {
       if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL')
     } catch {
-      // It has ended meanwhile.
+      // The process has already exited.
     }
     return { isValid: false, said: late.aborted ? 'the check did not end in 2 minutes' : String(error) }
   }

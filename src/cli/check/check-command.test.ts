@@ -70,7 +70,7 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     const ran = await check(...args)
     expect(ran).toMatchObject({ code, stderr: '' })
     expect(ran.stdout).toContain(words)
-    // Of a path that is long by itself a line may be longer.
+    // Lines that contain the path may be longer, because the path is not wrapped.
     const lines = ran.stdout.split('\n').filter((line) => !line.includes(directory))
     expect(Math.max(...lines.map(({ length }) => length))).toBeLessThanOrEqual(100)
   })
@@ -173,7 +173,7 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     ['knossos/mutex-bad/etcd.edn', ['--model', 'lock'], 1],
     ['elle/bank.edn', ['--model', 'bank'], 0],
     ['elle/bank-negative-balances.json', ['--model', 'bank'], 1],
-    // It has no read: the history says nothing about the question.
+    // It has no read, so the history cannot decide the question.
     ['elle/counter.edn', ['--model', 'counter'], 2],
     ['elle/set.edn', ['--model', 'set'], 0],
     ['elle/set_full.edn', ['--model', 'set-full'], 1],

@@ -38,65 +38,66 @@ interface CheckOptions {
   readonly json?: boolean
 }
 
-/** Long enough for what can be decided, short enough to wait for. */
+/** The default time limit, after which the verdict is unknown. */
 const TIME_LIMIT_SECONDS = 60
 const MEMORY_MIB = 1_024
 const MIB = 2 ** 20
 const COLUMNS = 80
-/** Only then is there something to say while it goes on. */
+/** Progress is shown only for checks that take longer than this. */
 const QUIET_MS = 1_000
 const REDRAW_MS = 100
 
 export function addCheckCommand(program: Command, context: CommandContext): void {
   const formats = historyFormats.map(({ name }) => name)
   withExamples(program.command('check <file>'), [
-    ['dure check history.edn --model cas-register', 'a register: read, written, compared and set'],
+    ['dure check history.edn --model cas-register', 'a register with compare-and-set'],
     ['dure check txns.json --model list-append --consistency serializable', ''],
-    ['dure check bank.edn --model bank', 'transfers: does the total stay?'],
-    ['dure check r.txt --format isolation --consistency causal', 'the format says which check it is'],
-    ['zcat run.jsonl.gz | dure check - --model register', 'from stdin'],
+    ['dure check bank.edn --model bank', 'transfers must preserve the total'],
+    ['dure check r.txt --format isolation --consistency causal', 'the format implies the model'],
+    ['zcat run.jsonl.gz | dure check - --model register', 'read the history from stdin'],
   ])
-    .description('a verdict on a recorded history, of any tool: exit code 0 valid, 1 invalid, 2 unknown')
+    .summary('check a recorded history for consistency violations')
+    .description('check a history that any tool recorded; exit code 0 if valid, 1 if invalid, 2 if unknown')
     .configureHelp({ showGlobalOptions: false, optionDescription })
     .addHelpText(
       'after',
       () =>
-        `\nModels:${listChecks()}\n\nTheir own options, for --option:${listSettings()}\n\n${formatsHelp}\n\n${levelsHelp()}`,
+        `\nModels:${listChecks()}\n\nModel options (--option):${listSettings()}\n\n${formatsHelp}\n\n${levelsHelp()}`,
     )
     .addOption(
-      new Option('--model <name>', 'what the history is of, see below').choices(checkNames).argParser(asItIs),
+      new Option('--model <name>', 'model to check against (listed below)')
+        .choices(checkNames)
+        .argParser(asItIs),
     )
     .addOption(
-      new Option('--consistency <level>', 'what transactions claim: serializable unless said')
+      new Option('--consistency <level>', 'isolation level to check (default: serializable)')
         .choices(consistencyModels)
         .argParser(asItIs),
     )
     .addOption(
-      new Option('--format <name>', 'how the file is written; told by its beginning unless said').choices(
-        formats,
-      ),
+      new Option('--format <name>', 'file format (default: detected from the contents)').choices(formats),
     )
     .option(
       '--initial <value>',
-      'what was there at first: 0, nil, "text"; as the tool that recorded it does unless said',
+      'initial value, such as 0, nil or "text" (default: that of the recording tool)',
       historyValue,
     )
     .addOption(
-      new Option('--nil-read <meaning>', 'what a read of nil says; as the tool does unless said').choices([
-        'absent',
-        'any',
-      ]),
+      new Option(
+        '--nil-read <meaning>',
+        'meaning of a read of nil; by default that of the recording tool',
+      ).choices(['absent', 'any']),
     )
-    .option('--option <name=value>', 'an option of the model, see below; may be repeated', setting)
+    .option('--option <name=value>', 'model option (listed below); may be repeated', setting)
     .option(
       '--time-limit <seconds>',
-      'then the answer is unknown',
+      'time limit, after which the verdict is unknown',
       wholeNumber(1, 86_400),
       TIME_LIMIT_SECONDS,
     )
-    .option('--memory <mebibytes>', 'what the checker may hold', wholeNumber(16, 1 << 20), MEMORY_MIB)
-    .option('--jobs <count>', 'threads; one for each core unless said', wholeNumber(1, 64))
-    .option('--json', 'answer in JSON')
+    .option('--memory <mebibytes>', 'memory limit of the checker', wholeNumber(16, 1 << 20), MEMORY_MIB)
+    .option('--jobs <count>', 'number of threads (default: one per core)', wholeNumber(1, 64))
+    .option('--json', 'print JSON')
     .action((file, own, command: Command) => check(context, file, withGlobals(own, command)))
 }
 
@@ -111,22 +112,22 @@ const levelsHelp = (): string => {
   return [
     ['Levels:', ...wrap(decided.join(', '), COLUMNS)].join('\n  '),
     [
-      'Refuted by what rules them out, never confirmed but by a stronger level:',
+      'Levels that can be refuted, but confirmed only by passing a stronger level:',
       ...wrap(refuted.join(', '), COLUMNS),
     ].join('\n  '),
   ].join('\n\n')
 }
 
-/** Choices stand in lists of their own where they are many. */
+/** Omits long lists of choices, which the help prints in their own sections. */
 function optionDescription({ description, argChoices, defaultValue }: Option): string {
   if (argChoices !== undefined && argChoices.length === 2) return `${description} (${argChoices.join(', ')})`
-  return defaultValue === undefined ? description : `${description} (${defaultValue} unless said)`
+  return defaultValue === undefined ? description : `${description} (default: ${defaultValue})`
 }
 
-/** What is not known is refused by the check itself, with a list of what is. */
+/** Skips Commander's validation: the checker rejects an unknown name and lists the known ones. */
 const asItIs = (text: string): string => text
 
-/** Most options of the program are about clusters: only these two mean something here. */
+/** Only `--json` and `--consistency` of the global options apply to this command. */
 function withGlobals(own: CheckOptions, command: Command): CheckOptions {
   const program = command.parent!
   const { json, consistency } = program.opts<GlobalOptions>()
@@ -158,7 +159,7 @@ async function check(context: CommandContext, file: string, options: CheckOption
   await writeData(context, renderVerdict(checked, { style: styles.stdout, columns }))
 }
 
-/** Says how long it goes on, on a terminal, once that is long. */
+/** Runs the check. On a terminal, shows the elapsed time once it exceeds `QUIET_MS`. */
 async function checkWithProgress({ shell }: CommandContext, job: CheckJob): Promise<CheckedHistory> {
   const progress = new Progress(shell.stderr)
   const beganMs = performance.now()

@@ -4,23 +4,23 @@ import type { HistoryFormat } from '../../proof/verify/history/format/history-fo
 import type { CheckedHistory } from './checked-history.ts'
 import type { HistoryInput } from './history-input.ts'
 
-/** What a thread is asked: read this history and check it. */
+/** The input of the checker thread: a history to read and check. */
 export interface CheckJob {
   readonly input: HistoryInput
   readonly format: HistoryFormat | undefined
   readonly request: CheckRequest
   readonly limits: CheckLimits
-  /** How many may work at parts of it. */
+  /** Maximum number of threads that check parts of the history. */
   readonly threads: number
 }
 
 export interface CheckLimits {
   readonly memoryBytes: number
-  /** Milliseconds since 1970, when the check is over: threads have no other clock in common. */
+  /** The deadline in Unix milliseconds, because the wall clock is the only clock that threads share. */
   readonly deadlineMs: number
 }
 
-/** What it answers. */
+/** The checker thread's response. */
 export type CheckResponse =
   | { readonly kind: 'checked'; readonly checked: CheckedHistory }
   | { readonly kind: 'refused'; readonly code: ErrorCode; readonly message: string }

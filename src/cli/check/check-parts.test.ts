@@ -7,7 +7,7 @@ import { checkLinearizableOnThreads } from './check-parts.ts'
 const KEYS = 40
 const WRITES = 60
 
-/** Registers that are written and read in turn; the last read under `wrongKey` finds what was there before. */
+/** Registers that are alternately written and read. The last read of `wrongKey` returns a stale value. */
 function registers(wrongKey?: number): RecordedHistory {
   const events: HistoryEvent[] = []
   const call = (key: number, f: string, value: number | null, answer: number | null): void => {

@@ -14,22 +14,22 @@ import type { Part } from '../../proof/verify/linearizability/split-history.ts'
 import type { CheckLimits } from './check-job.ts'
 import type { ModelForParts, PartsJob, PartsResponse } from './part-worker.ts'
 
-/** TypeScript in the checkout, JavaScript in the package. */
+/** The worker is a `.ts` file in the repository, and a `.js` file in the published package. */
 const worker = new URL(`./part-worker${extname(import.meta.url)}`, import.meta.url)
 
 type AnyPart = Part<unknown, unknown>
 
-/** What is decided this fast gains nothing by threads: they start, load and are handed the parts in that time. */
+/** Time spent on one thread first. For checks that finish sooner, starting threads would cost more than it saves. */
 const ALONE_MS = 1_000
-/** Steps of the first look at a part; each time that it comes round again it gets a multiple. */
+/** Step budget of the first attempt at a part. Each further attempt gets `TURN_GROWTH` times as many steps. */
 const FIRST_STEPS = 20_000
 const TURN_GROWTH = 16
-/** So many operations are handed out together, so that small parts do not travel one by one. */
+/** Operations per batch, so that small parts are not sent to threads one by one. */
 const OPERATIONS_AT_ONCE = 2_000
 
 /**
- * `checkLinearizable` with the parts of the history on several threads. They take turns there as they do in one: each
- * gets a few steps first, so that a part that is hard and right does not hide one that is easy and wrong.
+ * Like `checkLinearizable`, with the parts of the history spread over threads. Each part gets a small step budget
+ * first, so that a hard, valid part cannot delay finding an easy, invalid one.
  */
 export async function checkLinearizableOnThreads(
   history: RecordedHistory,
@@ -44,7 +44,7 @@ export async function checkLinearizableOnThreads(
   return combineParts(results)
 }
 
-/** The first turn of as many parts as there is time for. */
+/** Makes the first attempt, on this thread, at as many parts as fit into `aloneMs`. */
 function beginAlone(
   parts: readonly AnyPart[],
   model: AnyLibraryModel,
@@ -71,7 +71,7 @@ function beginAlone(
   }
 }
 
-/** Parts that wait, and how many steps each gets. */
+/** Undecided parts, and the step budget of each. */
 type OpenParts = Pick<PartsJob, 'parts' | 'steps'>
 
 function inBatches(parts: readonly AnyPart[]): AnyPart[][] {

@@ -56,12 +56,12 @@ async function check({ input, format, request, limits, threads }: CheckJob): Pro
 const isOfSessions = ({ format, request: { model = 'isolation' } }: CheckJob): boolean =>
   format === 'isolation' && model === 'isolation'
 
-/** Large ones come in this form: it goes into the checker without an event for each transaction. */
+/** Checks the `isolation` format, which large histories use, without creating events for each transaction. */
 function checkSessions({ input: { source, chunks }, request, limits }: CheckJob): Checked {
   const { name: model, consistency } = nameCheck(request, { origin: 'isolation' })
   const history = readIsolationHistory(chunks ?? readChunks(source))
   const result = checkLevel(history, consistency, budgetOf(limits))
-  // A call and a return for each.
+  // Each transaction counts as a call and a return.
   const events = 2 * history.transactions
   const read = {
     format: 'isolation',
@@ -78,5 +78,5 @@ const budgetOf = ({ memoryBytes, deadlineMs }: CheckLimits): Budget => ({
   isOver: () => Date.now() > deadlineMs,
 })
 
-// A thread with one job: a history in, its verdict out.
+// The thread checks one history, posts the verdict and exits.
 parentPort!.postMessage((await respond(workerData as CheckJob)) satisfies CheckResponse)

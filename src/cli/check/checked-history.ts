@@ -6,22 +6,22 @@ export interface HistoryRead {
   readonly format: HistoryFormat
   readonly origin: HistoryOrigin
   readonly events: number
-  /** Whether its values were taken as pairs of a key and a value. */
+  /** Whether the values were interpreted as key-value pairs. */
   readonly keyed: boolean
-  /** Whether the times of the events say another order than the one in which they stand. */
+  /** Whether the events' timestamps contradict their order in the file. */
   readonly timesDisagree?: boolean
 }
 
-/** What a thread answers about a history: the checker's result, and what it was about. */
+/** The checker's result, with a description of what was checked. */
 export interface CheckedHistory {
-  /** The file as it was named. */
+  /** The file name as the user gave it. */
   readonly source: string
-  /** What was found in it; undefined when the memory ended before it was read. */
+  /** Undefined if memory ran out before the history was read. */
   readonly history: HistoryRead | undefined
   readonly model: string | undefined
   /** Undefined for checks without levels. */
   readonly consistency: string | undefined
   readonly result: CheckResult
-  /** Reading included. */
+  /** Includes the time to read the history. */
   readonly tookMs: number
 }

@@ -4,18 +4,18 @@ import { DureError } from '../../foundation/errors.ts'
 
 /** Where a history is read from. */
 export interface HistoryInput {
-  /** As messages name it. */
+  /** The name of the input in messages. */
   readonly source: string
   /**
-   * What was read from standard input, each chunk with memory of its own, so that it can be handed to a thread; undefined
-   * for a file, which is read where it is checked.
+   * The contents of standard input. Each chunk owns its buffer, so it can be transferred to a thread. Undefined for a
+   * file, which the checker thread reads itself.
    */
   readonly chunks: readonly Uint8Array<ArrayBuffer>[] | undefined
-  /** 0 when it is not known: a pipe of the shell's, `<(zcat …)`. */
+  /** 0 if unknown, as for a shell pipe such as `<(zcat …)`. */
   readonly sizeBytes: number
 }
 
-/** The file of that name, or all of standard input for `-`. Errors: `invalid` for what is not there or holds nothing. */
+/** Resolves a file name, or reads all of standard input for `-`. Errors: `invalid` if the input is missing or empty. */
 export async function historyInput(
   file: string,
   stdin: Readable & { readonly isTTY?: boolean },
@@ -41,7 +41,7 @@ async function readAll(stdin: Readable & { readonly isTTY?: boolean }): Promise<
   const chunks: Uint8Array<ArrayBuffer>[] = []
   let sizeBytes = 0
   for await (const chunk of stdin as AsyncIterable<Uint8Array>) {
-    // Chunks of a stream may share memory, which then could not change hands.
+    // Copy the chunk: chunks of a stream may share a buffer, which could not be transferred to a thread.
     chunks.push(new Uint8Array(chunk))
     sizeBytes += chunk.length
   }

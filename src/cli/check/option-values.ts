@@ -6,7 +6,7 @@ import { JsonReader } from '../../proof/verify/history/json/json-reader.ts'
 import { TextSource } from '../../proof/verify/history/text/text-source.ts'
 
 /**
- * For commander: a value as histories hold them, in JSON or EDN; `absent` is nil.
+ * Commander parser for a history value in JSON or EDN. `absent` means nil.
  *
  * ```ts
  * historyValue('0') // 0
@@ -27,7 +27,7 @@ export function historyValue(text: string): HistoryValue {
   throw new InvalidArgumentError('Use a value in JSON or EDN: 0, nil, "text", {"x": 0}.')
 }
 
-/** For commander: `name=value`, which may be repeated. */
+/** Commander parser for a repeatable `name=value` option. */
 export function setting(
   text: string,
   before: Readonly<Record<string, HistoryValue>> = {},

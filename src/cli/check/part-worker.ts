@@ -6,7 +6,7 @@ import { modelNamed } from '../../proof/verify/linearizability/models/models.ts'
 import type { Part } from '../../proof/verify/linearizability/split-history.ts'
 import type { CheckLimits } from './check-job.ts'
 
-/** What a thread is started with. */
+/** The `workerData` of a thread that checks parts. */
 export interface ModelForParts extends CheckLimits {
   readonly name: string
   readonly options: ModelOptions
@@ -15,17 +15,17 @@ export interface ModelForParts extends CheckLimits {
 export interface PartsJob {
   readonly job: number
   readonly parts: readonly Part<unknown, unknown>[]
-  /** For each of them. */
+  /** The step budget of each part. */
   readonly steps: number
 }
 
-/** One result for each part, in their order; none for those after one that is invalid. */
+/** One result per part, in order. Parts after an invalid one are skipped. */
 export interface PartsResponse {
   readonly job: number
   readonly results: readonly PartResult[]
 }
 
-// A thread of the pool: parts of a history in, what came of each out.
+// Pool thread: receives parts of a history and posts their results.
 const { name, options, memoryBytes, deadlineMs } = workerData as ModelForParts
 const model = modelNamed(name, options)!
 parentPort!.on('message', ({ job, parts, steps }: PartsJob) => {

@@ -47,7 +47,9 @@ test('values that were taken as pairs are told of', () => {
 test('events that do not stand in the order of their times are told of', () => {
   const valid = checked({})
   const text = renderVerdict({ ...valid, history: { ...valid.history!, timesDisagree: true } }, plain)
-  expect(text.replace(/\s+/g, ' ')).toContain('say another order than their lines do. The lines count')
+  expect(text.replace(/\s+/g, ' ')).toContain(
+    'contradict their order in the file, and the file order was used',
+  )
 })
 
 test('an invalid one says why, and draws it', () => {
@@ -75,7 +77,7 @@ test('many anomalies are counted, not listed', () => {
     plain,
   )
   expect(text.match(/wrong-total/g)).toHaveLength(5)
-  expect(text).toContain('--json tells of 1,002 more')
+  expect(text).toContain('--json lists 1,002 more')
 })
 
 test('every kind of anomaly is shown before the second of any', () => {

@@ -4,27 +4,27 @@ import { printable, type Style, type Tone } from '../output/style.ts'
 import { wrap } from '../output/wrap.ts'
 import type { CheckedHistory } from './checked-history.ts'
 
-/** Where the text of a verdict begins: after `invalid  `, and `valid` and `unknown` take as much. */
+/** The column at which the text of a verdict starts: after `invalid  `, the longest label. */
 const INDENT = '         '
-/** Drawings are wide. */
+/** Drawings are indented less, because they are wide. */
 const DRAWING_INDENT = '  '
 const COLUMNS_MIN = 40
 const COLUMNS_MAX = 100
 const ANOMALIES_SHOWN_MAX = 5
 
 const TIMES_DISAGREE =
-  'The times of the events say another order than their lines do. The lines count: if each client has its events in one place, sort them all by time first.'
+  'The timestamps of the events contradict their order in the file, and the file order was used. If the events are grouped by client, sort them by time first.'
 
 const tones: Readonly<Record<Verdict, Tone>> = { valid: 'good', invalid: 'bad', unknown: 'warn' }
 
 export interface VerdictLayout {
   readonly style: Style
-  /** Of the terminal; 80 unless known. */
+  /** The width of the terminal, or 80 if unknown. */
   readonly columns: number
 }
 
 /**
- * What a checker found, for a person: the verdict in a sentence, then each anomaly with its picture.
+ * Renders a checker's result as text: the verdict in one sentence, then each anomaly with its drawing.
  *
  * ```
  * invalid  The register's history is not linearizable: 2 operations cannot be ordered.
@@ -44,14 +44,14 @@ export function renderVerdict(checked: CheckedHistory, { style, columns }: Verdi
   for (const anomaly of mostRelevant(result.anomalies)) {
     lines.push('', ...renderAnomaly(anomaly, result.summary, width, style))
   }
-  // A checker counts all that it finds, in its first sentence, and tells of the first of each kind.
+  // The summary counts every anomaly. Only the first few are shown in full.
   const left = result.anomalies.length - ANOMALIES_SHOWN_MAX
-  if (left > 0) lines.push('', INDENT + style('quiet', `--json tells of ${formatCount(left)} more`))
+  if (left > 0) lines.push('', INDENT + style('quiet', `--json lists ${formatCount(left)} more`))
   if (result.verdict === 'unknown') lines.push('', INDENT + style('quiet', whatWasSpent(checked)))
   return `${lines.join('\n')}\n`
 }
 
-/** The first of each kind before the second of any, in the order in which they were found. */
+/** Prefers the first anomaly of each kind to the second of any kind, and keeps the original order. */
 function mostRelevant(anomalies: readonly Anomaly[]): readonly Anomaly[] {
   const first = new Map(anomalies.toReversed().map((anomaly) => [anomaly.name, anomaly]))
   const isFirst = (anomaly: Anomaly): boolean => first.get(anomaly.name) === anomaly
@@ -66,7 +66,7 @@ function renderAnomaly(
   width: number,
   style: Style,
 ): string[] {
-  // Of one anomaly alone the first sentence says it all, and stands above already.
+  // With a single anomaly, the explanation starts with the summary, which is already printed.
   const rest = explanation.startsWith(`${summary}\n`) ? explanation.slice(summary.length + 1) : explanation
   const lines = [
     INDENT + style('strong', printable(name)),
@@ -92,7 +92,7 @@ function whatWasSpent({ result: { spent }, tookMs }: CheckedHistory): string {
   return `${formatDuration(tookMs)}, ${formatCount(spent.steps)} steps, ${formatBytes(spent.memoryBytes)} of memory`
 }
 
-/** What others wrote cannot steer the terminal, and long lines are broken. */
+/** Wraps long lines, and escapes control characters so that the history cannot control the terminal. */
 const sentences = (text: string, width: number): string[] => wrap(text, width).map(printable)
 
 function beside(styled: string, word: string, lines: readonly string[]): string[] {

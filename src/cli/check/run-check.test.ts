@@ -16,7 +16,7 @@ function job(history: string, memoryBytes: number, seconds = 60): CheckJob {
 
 const never = new AbortController().signal
 
-/** Adds whose answers were lost, and a sum of a few of them: which ones, takes a long time to find. */
+/** Additions with unknown outcomes, and a read of the sum of some of them. Finding that subset takes a long time. */
 function hard(adds: number): string {
   const events: object[] = []
   for (let i = 0; i < adds; i++)
@@ -31,7 +31,7 @@ test('a thread that outgrows its memory is an answer, and no crash', { timeout: 
     { length: 200_000 },
     (_, i) => `{"process":${i},"type":"invoke","f":"add","value":1}`,
   )
-  // Less than nothing is left of what a thread is given to begin with.
+  // A negative limit, which also cancels the memory that every thread gets as a base.
   const { result, history } = await runCheck(job(many.join('\n'), -230 * MIB), never)
   expect(result).toMatchObject({
     verdict: 'unknown',

@@ -4,14 +4,14 @@ import { callThread } from '../../proof/threads/call-thread.ts'
 import type { CheckJob, CheckLimits, CheckResponse } from './check-job.ts'
 import type { CheckedHistory } from './checked-history.ts'
 
-/** TypeScript in the checkout, JavaScript in the package. */
+/** The worker is a `.ts` file in the repository, and a `.js` file in the published package. */
 const worker = new URL(`./check-worker${extname(import.meta.url)}`, import.meta.url)
 
 /**
- * Reads and checks a history in a thread; what was read from standard input is handed over to it. Errors: `invalid` for a
- * history that cannot be read; `aborted` when `signal` fires.
+ * Reads and checks a history on a worker thread, transferring any chunks of standard input to it. Errors: `invalid`
+ * if the history cannot be read; `aborted` when `signal` fires.
  *
- * A thread that outgrows its memory, or goes on after its deadline, is an answer: `unknown`.
+ * If the thread exceeds its memory limit or its deadline, the verdict is `unknown`.
  */
 export async function runCheck(
   job: CheckJob,

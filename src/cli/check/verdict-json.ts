@@ -1,7 +1,7 @@
 import type { CheckedHistory } from './checked-history.ts'
 
 /**
- * A verdict as `--json` prints it: names in the style of HTTP's answers, and everything that the checker found.
+ * Converts a verdict for `--json`: everything that the checker found, with snake_case names as in the HTTP API.
  *
  * ```
  * {"verdict":"invalid","model":"bank","summary":"…","anomalies":[{"name":"wrong-total","events":[7], …}],"spent":{…}}
@@ -20,7 +20,7 @@ export function verdictJson({ result, ...checked }: CheckedHistory): unknown {
   })
 }
 
-/** JSON has neither maps nor sets nor large integers: objects, lists and texts stand for them. */
+/** Converts maps, sets and bigints, which JSON lacks, to objects, arrays and strings. */
 function plain(value: unknown): unknown {
   if (typeof value === 'bigint') return String(value)
   if (typeof value !== 'object' || value === null) return value
@@ -32,5 +32,4 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, part]) => [snakeCase(name), plain(part)]))
 }
 
-const snakeCase = (name: string): string =>
-  name.replace(/[A-Z]/g, (deadLetter) => `_${deadLetter.toLowerCase()}`)
+const snakeCase = (name: string): string => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)

@@ -2,8 +2,8 @@ import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 
 /**
- * A process and those that it started, also after their parents have ended. A process group would be simpler, but Node can give a child its own only by taking its
- * terminal away, and scripts ask for passwords there.
+ * Tracks a process and its descendants, even after their parents exit. A process group would be simpler, but Node can
+ * create one only by detaching the child from the terminal, where scripts may prompt for passwords.
  */
 export class Descendants {
   #pids: ReadonlySet<number>
@@ -13,7 +13,7 @@ export class Descendants {
     this.living()
   }
 
-  /** Looks again: adds new children, and forgets processes that have ended. */
+  /** Rescans the process table: adds new children and drops processes that have exited. */
   living(): ReadonlySet<number> {
     const running = listProcesses().filter(({ state }) => !state.startsWith('Z'))
     const pids = new Set(running.map(({ pid }) => pid).filter((pid) => this.#pids.has(pid)))
@@ -27,13 +27,13 @@ export class Descendants {
       try {
         process.kill(pid, signal)
       } catch {
-        // It has just ended, or belongs to another user.
+        // The process has just exited, or belongs to another user.
       }
     }
   }
 }
 
-/** Small Linux images have no `ps`. Where there is neither it nor `/proc`, the list is empty. */
+/** Uses `/proc` on Linux, because small images have no `ps`. Returns an empty list if neither is available. */
 function listProcesses(): { readonly pid: number; readonly state: string; readonly parent: number }[] {
   const lines = process.platform === 'linux' ? linesOfProc() : linesOfPs()
   return lines.flatMap((line) => {
@@ -46,7 +46,7 @@ function linesOfProc(): string[] {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
   return pids.flatMap((pid) => {
     try {
-      // The name of the program stands in brackets, and may contain anything.
+      // Remove the program name, which is in parentheses and may contain anything.
       return readFileSync(`/proc/${pid}/stat`, 'latin1').replace(/\(.*\)/s, '')
     } catch {
       return []

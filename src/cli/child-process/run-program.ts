@@ -6,13 +6,14 @@ import { exitWithParent } from '../../proof/clusters/exit-with-parent.ts'
 import { requireProgram } from '../maelstrom/child-launcher.ts'
 import { Descendants } from './descendants.ts'
 
-/** How long a program has for its own end after SIGTERM. */
+/** Time between SIGTERM and SIGKILL. */
 const GRACE_MS = 5_000
 const POLL_MS = 50
 
 /**
- * Runs a program in the place of this one: with its terminal, and killed by the kernel if this one is, where that is possible. When a
- * signal fires it is told by SIGTERM, and then by SIGKILL; so are the processes that it leaves behind then. Answers with its exit code, as a shell would.
+ * Runs a program on this process's terminal. Where the platform allows, the kernel kills it if this process is
+ * killed. When one of `signals` aborts, the program and any processes that it leaves behind get SIGTERM, then
+ * SIGKILL. Resolves to the exit code, as a shell would report it.
  */
 export async function runProgram(
   [file, ...args]: readonly string[],
@@ -30,7 +31,7 @@ export async function runProgram(
     if (kill !== undefined) return
     if (child.pid !== undefined) family = new Descendants(child.pid)
     child.kill('SIGTERM')
-    // One that is paused hears it only when it goes on.
+    // A stopped process handles SIGTERM only after it is continued.
     child.kill('SIGCONT')
     kill = setTimeout(() => {
       family?.kill('SIGKILL')
@@ -50,7 +51,7 @@ export async function runProgram(
       child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal!]))
     })
   } finally {
-    // A shell ends at SIGTERM, and the command that it was running would go on without the lock.
+    // A shell exits on SIGTERM, but the command that it was running would continue without the lock.
     family?.kill('SIGTERM')
     while (!isKilled && family?.living().size) await delay(POLL_MS)
     clearTimeout(kill)

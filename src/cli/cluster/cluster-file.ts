@@ -6,21 +6,21 @@ import { UNFINISHED_RESTORE, unfinishedRestore } from '../../cluster/storage/ide
 import { DureError } from '../../foundation/errors.ts'
 import { NODE_NUMBER_MAX, NODES_MAX } from './layout.ts'
 
-/** What a local cluster's directory says of it: who it is, and where its nodes listened last. */
+/** The contents of `cluster.json`: the identity of a local cluster and the ports that it last used. */
 export interface ClusterFile {
   readonly format: 1
   readonly clusterId: string
-  /** How many it began with. */
+  /** The number of nodes with which the cluster was created. */
   readonly nodes: number
-  /** Who belongs to it now; 1 to `nodes` while nobody came or went. */
+  /** The current members. Undefined means 1 to `nodes`. */
   readonly members?: readonly number[] | undefined
   readonly basePort: number
   readonly peerBasePort: number
-  /** Nodes that were set up once: an empty directory of theirs is a loss, not a beginning. */
+  /** Nodes that have been initialized. If the directory of such a node is empty, its data was lost. */
   readonly initialized: readonly number[]
 }
 
-/** Never given twice: nodes, clients and cursors of another cluster are told from those of this one. */
+/** A unique id, so that the nodes, clients and cursors of another cluster can be rejected. */
 export const newClusterId = (): string => `local-${randomBytes(4).toString('hex')}`
 
 const NAME = 'cluster.json'
@@ -35,7 +35,7 @@ const schema = z.object({
   initialized: z.array(z.int().min(1).max(NODE_NUMBER_MAX)),
 })
 
-/** Undefined when there is no cluster in the directory yet. Errors: `data-directory` when the file is of another kind. */
+/** Returns undefined if the directory has no cluster yet. Errors: `data-directory` if the file is not recognized. */
 export function readClusterFile(directory: string): ClusterFile | undefined {
   const path = join(directory, NAME)
   let text: string
@@ -53,7 +53,7 @@ export function readClusterFile(directory: string): ClusterFile | undefined {
   try {
     return schema.parse(JSON.parse(text))
   } catch (cause) {
-    const advice = 'it is damaged or of a newer version of Dure: choose another --directory'
+    const advice = 'it is damaged or from a newer version of Dure: choose another --directory'
     throw new DureError(
       'data-directory',
       `${path} does not describe a cluster that this version knows: ${advice}`,
@@ -66,14 +66,14 @@ export function writeClusterFile(directory: string, file: ClusterFile): void {
   const path = join(directory, NAME)
   try {
     mkdirSync(directory, { recursive: true })
-    // Whoever reads sees the old file or the new one, whole.
+    // Write and rename, so that a reader sees either the old file or the new one.
     writeFileSync(`${path}.new`, `${JSON.stringify(file, null, 2)}\n`)
     renameSync(`${path}.new`, path)
   } catch (cause) {
     const problem = (cause as Error).message
     throw new DureError(
       'data-directory',
-      `${path} cannot be written (${problem}): choose a --directory that is yours`,
+      `${path} cannot be written (${problem}): choose a writable --directory`,
       { cause },
     )
   }

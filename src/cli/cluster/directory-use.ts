@@ -10,13 +10,16 @@ import { decodeIdentity } from '../../cluster/storage/identity/identity.ts'
 import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** Errors: `data-directory` when `--directory` could mean a single process or a cluster. */
+/** Errors: `data-directory` if the directory holds both an embedded store and a local cluster. */
 export function requireOneStore(directory: string): void {
   if (existsSync(join(directory, IDENTITY_NAME)) && holdsLocalCluster(readdirSync(directory)))
     throw new DureError('data-directory', bothKinds(directory))
 }
 
-/** Errors: `data-directory` when the directory is that of a single process or of one node, whose data a new cluster would not have. */
+/**
+ * Errors: `data-directory` if the directory belongs to an embedded store or a single node, whose data a new cluster
+ * would ignore.
+ */
 export function requireClusterDirectory(directory: string): void {
   const path = join(directory, IDENTITY_NAME)
   if (!existsSync(path)) return

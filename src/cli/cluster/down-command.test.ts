@@ -7,7 +7,7 @@ test('a cluster is stopped from another terminal, and starts again with its data
     await cluster.up('--nodes', '1')
     expect((await cluster.run('put', 'a', '1')).code).toBe(0)
     const down = await cluster.run('down')
-    expect([down.code, down.stderr]).toEqual([0, expect.stringContaining('stopped; its data stays')])
+    expect([down.code, down.stderr]).toEqual([0, expect.stringContaining('stopped; its data is kept')])
     await expect.poll(() => cluster.messages, { timeout: 20_000 }).toContain('stopped')
     expect((await cluster.run('down')).stderr).toContain('no cluster runs in')
     await cluster.up()

@@ -5,8 +5,8 @@ import { type GlobalOptions, localCluster } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 
 export function addDownCommand(program: Command, context: CommandContext): void {
-  withExamples(program.command('down'), [['dure down', 'its data stays: dure up starts it again']])
-    .description('stop the cluster that `dure up` or `npm start` began, from any terminal')
+  withExamples(program.command('down'), [['dure down', 'keeps the data; dure up starts the cluster again']])
+    .description('stop the local cluster from any terminal')
     .action((_own, command) => down(context, command.optsWithGlobals()))
 }
 
@@ -16,6 +16,6 @@ async function down(context: CommandContext, options: GlobalOptions): Promise<vo
   if (options.json) return writeJson(context, { stopped: nodes.map(({ node }) => node) })
   say(
     context,
-    `the cluster in ${options.directory} is ${context.styles.stderr('good', 'stopped')}; its data stays`,
+    `the cluster in ${options.directory} is ${context.styles.stderr('good', 'stopped')}; its data is kept`,
   )
 }

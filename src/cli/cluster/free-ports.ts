@@ -2,7 +2,7 @@ import { createServer } from 'node:net'
 import { DureError } from '../../foundation/errors.ts'
 import type { NodeAddress } from './layout.ts'
 
-/** Errors: `unavailable`, naming every port that another program holds and what to do. */
+/** Errors: `unavailable`, listing every port that is in use. */
 export async function requireFreePorts(nodes: readonly NodeAddress[]): Promise<void> {
   const wanted = nodes.flatMap(({ node, http, peer }) => [
     { what: `HTTP of node ${node}`, address: http },
@@ -16,7 +16,8 @@ export async function requireFreePorts(nodes: readonly NodeAddress[]): Promise<v
   )
   const found = problems.flat()
   if (found.length === 0) return
-  const advice = 'end what holds them, or move the cluster with --base-port, for example --base-port 18080'
+  const advice =
+    'stop the programs that use them, or choose other ports with --base-port, for example --base-port 18080'
   throw new DureError('unavailable', `${found.join(', ')}: ${advice}`)
 }
 
@@ -26,7 +27,9 @@ function problemOf(address: string): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer()
     server.once('error', ({ code, message }: NodeJS.ErrnoException) => {
-      resolve(code === 'EADDRINUSE' ? 'is in use' : code === 'EACCES' ? 'needs more rights' : message)
+      resolve(
+        code === 'EADDRINUSE' ? 'is in use' : code === 'EACCES' ? 'requires elevated privileges' : message,
+      )
     })
     const host = address.slice(0, address.lastIndexOf(':'))
     server.listen({ host, port: portOf(address), exclusive: true }, () =>

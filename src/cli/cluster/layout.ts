@@ -1,12 +1,12 @@
 /** Where the nodes of a local cluster listen. */
 export interface Layout {
-  /** How many it began with. */
+  /** The number of nodes with which the cluster was created. */
   readonly nodes: number
-  /** Who belongs to it now, when members came or went since. */
+  /** The current members, if membership has changed since. */
   readonly members?: readonly number[] | undefined
-  /** HTTP of node i is on `basePort + i - 1`. */
+  /** Node i serves HTTP on `basePort + i - 1`. */
   readonly basePort: number
-  /** Peers and clients of node i on `peerBasePort + i`. */
+  /** Node i accepts peers and clients on `peerBasePort + i`. */
   readonly peerBasePort: number
 }
 
@@ -18,10 +18,13 @@ export interface NodeAddress {
 
 const LOOPBACK = '127.0.0.1'
 export const NODES_MAX = 9
-/** A number is never used again, so a cluster that replaces its nodes goes beyond those it began with. */
+/** Node ids are never reused, so they exceed `NODES_MAX` in a cluster that replaces nodes. */
 export const NODE_NUMBER_MAX = 99
 
-/** Without a base port: HTTP from 8080, peers from 7001. With one: HTTP from it, peers 101 after it. */
+/**
+ * By default, HTTP ports start at 8080 and peer ports at 7001. With a base port, they start at it and at `basePort +
+ * 101`.
+ */
 export function layoutOf(nodes: number, basePort: number | undefined): Layout {
   return basePort === undefined
     ? { nodes, basePort: 8080, peerBasePort: 7000 }
@@ -35,7 +38,7 @@ export function addressesOf(layout: Layout): NodeAddress[] {
 export const membersOf = ({ nodes, members }: Layout): readonly number[] =>
   members ?? Array.from({ length: nodes }, (_, i) => i + 1)
 
-/** Also of one that is not a member yet. */
+/** Also works for a node that is not a member yet. */
 export const addressOf = ({ basePort, peerBasePort }: Layout, node: number): NodeAddress => ({
   node,
   http: `${LOOPBACK}:${basePort + node - 1}`,

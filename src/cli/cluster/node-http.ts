@@ -2,7 +2,7 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { ServiceGraphJson, TraceJson, TracesJson } from '../../server/traces/traces-json.ts'
 
-/** What a node answers over HTTP to the command line. Errors: `unavailable` when it does not answer in time. */
+/** The CLI's client for the HTTP API of one node. Errors: `unavailable` if the node does not respond in time. */
 export class NodeHttp {
   readonly node: number
   readonly #address: string
@@ -23,7 +23,7 @@ export class NodeHttp {
     )
   }
 
-  /** Cuts the node off from these, and from nobody else. */
+  /** Blocks traffic between this node and exactly these nodes, replacing any earlier list. */
   async block(nodes: readonly number[]): Promise<void> {
     await this.#call('POST', '/v1/faults', { block: nodes })
   }
@@ -36,7 +36,7 @@ export class NodeHttp {
     return (await this.#call('GET', `/v1/traces?${new URLSearchParams(query)}`)) as TracesJson
   }
 
-  /** Undefined when the node has none whose id begins so. */
+  /** Returns undefined if the node has no trace whose id starts with `id`. */
   async trace(id: string): Promise<TraceJson | undefined> {
     return (await this.#call('GET', `/v1/traces/${id}`, undefined, 404)) as TraceJson | undefined
   }
@@ -45,7 +45,7 @@ export class NodeHttp {
     return (await this.#call('GET', '/v1/service-graph')) as ServiceGraphJson
   }
 
-  /** `absent`: the status that means that there is nothing. */
+  /** `absent` is the HTTP status for which undefined is returned. */
   async #call(method: string, path: string, body?: unknown, absent?: number): Promise<unknown> {
     const url = `http://${this.#address}${path}`
     let response: Response

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import { type NodeOverview, overviewNotices } from './overview.ts'
 
-/** A node that answers, as far as notices look at it. */
+/** A responding node, with the fields that the notices use. */
 const running = (node: number, version: string, copiesDiffer?: boolean): NodeOverview => ({
   node,
   process: 'running',
@@ -40,7 +40,7 @@ test('nodes of different versions are named, the oldest first', () => {
 
 test('copies that differ are told once, whichever nodes know of it', () => {
   expect(textsOf(running(1, '0.2.0', true), running(2, '0.2.0', true), running(3, '0.2.0', false))).toEqual([
-    'members hold different rows: compare a backup of each before you remove one',
+    'replicas have diverged: compare a backup of each member before you remove one',
   ])
 })
 
@@ -51,7 +51,7 @@ test('partitions are told by who leads them, and those that nobody leads', () =>
   }
   expect(textsOf(keeps(1, [1, 2]), keeps(2, [3], [4]), keeps(3, [], [3, 4]))).toEqual([
     '4 partitions: node 1 leads 2, node 2 leads 1, node 3 leads 0',
-    'partition 4 has no leader: most of its nodes must be up',
+    'partition 4 has no leader: a majority of its nodes must be up',
   ])
 })
 

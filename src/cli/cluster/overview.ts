@@ -8,21 +8,21 @@ import type { Cell, Column } from '../output/table.ts'
 import type { NodeAddress } from './layout.ts'
 import { NodeHttp } from './node-http.ts'
 
-/** One node from outside: its process as the supervisor sees it, its status as it says itself. */
+/** One node: its process as the supervisor sees it, and the status that the node reports. */
 export interface NodeOverview {
   readonly node: number
   /** `unknown` when no supervisor runs. */
   readonly process: ProcessState | 'unknown'
   readonly ending: string | null
-  /** What it said last, when it could not go on. */
+  /** The node's last error message, if it exited with one. */
   readonly reason: string | null
-  /** Null when it does not answer. */
+  /** Null if the node does not respond. */
   readonly status: NodeStatus | null
-  /** Entries that are committed somewhere and not applied here. */
+  /** Number of entries that are committed on some node and not yet applied on this one. */
   readonly lag: number | null
 }
 
-/** Asks the supervisor and every node that can answer, all at once. */
+/** Queries the supervisor, and then all running nodes in parallel. */
 export async function observeNodes(
   directory: string,
   nodes: readonly NodeAddress[],
@@ -70,7 +70,7 @@ export const overviewColumns: readonly Column[] = [
 const newestStatus = (nodes: readonly NodeOverview[]): NodeStatus | undefined =>
   nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.applied_index - a.applied_index)[0]
 
-/** By the node that has applied the most: one that was just added has not heard yet what it is. */
+/** Uses the status of the most up-to-date node, because a node that was just added does not know its role yet. */
 export function learnersOf(nodes: readonly NodeOverview[]): ReadonlySet<number> {
   const learners = newestStatus(nodes)?.members.filter(({ role }) => role === 'learner') ?? []
   return new Set(learners.map(({ node_id }) => node_id))
@@ -104,13 +104,13 @@ export function overviewRow(
   ]
 }
 
-/** What the table has no column for, and somebody should look at: a line each. */
+/** Problems that the table has no column for, one line each. */
 export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
   const notices: Cell[] = nodes.flatMap(({ node, process, reason }) =>
     process === 'dead' && reason !== null ? [{ text: `node ${node} died: ${reason}`, tone: 'bad' }] : [],
   )
   if (nodes.some(({ status }) => status?.copies_differ)) {
-    const text = 'members hold different rows: compare a backup of each before you remove one'
+    const text = 'replicas have diverged: compare a backup of each member before you remove one'
     notices.push({ text, tone: 'bad' })
   }
   notices.push(...partitionNotices(nodes))
@@ -124,7 +124,7 @@ export function overviewNotices(nodes: readonly NodeOverview[]): Cell[] {
 
 const NAMED_MAX = 10
 
-/** Who leads how many partitions, and which nobody does. */
+/** How many partitions each node leads, and which partitions have no leader. */
 function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
   const reported = nodes.flatMap(({ node, status }) =>
     status?.partitions ? [{ node, ...status.partitions }] : [],
@@ -143,8 +143,8 @@ function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
     const more = lost.length > NAMED_MAX ? ` and ${lost.length - NAMED_MAX} more` : ''
     const text =
       lost.length === 1
-        ? `partition ${named} has no leader: most of its nodes must be up`
-        : `partitions ${named}${more} have no leader: most of their nodes must be up`
+        ? `partition ${named} has no leader: a majority of its nodes must be up`
+        : `partitions ${named}${more} have no leader: a majority of their nodes must be up`
     notices.push({ text, tone: 'bad' })
   }
   const unseen = total - new Set(reported.flatMap((node) => node.kept)).size
@@ -156,7 +156,7 @@ function partitionNotices(nodes: readonly NodeOverview[]): Cell[] {
   return notices
 }
 
-/** The oldest first; undefined when all that answer run the same. */
+/** Lists the versions in use, oldest first. Undefined if all responding nodes run the same version. */
 function differentVersions(nodes: readonly NodeOverview[]): string | undefined {
   const running = groupBy(
     nodes.flatMap(({ status }) => status ?? []),
@@ -172,7 +172,7 @@ function differentVersions(nodes: readonly NodeOverview[]): string | undefined {
   return `${parts.join('; ')}: update the older ones`
 }
 
-/** Who leads whom, in a sentence: the leader of the highest term that has one. */
+/** A one-line summary that names the leader with the highest term. */
 export function overviewSummary(nodes: readonly NodeOverview[]): string {
   const answering = nodes.flatMap(({ status }) => status ?? [])
   const leader = answering.filter(({ state }) => state === 'leader').toSorted((a, b) => b.term - a.term)[0]

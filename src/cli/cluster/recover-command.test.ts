@@ -19,9 +19,7 @@ test('says why a directory cannot be locked, and speaks of a running cluster onl
   mkdirSync(join(directory, 'lock'))
   const { stderr } = await runInProcess(['recover', '--inspect', '--directory', directory])
   rmSync(directory, { recursive: true })
-  expect(stderr).toContain(
-    `asked to recover ${directory}, but cannot lock ${join(directory, 'lock')}: EISDIR`,
-  )
+  expect(stderr).toContain(`cannot recover ${directory}: cannot lock ${join(directory, 'lock')}: EISDIR`)
 })
 
 async function stopNode(directory: string): Promise<void> {
@@ -51,7 +49,7 @@ test('a node whose rows differed is left out, and the others can be recovered fr
 
   const { stdout, stderr } = await inspect()
   expect(JSON.parse(stdout).nodes).toMatchObject([{ path: join(directory, 'node-1') }])
-  expect(stderr).toMatch(/left out: .*node-2: the rows of this node differ from those of most members/)
+  expect(stderr).toMatch(/skipped: .*node-2: the rows of this node differ from those of most members/)
 
   writeFileSync(join(directory, 'node-1', DIVERGED_REPLICA_FILE), '')
   expect((await inspect()).stderr).toMatch(/"code":"corrupt".*node-1: the rows of this node differ/)

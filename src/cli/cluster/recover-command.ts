@@ -23,7 +23,7 @@ interface RecoverOptions {
   readonly yesLoseUnconfirmedWrites?: boolean
 }
 
-/** A node's data on this machine. */
+/** The data directory of one node on this machine. */
 interface NodeDirectory {
   readonly path: string
   readonly report: DirectoryReport
@@ -31,13 +31,14 @@ interface NodeDirectory {
 
 export function addRecoverCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('recover'), [
-    ['dure recover --inspect', 'what each stopped node of ./data/local holds'],
-    ['dure recover --node 4 --yes-lose-unconfirmed-writes', 'node 4 goes on alone; then dure up'],
-    ['dure recover --directory /var/lib/dure --inspect', "one node's own data directory"],
+    ['dure recover --inspect', 'show what each stopped node holds'],
+    ['dure recover --node 4 --yes-lose-unconfirmed-writes', 'make node 4 a one-node cluster'],
+    ['dure recover --directory /var/lib/dure --inspect', 'inspect the directory of one node'],
   ])
-    .description('when a majority is lost for good: make a cluster of one out of a stopped node')
-    .option('--inspect', 'only show what the directory holds, to choose by')
-    .option('--yes-lose-unconfirmed-writes', 'do it without asking')
+    .summary('rebuild a cluster that has lost its majority')
+    .description('turn a stopped node into a one-node cluster, after a majority is permanently lost')
+    .option('--inspect', 'only show what each node holds, to help choose one')
+    .option('--yes-lose-unconfirmed-writes', 'do not ask for confirmation')
     .action((own, command) => recoverCluster(context, own, command.optsWithGlobals()))
 }
 
@@ -109,7 +110,7 @@ async function recover(
     const nodes = found.map(({ report }) => report.nodeId).toSorted((a, b) => a - b)
     throw new DureError(
       'invalid',
-      `asked to recover from ${options.node === undefined ? 'no certain node' : `node ${options.node}`}; ${directory} has node${nodes.length > 1 ? 's' : ''} ${nodes.join(', ')}: look with dure recover --inspect, then name one with --node`,
+      `${options.node === undefined ? 'no node was chosen' : `node ${options.node} was not found`}; ${directory} has node${nodes.length > 1 ? 's' : ''} ${nodes.join(', ')}: compare them with dure recover --inspect, then choose one with --node`,
     )
   }
   const { report, path } = chosen
@@ -141,10 +142,13 @@ async function recover(
       ...lost,
     })
   }
-  say(context, `${stderr('good', 'done')}  node ${report.nodeId} is cluster ${clusterId}, alone`)
+  say(
+    context,
+    `${stderr('good', 'done')}  node ${report.nodeId} is now the only member of cluster ${clusterId}`,
+  )
   sayIncomplete(context, recovered, 'is')
   if (lostPartitions.length > 0) {
-    const lost = `these partitions were on other nodes alone: ${lostPartitions.join(', ')}. Their keys cannot be read or written`
+    const lost = `these partitions were stored only on other nodes: ${lostPartitions.join(', ')}. Their keys cannot be read or written`
     say(context, `${stderr('bad', 'lost')}  ${lost}`)
   }
   const next =
@@ -161,15 +165,17 @@ function warn(
   const { stderr } = context.styles
   const others = membership.voters.filter((voter) => voter !== nodeId)
   const lines = [
-    `This makes node ${nodeId} a cluster of its own, with what it holds: entries up to`,
-    `${formatCount(lastIndex)}, the last of term ${lastTerm}. Writes that were acknowledged and that it`,
-    'had not received are lost. Writes that it had received and nobody',
-    `acknowledged are there. Cluster ${clusterId} is over${others.length === 0 ? '.' : ':'}`,
+    `This makes node ${nodeId} a one-node cluster with the data that it holds: entries up to`,
+    `${formatCount(lastIndex)}, the last from term ${lastTerm}. Acknowledged writes that this node`,
+    'had not received are lost. Unacknowledged writes that it had',
+    `received are kept. Cluster ${clusterId} ceases to exist${others.length === 0 ? '.' : ':'}`,
     ...(others.length === 0
       ? []
-      : [`node${others.length > 1 ? 's' : ''} ${others.join(', ')} and their numbers can never come back.`]),
-    'Do this only when a majority is gone for good: a node that can still be',
-    'started should be started.',
+      : [
+          `node${others.length > 1 ? 's' : ''} ${others.join(', ')} can never rejoin, and the ids cannot be reused.`,
+        ]),
+    'Do this only if a majority is permanently lost. If a node can still be',
+    'started, start it instead.',
   ]
   say(context, `${stderr('bad', 'warning')}  ${lines.join('\n         ')}\n`)
 }
@@ -183,18 +189,21 @@ async function confirm(
   if (shell.stdin.isTTY !== true) {
     throw new DureError(
       'invalid',
-      'nothing was done: add --yes-lose-unconfirmed-writes when you mean it, or run this in a terminal',
+      'nothing was done: add --yes-lose-unconfirmed-writes to confirm, or run this in a terminal',
     )
   }
   const lines = createInterface({ input: shell.stdin, output: shell.stderr })
-  const typed = await lines.question(`Type the cluster's id (${clusterId}) to go on: `, {
+  const typed = await lines.question(`Type the cluster's id (${clusterId}) to continue: `, {
     signal: shell.interrupted,
   })
   lines.close()
-  if (typed.trim() !== clusterId) throw new DureError('invalid', 'that is not its id: nothing was done')
+  if (typed.trim() !== clusterId) throw new DureError('invalid', 'the id does not match: nothing was done')
 }
 
-/** The most complete first. One that cannot be used is told of and left out, unless it is the only one. */
+/**
+ * Returns the nodes with the most complete first. Unreadable ones are skipped with a warning; if none is readable,
+ * this throws.
+ */
 async function nodeDirectories(
   context: CommandContext,
   directory: string,
@@ -209,7 +218,7 @@ async function nodeDirectories(
   if (paths.length === 0 || !existsSync(join(paths[0]!, 'identity'))) {
     throw new DureError(
       'data-directory',
-      `there is no node's data in ${directory}: give the directory of a local cluster, or that of one node`,
+      `there is no node data in ${directory}: give the directory of a local cluster or of one node`,
     )
   }
   const { inspectNode } = await import('./stopped-node.ts')
@@ -225,7 +234,7 @@ async function nodeDirectories(
   }
   if (found.length === 0) throw problems[0]!
   for (const { message } of problems)
-    say(context, `${context.styles.stderr('bad', 'warning')}  left out: ${message}`)
+    say(context, `${context.styles.stderr('bad', 'warning')}  skipped: ${message}`)
   const reports = found.map(({ report }) => report)
   return rankForRecovery(reports).map((report) => ({
     path: found[reports.indexOf(report)]!.path,
@@ -241,12 +250,12 @@ async function lockStopped(directory: string): Promise<DirectoryLock> {
   } catch (cause) {
     const isInUse = (cause as { reason?: string }).reason === 'locked'
     const found = isInUse
-      ? 'a cluster runs in it: stop it first, with Ctrl-C where it runs'
+      ? 'a cluster is running in it: stop it first with dure down'
       : (cause as Error).message
-    throw new DureError('data-directory', `asked to recover ${directory}, but ${found}`, { cause })
+    throw new DureError('data-directory', `cannot recover ${directory}: ${found}`, { cause })
   }
 }
 
-/** Recognizable, within the bound of an id, and never given before. */
+/** A unique id that still resembles the old one and fits the length limit. */
 const renamed = (clusterId: string): string =>
   `${clusterId.replace(/-recovered-[0-9a-f]{8}$/, '').slice(0, 45)}-recovered-${randomBytes(4).toString('hex')}`

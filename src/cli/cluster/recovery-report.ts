@@ -31,7 +31,7 @@ function shareOf({ keyspaces, incompleteKeyspaces }: DirectoryReport, name: stri
   return share === 0 || share === 1 ? 'behind' : `${Math.floor(share * 100)}%`
 }
 
-/** `reports` are ranked, the best first. */
+/** `reports` must be ranked, best first. */
 export function sayRecommendation(context: CommandContext, reports: readonly DirectoryReport[]): void {
   const best = reports[0]!
   const { stderr } = context.styles

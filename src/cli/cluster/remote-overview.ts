@@ -6,18 +6,21 @@ import type { Cell } from '../output/table.ts'
 import { withMembers } from '../with-members.ts'
 import { type NodeOverview, withLag } from './overview.ts'
 
-/** A member of a cluster that `--connect` names. No supervisor is asked, so its `process` is `unknown`. */
+/** A member of a cluster reached through `--connect`. There is no supervisor, so its `process` is `unknown`. */
 export interface RemoteNode extends NodeOverview {
   /** Its address for peers and clients. */
   readonly address: string
-  /** Why it gave no status. */
+  /** Why the status request failed. */
   readonly error: { readonly code: string; readonly message: string } | null
 }
 
 /** Enough for a TLS handshake with another continent. */
 const MEMBER_TIMEOUT_MS = 2_000
 
-/** Learns the members from any node that answers, then asks each of them. Throws when none answers, or when the caller is refused. */
+/**
+ * Gets the member list from any responding node, then queries each member. Throws if no node responds or access is
+ * denied.
+ */
 export async function observeRemoteNodes(
   context: CommandContext,
   options: GlobalOptions,
@@ -66,7 +69,10 @@ export async function observeRemoteNodes(
   )
 }
 
-/** The leader, if it can serve. One that does not answer here counts while a follower is connected to it. */
+/**
+ * The leader, if it can serve requests. A leader that is unreachable from here counts as long as a follower is
+ * connected to it.
+ */
 export function servingLeader(nodes: readonly RemoteNode[]): { node: number; term: number } | undefined {
   const statuses = nodes.flatMap(({ status }) => status ?? []).toSorted((a, b) => b.term - a.term)
   const view = statuses.find(({ state }) => state === 'leader') ?? statuses[0]
@@ -78,7 +84,7 @@ export function servingLeader(nodes: readonly RemoteNode[]): { node: number; ter
   return hasMajority ? { node: view.leader_id, term: view.term } : undefined
 }
 
-/** For members without a status, where "no answer" does not say all. */
+/** Explains why members have no status, where "no answer" would not be enough. */
 export function remoteNotices(nodes: readonly RemoteNode[]): Cell[] {
   return nodes.flatMap(({ node, error }): Cell[] => {
     if (error === null) return []

@@ -7,7 +7,7 @@ import { type GlobalOptions, localCluster } from '../options.ts'
 import { readClusterFile } from './cluster-file.ts'
 
 /**
- * Says at once what a client would find out after its timeout: the local cluster is stopped, or the node that is asked is dead. Errors:
+ * Fails fast, instead of after a timeout, if the local cluster is stopped or the node of `--node` is dead. Errors:
  * `unavailable`.
  */
 export async function requireRunning(options: GlobalOptions, command: string): Promise<void> {
@@ -21,7 +21,7 @@ export async function requireRunning(options: GlobalOptions, command: string): P
     },
   )
   if (processes === undefined) {
-    // Somebody may have started the nodes by hand.
+    // There is no supervisor, but the nodes may have been started manually.
     const responses = await Promise.all(nodes.map(({ peer }) => isListening(peer)))
     if (responses.includes(true)) return
     throw new DureError(

@@ -8,23 +8,24 @@ import { withExamples } from '../output/examples.ts'
 import type { NodeAddress } from './layout.ts'
 import { NodeHttp } from './node-http.ts'
 
-/** Between two nodes: a long log to replay and catch up with. */
+/** How long a restarted node may take to replay its log and catch up. */
 const CATCH_UP_MS_MAX = 60_000
 const POLL_INTERVAL_MS = 50
 const STATUS_TIMEOUT_MS = 1_000
-/** A node this many entries behind the leader holds nobody up. */
+/** A node at most this many entries behind counts as caught up. */
 const LAG_MAX = 1_000
 
 export function addRestartCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('restart'), [
-    ['dure restart --rolling', 'a new version, a new option: no request of a client that retries fails'],
+    ['dure restart --rolling', 'apply a new version or option; clients that retry see no failures'],
   ])
-    .description('restart all nodes, one after another, each once the one before has caught up')
-    .requiredOption('--rolling', 'one at a time: leadership is handed over, and a majority is always there')
+    .summary('restart the nodes one at a time')
+    .description('restart the nodes one at a time, waiting for each to catch up')
+    .requiredOption('--rolling', 'required: transfer leadership first, and keep a majority running')
     .action((_own, command) => restart(context, command.optsWithGlobals()))
 }
 
-/** The leader last, so that leadership moves once. */
+/** Restarts the leader last, so that leadership changes only once. */
 async function restart(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { directory, nodes } = localCluster(options, 'restart')
   await untilHealthy(nodes, context)
@@ -42,7 +43,7 @@ async function restart(context: CommandContext, options: GlobalOptions): Promise
   if (options.json) await writeJson(context, { restarted: order.map(({ node }) => node) })
 }
 
-/** All answer, agree on who leads, and hold nearly all that is committed: one may go. */
+/** Waits until a node can safely be stopped: all nodes respond, agree on the leader and have caught up. */
 async function untilHealthy(nodes: readonly NodeAddress[], { shell }: CommandContext): Promise<void> {
   const deadlineMs = performance.now() + CATCH_UP_MS_MAX
   for (;;) {
@@ -52,7 +53,7 @@ async function untilHealthy(nodes: readonly NodeAddress[], { shell }: CommandCon
     if (performance.now() >= deadlineMs) {
       throw new DureError(
         'unavailable',
-        `asked to restart the nodes one by one, but after ${CATCH_UP_MS_MAX / 1_000} s ${problem}: no further node was touched; look at it with dure status, and ask again`,
+        `stopped the rolling restart, because after ${CATCH_UP_MS_MAX / 1_000} s ${problem}: no further node was touched; check dure status, then run the command again`,
       )
     }
     await new Promise((resolve) => setTimeout(resolve, POLL_INTERVAL_MS))
@@ -68,8 +69,7 @@ function problemOf(nodes: readonly NodeAddress[], found: readonly NodeStatus[]):
   const slow = found.find(({ applied_index }) => committed - applied_index > LAG_MAX)
   if (slow !== undefined) return `node ${slow.node_id} is ${committed - slow.applied_index} entries behind`
   const lonely = found.find(({ unreachable }) => unreachable.length > 0)
-  if (lonely !== undefined)
-    return `node ${lonely.node_id} does not reach node ${lonely.unreachable.join(', ')}`
+  if (lonely !== undefined) return `node ${lonely.node_id} cannot reach node ${lonely.unreachable.join(', ')}`
   return undefined
 }
 

@@ -18,14 +18,11 @@ import { observeRemoteNodes, remoteNotices, remoteSummary, servingLeader } from 
 
 export function addStatusCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('status'), [
-    ['dure status', ''],
-    ['dure status --json', 'everything each node says of itself'],
-    [
-      'dure status --connect db1:7001 --certificates ./certificates',
-      'real nodes; exit code 3 without a leader',
-    ],
+    ['dure status', 'the local cluster'],
+    ['dure status --json', 'the full status of each node'],
+    ['dure status --connect db1:7001 --certificates ./certificates', 'remote; exit code 3 without a leader'],
   ])
-    .description('who leads, who lags, who is dead, paused or cut off')
+    .description('show the role, lag and connectivity of each node')
     .action((_own, command) => {
       const options: GlobalOptions = command.optsWithGlobals()
       const elsewhere = storeElsewhere(options)
@@ -37,7 +34,7 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     })
 }
 
-/** A node that is up answers at once. */
+/** A healthy node responds immediately. */
 const STATUS_TIMEOUT_MS = 1_000
 
 async function localStatus(context: CommandContext, options: GlobalOptions): Promise<void> {

@@ -18,7 +18,7 @@ beforeEach(async () => {
 
 afterEach(() => rmSync(directory, { recursive: true }))
 
-/** As the store of one process may call itself: only so can it be opened again here. */
+/** An embedded store's cluster id, which is the only kind that this test can reopen. */
 const NAME = 'embedded-anew'
 
 async function expectAll(): Promise<void> {
@@ -50,7 +50,7 @@ test('what is recovered belongs to the new cluster only, holds everything, and b
   expect(after).toMatchObject({ clusterId: 'other', nodeId: 1, membership: { voters: [1], learners: [] } })
   expect(after.lastIndex).toBeGreaterThan(before.lastIndex + 999_999_999)
   expect(after.lastTerm).toBeGreaterThan(before.term)
-  // And once more, under the name by which it can be opened here.
+  // Recover again, with an id under which this test can open it.
   await recoverNode(directory, NAME)
   await expectAll()
 })

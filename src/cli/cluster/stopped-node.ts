@@ -12,10 +12,13 @@ import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 
 type Done = (error: Error | undefined, report: DirectoryReport | undefined) => void
 
-/** What the data directory of a node that is stopped holds. Errors: as starting it, with the path. */
+/**
+ * Reports what the data directory of a stopped node holds. Errors: those of starting the node, prefixed with the
+ * path.
+ */
 export const inspectNode = (path: string): Promise<DirectoryReport> => onStopped(path, inspectDirectory)
 
-/** Makes it the only voter of a new cluster. */
+/** Makes a stopped node the only voter of a new cluster. */
 export const recoverNode = (
   path: string,
   newClusterId: string,
@@ -27,7 +30,7 @@ async function onStopped(
   path: string,
   run: (stopped: StoppedNode, done: Done) => void,
 ): Promise<DirectoryReport> {
-  // It listens nowhere and connects to nobody: only clock and disk are used.
+  // Only the clock and the disk are used: this runtime neither listens nor connects.
   const runtime = await createNodeRuntime({
     directory: path,
     network: { framing: tcpFraming, clusterId: '' },

@@ -38,35 +38,39 @@ interface UpOptions {
 
 const NODES = 5
 const LEADER_TIMEOUT_MS = 15_000
-/** Of OpenTelemetry. */
+/** The standard port of OTLP over HTTP. */
 const OTLP_PORT = 4_318
 const POLL_INTERVAL_MS = 50
-/** The page is on 8090, and that of a cluster beside it elsewhere. */
+/** Offset of the dashboard's port: 8090 by default, and different for each base port. */
 const DASHBOARD_AFTER_BASE_PORT = 10
 
 export function addUpCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('up'), [
     ['dure up', 'five nodes in ./data/local'],
-    ['dure up --nodes 3 --directory ./data/three --base-port 9000', 'another cluster beside it'],
-    ['dure up --import places.json --key "{country}/{name}"', 'with data in it'],
+    ['dure up --nodes 3 --directory ./data/three --base-port 9000', 'a second cluster'],
+    ['dure up --import places.json --key "{country}/{name}"', 'start and import a file'],
   ])
-    .description('start a cluster on this machine and keep it in view; Ctrl-C stops it')
-    .option('--nodes <number>', `how many nodes a new cluster has (${NODES})`, wholeNumber(1, NODES_MAX))
+    .description('run a local cluster until Ctrl-C')
+    .option(
+      '--nodes <number>',
+      `number of nodes in a new cluster (default: ${NODES})`,
+      wholeNumber(1, NODES_MAX),
+    )
     .option('--import <file>', 'import this JSON file once (needs --key)')
-    .option('--key <template>', 'the key of an imported record: {field} stands for the field')
+    .option('--key <template>', 'key template for --import; {field} is replaced by the value of that field')
     .option('--first-user <name>', 'add an administrator once, and print its token')
     .option(
       '--otlp-port <number>',
-      `where programs send their traces when nothing is set (${OTLP_PORT}; 0 for nowhere)`,
+      'port that receives OpenTelemetry traces; 0 disables it',
       wholeNumber(0, 65_535),
       OTLP_PORT,
     )
-    .option('--traces-to <url>', 'pass traces on to an OpenTelemetry collector or a Zipkin')
-    .option('--traces-share <number>', 'how many of those without errors that are not slow (0.05)')
+    .option('--traces-to <url>', 'export traces to an OpenTelemetry collector or Zipkin')
     .option(
-      '--webhook <url>',
-      'tell an administrator of a lost majority, copies that differ and dead letters',
+      '--traces-share <number>',
+      'sampling rate for traces that are neither failed nor slow (default: 0.05)',
     )
+    .option('--webhook <url>', 'URL that receives alerts: lost majority, diverged replicas, dead letters')
     .action((own, command) => up(context, own, command.optsWithGlobals()))
 }
 
@@ -113,7 +117,7 @@ async function run(
       })
       await showDashboard(context, `http://127.0.0.1:${dashboard.port}`, options)
     } catch (error) {
-      // The cluster does without it.
+      // The cluster keeps running without the dashboard.
       say(context, stderr('warn', (error as Error).message))
     }
   }
@@ -165,7 +169,7 @@ function checkOptions({ import: file, key, firstUser }: UpOptions): void {
   }
   if (file !== undefined && key === undefined)
     refuse('--import needs --key, for example --key "{country}/{name}"')
-  if (file === undefined && key !== undefined) refuse('--key says how to import: it needs --import FILE')
+  if (file === undefined && key !== undefined) refuse('--key needs --import FILE')
   if (key !== undefined) parseKeyTemplate(key)
   if (firstUser !== undefined) checkResourceName('user', firstUser)
 }
@@ -180,13 +184,15 @@ async function lockDirectory(directory: string): Promise<DirectoryLock> {
     if ((cause as { reason?: string }).reason !== 'locked') {
       throw new DureError('data-directory', (cause as Error).message, { cause })
     }
-    const advice =
-      'look at it with dure status, stop it with Ctrl-C where it runs, or choose another --directory'
+    const advice = 'check it with dure status, stop it with dure down, or choose another --directory'
     throw new DureError('data-directory', `a cluster already runs in ${directory}: ${advice}`, { cause })
   }
 }
 
-/** What the directory says, or what a new one will. A cluster keeps its size; its ports may move. */
+/**
+ * Reads `cluster.json`, or creates the contents for a new cluster. An existing cluster keeps its size, but its ports
+ * may change.
+ */
 function clusterFile(directory: string, own: UpOptions, { basePort }: GlobalOptions): ClusterFile {
   const found = readClusterFile(directory)
   if (found === undefined) {
@@ -198,7 +204,7 @@ function clusterFile(directory: string, own: UpOptions, { basePort }: GlobalOpti
     }
   }
   if (own.nodes !== undefined && own.nodes !== found.nodes) {
-    const advice = `leave out --nodes, or start another in its own --directory`
+    const advice = 'omit --nodes, or start another cluster with its own --directory'
     throw new DureError(
       'invalid',
       `asked for ${own.nodes} nodes, but the cluster in ${directory} has ${found.nodes}: ${advice}`,
@@ -208,7 +214,7 @@ function clusterFile(directory: string, own: UpOptions, { basePort }: GlobalOpti
 }
 
 function nodeCommand(directory: string, file: ClusterFile, node: number, own: UpOptions) {
-  // Who came later joins; those that the cluster began with begin it.
+  // Founding members initialize the cluster, and nodes added later join it.
   const first = node <= file.nodes ? '--initialize' : '--join'
   const members = [...new Set([...membersOf(file), node])].map((member) => addressOf(file, member))
   const main = fileURLToPath(new URL(`../../server/main${extname(import.meta.url)}`, import.meta.url))
@@ -227,7 +233,7 @@ function nodeCommand(directory: string, file: ClusterFile, node: number, own: Up
       '--allow-faults',
       '--end-with-stdin',
       ...(file.initialized.includes(node) ? [] : [first]),
-      // All of it is new: nobody has to wait for a leader that might be there.
+      // The whole cluster is new, so no node needs to wait for an existing leader.
       ...(file.initialized.length === 0 ? ['--found'] : []),
     ],
   }
@@ -272,11 +278,11 @@ async function showDashboard(context: CommandContext, url: string, { json }: Glo
   say(context, `open ${context.styles.stderr('strong', url)}`)
 }
 
-/** Numbers of nodes are never used again, and ports go with them: one day the page is in the way of the next node. */
+/** Node ids are never reused and determine the ports, so a new node may eventually need the dashboard's port. */
 const isPortConflict = (file: ClusterFile, port: number): boolean =>
   port >= file.basePort && port <= file.basePort + Math.max(...membersOf(file))
 
-/** What other commands need to find this cluster. */
+/** The option that other commands need to find this cluster. */
 const whereOption = ({ directory }: GlobalOptions): string =>
   resolve(directory) === resolve('./data/local') ? '' : ` --directory ${directory}`
 
@@ -292,7 +298,7 @@ async function waitForLeader({ shell }: CommandContext, nodes: readonly NodeAddr
   return undefined
 }
 
-/** A failed import is told, and the cluster stays up: it can be tried again by hand. */
+/** Reports a failed import and leaves the cluster running, so that the user can retry. */
 async function importOnce(
   context: CommandContext,
   nodes: readonly NodeAddress[],
@@ -305,7 +311,7 @@ async function importOnce(
     const store = await context.shell.connect({ addresses: nodes.map(({ peer }) => peer), pinned: false })
     try {
       if (await wasImported(store, source))
-        say(context, `${context.styles.stderr('good', 'data')}      was imported before`)
+        say(context, `${context.styles.stderr('good', 'data')}      already imported`)
       else await runImport(context, store, source)
     } finally {
       await store.close({ timeoutMs: 0 })
@@ -326,44 +332,41 @@ function showWhatNext(
   const { stderr } = context.styles
   const dure = (text: string) => `npx dure ${text}${whereOption(options)}`
   const keyspace = options.keyspace === 'default' ? '' : ` --keyspace ${options.keyspace}`
-  // Members come and go, so their numbers are not always those from 1 on.
+  // After membership changes, node ids do not necessarily run from 1.
   const numbers = nodes.map(({ node }) => node)
   const minority = numbers.slice(0, Math.ceil(numbers.length / 2) - 1)
   const majority = numbers.slice(minority.length)
   const [first, last] = [nodes[0]!, numbers.at(-1)!]
   const canCut = minority.length > 0
   const examples = [
-    [dure('status'), 'who leads, who lags, who is cut off'],
+    [dure('status'), 'show the role and lag of each node'],
     ...(own.import === undefined
       ? []
-      : ([[dure(`list --limit 20${keyspace}`), 'some of what was imported']] as const)),
+      : ([[dure(`list --limit 20${keyspace}`), 'list imported keys']] as const)),
     ...(canCut
       ? ([
-          [dure(`partition --split "${minority}|${majority}"`), 'cut the cluster in two'],
-          [dure(`put city:seoul '{"population":9602000}'`), 'the majority accepts it'],
-          [
-            dure(`get city:seoul --node ${first.node}`),
-            'the minority never answers with old data: a clear error',
-          ],
-          [dure('heal'), 'all agree again'],
-          [dure(`kill ${last}`), `and back: dure start ${last}`],
+          [dure(`partition --split "${minority}|${majority}"`), 'partition the network'],
+          [dure(`put city:seoul '{"population":9602000}'`), 'the majority accepts writes'],
+          [dure(`get city:seoul --node ${first.node}`), 'the minority fails instead of returning stale data'],
+          [dure('heal'), 'remove the partition'],
+          [dure(`kill ${last}`), `crash a node; dure start ${last} restarts it`],
         ] as const)
       : ([[dure(`put city:seoul '{"population":9602000}'`), 'set a key']] as const)),
     [
-      // A cluster keeps its ports, so they are not always those of the options.
+      // Use the cluster's actual ports, which may differ from those in the options.
       `curl ${first.http.replace('127.0.0.1', 'localhost')}/status`,
-      `what node ${first.node} says of itself`,
+      `the status of node ${first.node} over HTTP`,
     ],
   ] as const
   say(context, `\n${stderr('strong', 'Try in a second terminal')}\n`)
   for (const line of renderExamples(examples).split('\n')) say(context, quietMeaning(line, stderr))
   say(
     context,
-    `\n${stderr('quiet', 'Ctrl-C stops the cluster. Its nodes take fault commands (--allow-faults): for trying out only.')}`,
+    `\n${stderr('quiet', 'Ctrl-C stops the cluster. Its nodes accept fault injection (--allow-faults): not for production.')}`,
   )
 }
 
-/** The meaning of an example, two spaces behind it, steps back. */
+/** Dims the explanation of an example, which follows the last two spaces. */
 function quietMeaning(line: string, style: (tone: 'quiet', text: string) => string): string {
   const at = line.lastIndexOf('  ')
   return at <= 2 ? line : `${line.slice(0, at)}  ${style('quiet', line.slice(at + 2))}`
@@ -390,7 +393,7 @@ const describeExit = (event: SupervisorEvent): string =>
     ? [event.ending, ...(event.reason === undefined ? [] : [event.reason])].join(': ')
     : ''
 
-/** As seen from here, when it is below here. */
+/** The path relative to the working directory, if it is inside it. */
 function shortPath(path: string): string {
   const short = relative('.', path)
   return short === '' || short.startsWith('..') ? path : short

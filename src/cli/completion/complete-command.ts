@@ -10,33 +10,33 @@ type Complete = (value: string, description: string) => void
 
 const NODES = 5
 const nodeCommands = ['kill', 'start', 'pause', 'resume', 'member promote', 'member remove']
-/** Options whose value is a path; arguments are told by their name. */
+/** Options and arguments whose value is a path, by name. */
 const pathOptions = ['directory', 'import', 'into']
 const pathArguments = ['file', 'directory', 'backup']
 
 /**
- * `dure complete zsh` prints a script for the shell, which asks `dure complete -- <words>` at each press of Tab. Comes last: it
- * knows the commands that were added before it.
+ * `dure complete zsh` prints a shell script that calls `dure complete -- <words>` on each Tab. Call this last: it
+ * completes only the commands that have already been added.
  */
 export function addCompleteCommand(program: Command): void {
   const root = describe(program)
   const all = [root, ...root.commands.values()]
   for (const command of all) {
-    // The options of the program are understood behind the name of a command, too.
+    // Global options are also accepted after the command name.
     for (const [name, option] of root.options)
       if (!command.options.has(name)) command.options.set(name, option)
     for (const name of pathOptions) onOption(command, name, completePaths)
     for (const argument of command.arguments.values())
       if (pathArguments.includes(argument.name)) argument.handler = completePaths
     onOption(command, 'node', completeNodes)
-    onOption(command, 'keyspace', (complete) => complete('default', 'where keys are unless said'))
+    onOption(command, 'keyspace', (complete) => complete('default', 'the default keyspace'))
   }
   for (const name of nodeCommands) {
     const argument = root.commands.get(name)?.arguments.get('node')
     if (argument !== undefined) argument.handler = completeNodes
   }
   const own = program.commands.find((command) => command.name() === 'complete')
-  own?.description('complete commands by Tab: source <(dure complete zsh)').helpGroup('More:')
+  own?.description('print a shell completion script: source <(dure complete zsh)').helpGroup('More:')
 }
 
 function onOption(command: Completed, name: string, handler: (complete: Complete) => void): void {
@@ -44,7 +44,7 @@ function onOption(command: Completed, name: string, handler: (complete: Complete
   if (option !== undefined && !option.isBoolean) option.handler = handler
 }
 
-/** Nodes of the cluster in the directory that the words name; five when there is none yet. */
+/** Offers the nodes of the cluster in `--directory`, or 1 to 5 if there is no cluster yet. */
 function completeNodes(complete: Complete): void {
   const words = process.argv.slice(2)
   const at = words.lastIndexOf('--directory')
@@ -53,12 +53,12 @@ function completeNodes(complete: Complete): void {
   try {
     layout = readClusterFile(resolve(directory)) ?? layout
   } catch {
-    // A file of another kind: the command itself will say so.
+    // Unreadable file: offer the defaults. The command itself will report the error.
   }
   for (const node of membersOf(layout)) complete(String(node), `node ${node}`)
 }
 
-/** The shell leaves this to us: what begins like the last word. */
+/** Offers the entries of the directory in the last word, because the shell script does not complete paths itself. */
 function completePaths(complete: Complete): void {
   const last = process.argv.at(-1) ?? ''
   const word = last.includes('=') ? last.slice(last.indexOf('=') + 1) : last

@@ -56,7 +56,7 @@ test('what passes is listed below the guarantee that it shows, and nothing is le
   expect(out).toContain(
     'put, delete: ifVersion\n  ok       a put with ifVersion happens at that version only\n',
   )
-  expect(messages).toMatch(/passed {2}(\d+) of \1 cases hold\n$/)
+  expect(messages).toMatch(/passed {2}(\d+) of \1 cases passed\n$/)
   expect(code).toBe(exitCodes.fine)
   const left = []
   for await (const row of connect().range(prefixRange(utf8('')))) left.push(row)
@@ -69,7 +69,7 @@ test('an engine that breaks a promise is exit code 1, with what was found', asyn
   expect(out).toMatch(
     /failed {3}a put with ifVersion happens at that version only\n {11}expected an error comparison-failed/,
   )
-  expect(messages).toContain('failed  0 of 1 cases hold, 1 failed')
+  expect(messages).toContain('failed  0 of 1 cases passed, 1 failed')
   expect(code).toBe(exitCodes.no)
 })
 
@@ -84,7 +84,7 @@ test('JSON has each case with its verdict', async () => {
 test.for([
   [['--only', 'no such case'], 'no case has "no such case"'],
   [['--engine', 'etcd'], '--endpoints 127.0.0.1:2379'],
-  [['--endpoints', '127.0.0.1:2379'], 'goes with --engine etcd'],
+  [['--endpoints', '127.0.0.1:2379'], 'requires --engine etcd'],
   [['--engine', 'etcd', '--endpoints', 'a:1', '--username', 'root'], 'DURE_ETCD_PASSWORD'],
   [['--engine', 'redis'], 'Allowed choices are embedded, remote, etcd'],
 ] as const)('%j is told what to do', async ([args, says]) => {

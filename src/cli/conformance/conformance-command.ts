@@ -21,26 +21,27 @@ import {
 
 export function addConformanceCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('conformance'), [
-    ['dure conformance', 'on the local cluster, or the one of --connect'],
-    ['dure conformance --engine embedded', 'in this process, in a directory of its own'],
-    ['dure conformance --engine etcd --endpoints 127.0.0.1:2379', 'on your own etcd'],
+    ['dure conformance', 'test the local cluster, or that of --connect'],
+    ['dure conformance --engine embedded', 'test an embedded store in a temporary directory'],
+    ['dure conformance --engine etcd --endpoints 127.0.0.1:2379', 'test your etcd'],
   ])
-    .description("the port's cases against an engine: what passes; exit code 1 when one fails")
-    .addOption(new Option('--engine <name>', 'which engine is tested').choices(engineNames).default('remote'))
+    .summary('run the conformance suite against a storage engine')
+    .description('run the conformance suite against a storage engine; exit code 1 if a case fails')
+    .addOption(new Option('--engine <name>', 'engine to test').choices(engineNames).default('remote'))
     .option(
       '--endpoints <host:port,...>',
-      'of Cassandra or etcd; for TLS to etcd, with https:// before them',
+      'Cassandra or etcd endpoints; prefix etcd endpoints with https:// for TLS',
       (text) => text.split(',').map((endpoint) => endpoint.trim()),
     )
-    .option('--data-center <name>', 'of Cassandra; datacenter1 by default')
+    .option('--data-center <name>', 'Cassandra data center (default: datacenter1)')
     .option(
       '--username <name>',
-      `its password is read from ${PASSWORD_VARIABLE} or ${CASSANDRA_PASSWORD_VARIABLE}`,
+      `user name; the password is read from ${PASSWORD_VARIABLE} or ${CASSANDRA_PASSWORD_VARIABLE}`,
     )
-    .option('--ca <file>', "who signed the servers' certificates, PEM")
-    .option('--cert <file>', 'a certificate for them, PEM')
-    .option('--key <file>', 'its key, PEM')
-    .option('--only <text>', 'the cases with this text in their name or guarantee')
+    .option('--ca <file>', 'CA certificate of the servers (PEM)')
+    .option('--cert <file>', 'client certificate (PEM)')
+    .option('--key <file>', 'client private key (PEM)')
+    .option('--only <text>', 'run only the cases whose name or guarantee contains this text')
     .action((_own, command) => conformance(context, command.optsWithGlobals()))
 }
 
@@ -49,7 +50,7 @@ async function conformance(
   options: ConformanceOptions & { readonly only?: string },
 ): Promise<void> {
   const { shell, styles } = context
-  // Loaded by this command alone.
+  // Imported lazily, because only this command needs them.
   const { cases } = await import('../../ports/key-value/conformance/cases.ts')
   const { runCases } = await import('../../ports/key-value/conformance/run-cases.ts')
   const { checkObservedHistory } = await import('../../proof/conformance/check-observed-history.ts')
@@ -61,7 +62,7 @@ async function conformance(
   const engine = await openTestedEngine(context, options)
   const progress = new Progress(shell.stderr)
   try {
-    // In a keyspace of their own, where nothing of the user's is.
+    // Use a separate keyspace, so that the user's data is not touched.
     const prefix = `conformance\0${randomUUID()}/`
     const { guarantees } = await reachable(engine.open, options.timeoutMs)
     say(context, styles.stderr('quiet', `${chosen.length} cases on ${guarantees.engine}: ${engine.where}`))
@@ -97,7 +98,7 @@ async function conformance(
     const failed = counts.failed > 0 ? `, ${counts.failed} failed` : ''
     say(
       context,
-      `${styles.stderr(tone, verdict)}  ${counts.ok} of ${results.length} cases hold${failed}${skipped}`,
+      `${styles.stderr(tone, verdict)}  ${counts.ok} of ${results.length} cases passed${failed}${skipped}`,
     )
   } finally {
     progress.abandon()
@@ -105,7 +106,7 @@ async function conformance(
   }
 }
 
-/** Asks once, so that an engine that is not there is one error and not a hundred. */
+/** Makes one request first, so that an unreachable engine causes one error instead of one per case. */
 async function reachable(open: () => Promise<KeyValueStore>, timeoutMs: number): Promise<KeyValueStore> {
   await using store = await open()
   await store.get(utf8('conformance'), { timeoutMs })
@@ -129,7 +130,7 @@ async function removeKeys(open: () => Promise<KeyValueStore>, prefix: string): P
 function interruption(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     const stop = (): void =>
-      reject(new DureError('aborted', 'interrupted: some keys of the cases may be left'))
+      reject(new DureError('aborted', 'interrupted: some test keys may remain in the store'))
     if (signal.aborted) stop()
     else signal.addEventListener('abort', stop, { once: true })
   })

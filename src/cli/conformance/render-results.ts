@@ -5,7 +5,7 @@ import type { Style, Tone } from '../output/style.ts'
 const tones: Readonly<Record<Verdict, Tone>> = { ok: 'good', skipped: 'quiet', failed: 'bad' }
 const VERDICT_WIDTH = 'skipped'.length
 
-/** The cases below the guarantee that they show, and why one was skipped or failed. */
+/** Groups the cases by guarantee, with the reason for each skip or failure. */
 export function renderResults(results: readonly CaseResult[], style: Style): string {
   const lines: string[] = []
   const groups = groupBy(results, ({ guarantee }) => guarantee)

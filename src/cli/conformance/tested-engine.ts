@@ -21,7 +21,7 @@ export interface ConformanceOptions extends GlobalOptions {
   readonly key?: string
 }
 
-/** An engine that a person asked to be tested, and what may be done to it there. */
+/** The engine under test, and the operations that the suite may perform on it. */
 export interface TestedEngine {
   readonly where: string
   readonly open: () => Promise<KeyValueStore>
@@ -29,7 +29,7 @@ export interface TestedEngine {
   close(): Promise<void>
 }
 
-/** Where the password of `--username` is read from: a command line can be seen by others. */
+/** The password of `--username` comes from the environment, because other users can see a command line. */
 export const PASSWORD_VARIABLE = 'DURE_ETCD_PASSWORD'
 export const CASSANDRA_PASSWORD_VARIABLE = 'DURE_CASSANDRA_PASSWORD'
 
@@ -40,24 +40,21 @@ export async function openTestedEngine(
   if (!['etcd', 'cassandra'].includes(options.engine) && options.endpoints !== undefined) {
     throw new DureError(
       'invalid',
-      '--endpoints goes with --engine etcd or cassandra: use --connect for a cluster of Dure',
+      '--endpoints requires --engine etcd or cassandra: use --connect for a Dure cluster',
     )
   }
   if (options.engine !== 'remote' && options.connect !== undefined) {
-    throw new DureError(
-      'invalid',
-      `--connect goes with --engine remote: leave it out to test ${options.engine}`,
-    )
+    throw new DureError('invalid', `--connect requires --engine remote: omit it to test ${options.engine}`)
   }
   if (options.postgres !== undefined) {
     if (options.engine !== 'remote') {
       throw new DureError(
         'invalid',
-        `--postgres and --engine ${options.engine} mean different stores: give one of them`,
+        `--postgres and --engine ${options.engine} select different stores: use only one of them`,
       )
     }
     const open = () => openStore(context.shell, options, 'conformance')
-    return { where: 'its schema dure', open, close: async () => {} }
+    return { where: 'schema dure', open, close: async () => {} }
   }
   switch (options.engine) {
     case 'embedded':
@@ -78,7 +75,7 @@ async function openEmbedded(): Promise<TestedEngine> {
   const directory = await mkdtemp(join(tmpdir(), 'dure-conformance-'))
   const shared = await shareDirectory(directory)
   return {
-    where: 'one process, in a directory that is removed afterwards',
+    where: 'an embedded store in a temporary directory',
     open: async () => shared.open(),
     abandon,
     async close() {
@@ -125,7 +122,7 @@ async function openCassandra(context: CommandContext, options: ConformanceOption
   }
 }
 
-/** Where the servers of an outside system are, and how they let us in. */
+/** The endpoints and credentials of an external system. */
 async function accessOf(
   { shell }: CommandContext,
   { engine, endpoints, username, ca, cert, key }: ConformanceOptions,
@@ -134,7 +131,7 @@ async function accessOf(
   if (endpoints === undefined) {
     throw new DureError(
       'invalid',
-      `which ${engine}? Say --endpoints, for example --endpoints 127.0.0.1:${port}`,
+      `--engine ${engine} needs --endpoints, for example --endpoints 127.0.0.1:${port}`,
     )
   }
   const password = shell.env[variable]

@@ -16,8 +16,13 @@ export function addDashboardCommand(program: Command, context: CommandContext): 
     ['dure dashboard --postgres postgres://app@127.0.0.1/shop', ''],
     ['dure dashboard --etcd 127.0.0.1:2379', ''],
   ])
-    .description('a store on PostgreSQL or etcd in the browser, until Ctrl-C')
-    .option('--port <port>', 'on 127.0.0.1; a free one when this is taken', wholeNumber(0, 65_535), PORT)
+    .description('serve the web dashboard for PostgreSQL or etcd')
+    .option(
+      '--port <port>',
+      'port on 127.0.0.1; a free one is chosen if it is in use',
+      wholeNumber(0, 65_535),
+      PORT,
+    )
     .action((_own, command: Command) => serve(context, command.optsWithGlobals()))
 }
 
@@ -29,7 +34,7 @@ async function serve(
   const { startStoreDashboard } = await import('../../dashboard/api/store-dashboard.ts')
   const { interrupted } = context.shell
   await withStore(context, options, 'dashboard', async (store) => {
-    // A wrong address or password is told in the terminal.
+    // Make one request first, so that a wrong address or password is reported in the terminal.
     await store.cursor({ timeoutMs: options.timeoutMs, signal: interrupted })
     const dashboard = await startStoreDashboard({
       ...shown,
@@ -40,20 +45,20 @@ async function serve(
     })
     const url = `http://127.0.0.1:${dashboard.port}`
     await (options.json ? writeJson(context, { url }) : writeData(context, `${url}\n`))
-    if (!options.json) say(context, context.styles.stderr('quiet', 'Ctrl-C ends it.'))
+    if (!options.json) say(context, context.styles.stderr('quiet', 'Press Ctrl-C to stop.'))
     if (!interrupted.aborted) await once(interrupted, 'abort')
     await dashboard.close()
   })
 }
 
-/** What the page says of the store. A password may stand before the host or among the parameters, and is left out. */
+/** Describes the store for the dashboard, without any password from the URL's user info or parameters. */
 function describeStore({ postgres, etcd }: GlobalOptions) {
   if (etcd !== undefined)
     return { engine: 'etcd', address: etcd.join(), where: ` --etcd ${shellQuote(etcd.join())}` }
   if (postgres === undefined) {
     throw new DureError(
       'invalid',
-      'which store? Say --postgres or --etcd. Nodes of Dure serve their page themselves, and dure up prints its address',
+      'dashboard needs --postgres or --etcd. Dure nodes serve the dashboard themselves, and dure up prints its address',
     )
   }
   return {

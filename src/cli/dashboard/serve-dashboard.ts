@@ -12,25 +12,25 @@ import { playOnThread } from '../simulate/play-on-thread.ts'
 
 export interface ServedCluster {
   readonly supervisor: Supervisor
-  /** Members, as they are now. */
+  /** Returns the current members. */
   readonly nodes: () => readonly NodeAddress[]
   readonly port: number
-  /** ` --directory …`, where commands need it to find this cluster. */
+  /** ` --directory …`, if commands need it to find this cluster. */
   readonly where: string
 }
 
 const FAULT_TIMEOUT_MS = 2_000
 
-/** The page of a local cluster. Its buttons do what the commands do that stand on them. */
+/** Serves the dashboard of a local cluster. Each button does the same as the command that it shows. */
 export async function serveDashboard({
   supervisor,
   nodes,
   port,
   where,
 }: ServedCluster): Promise<RunningDashboard> {
-  // Loaded once the cluster is up, which it does not hold back.
+  // Imported lazily, so that it does not delay the start of the cluster.
   const { startDashboard } = await import('../../dashboard/api/start-dashboard.ts')
-  // Asked seldom: a connection for each question follows nodes that come and go.
+  // These requests are rare. Connecting for each one keeps up with membership changes.
   const keyspace: KeyspaceRequester = async (request, timeoutMs) => {
     const { connectMembers } = await import('../../cluster/client/remote/connect-members.ts')
     await using members = await connectMembers({ addresses: nodes().map(({ peer }) => peer) })
@@ -72,17 +72,21 @@ async function act(
     return undefined
   }
   if (action.command === 'heal') {
-    return sendToNodes(nodes, 'once it runs, heal again: it may keep a cut', (http) => http.clearFaults())
+    return sendToNodes(nodes, 'heal again once it is running, because it may still block traffic', (http) =>
+      http.clearFaults(),
+    )
   }
   const groups = parseSplit(
     action.split,
     nodes.map(({ node }) => node),
   )
   const blocked = blockedBySplit(groups)
-  return sendToNodes(nodes, 'the others keep the cut', (http) => http.block(blocked.get(http.node)!))
+  return sendToNodes(nodes, 'the other nodes enforce the partition', (http) =>
+    http.block(blocked.get(http.node)!),
+  )
 }
 
-/** Resolves to what those said that could not hear it. */
+/** Sends a request to every node. Resolves to a warning about those that failed, and throws if all failed. */
 async function sendToNodes(
   nodes: readonly NodeAddress[],
   unheard: string,

@@ -6,23 +6,24 @@ import { showPending } from './show-pending.ts'
 
 export function addDatabaseCommand(program: Command, context: CommandContext): void {
   const database = withExamples(program.command('database'), [
-    ['dure database status', 'databases that programs use, and which server answers their reads'],
-    ['dure database status postgres://app@db1/shop postgres://app@db2/shop', 'asks these servers themselves'],
-    ['dure database pending', 'transactions that are not finished in each of their databases'],
+    ['dure database status', 'databases in use, and the reads that each server handles'],
+    ['dure database status postgres://app@db1/shop postgres://app@db2/shop', 'query these servers directly'],
+    ['dure database pending', 'unfinished two-phase transactions'],
     ['dure database pending shop=postgres://app@db1/shop bank=mariadb://app@db2/bank --finish', ''],
-  ]).description('SQL databases: their replicas, and transactions over several of them')
+  ]).description('inspect SQL replicas and two-phase transactions')
   database
     .command('status [url...]')
     .description(
-      'role, position and lag of each server, and reads that it has answered; passwords are read from PGPASSWORD and MYSQL_PWD',
+      'show the role, position, lag and read count of each server; passwords are read from PGPASSWORD and MYSQL_PWD',
     )
     .action((urls, _own, command) => showDatabases(context, urls, command.optsWithGlobals()))
   database
     .command('pending [name=url...]')
-    .description(
-      'transactions over several databases that are not finished in each of them; passwords are read from PGPASSWORD and MYSQL_PWD',
+    .description('list unfinished two-phase transactions; passwords are read from PGPASSWORD and MYSQL_PWD')
+    .option('--finish', 'commit or roll back in the named databases, according to the recorded decision')
+    .option(
+      '--restored',
+      'with --finish: also resolve transactions of the store that this one was restored from',
     )
-    .option('--finish', 'commits or rolls back in these databases, as it was decided')
-    .option('--restored', 'with --finish: also the transactions of the store that this one was restored from')
     .action((named, _own, command) => showPending(context, named, command.optsWithGlobals()))
 }

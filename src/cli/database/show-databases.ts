@@ -11,7 +11,10 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { withPassword } from './with-password.ts'
 
-/** `dure database status`: what the processes that use databases see of them, or what the servers at these addresses say themselves. */
+/**
+ * `dure database status`: shows what application processes report about their databases, or queries the servers at
+ * `urls` directly.
+ */
 export async function showDatabases(
   context: CommandContext,
   urls: readonly string[],
@@ -24,7 +27,7 @@ export async function showDatabases(
     return
   }
   if (databases.length === 0) {
-    return say(context, 'no process has used a database by dure.databases in the last 30 seconds')
+    return say(context, 'no process has used a database through dure.databases in the last 30 seconds')
   }
   const columns = ['SERVER', 'ROLE', 'POSITION', 'BEHIND', 'READS', 'NOTE'].map((title) => ({
     title,
@@ -61,10 +64,10 @@ const read = (context: CommandContext, options: GlobalOptions): Promise<readonly
 
 const reasons: Readonly<Record<NonNullable<DatabaseServer['leftOut']>, string>> = {
   away: 'does not answer',
-  'another-database': 'is no replica of this primary',
+  'another-database': 'is not a replica of this primary',
   'another-epoch': 'has not followed the new primary yet',
   'no-position': 'serves no reads, because the WAL functions are denied',
-  behind: 'too far behind to answer reads',
+  behind: 'too far behind to serve reads',
 }
 
 function rowOf(server: DatabaseServer): Cell[] {
@@ -72,8 +75,8 @@ function rowOf(server: DatabaseServer): Cell[] {
   const notes = [
     leftOut && reasons[leftOut],
     problem,
-    tooOld > 0 && `${formatCount(tooOld)} reads came before it had what they needed`,
-    failed > 0 && `${formatCount(failed)} reads failed and were repeated elsewhere`,
+    tooOld > 0 && `${formatCount(tooOld)} reads needed data that it had not replayed yet`,
+    failed > 0 && `${formatCount(failed)} reads failed and were retried elsewhere`,
   ].filter((note) => typeof note === 'string')
   return [
     { text: printable(name) },

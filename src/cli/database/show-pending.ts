@@ -21,20 +21,20 @@ interface PendingOptions extends GlobalOptions {
 
 const NOTHING = 'nothing is pending: all transactions are finished in all databases'
 const NOTHING_KNOWN =
-  'nothing is pending in the store. Name the databases to see what a dead process left undecided: shop=postgres://…'
+  'nothing is pending in the store. Name the databases to find transactions that a crashed process left undecided: shop=postgres://…'
 
 const meanings: Readonly<Record<PendingTransaction['state'], string>> = {
-  open: 'not decided: its process is at work',
-  commit: 'decided: commits where it has not yet',
-  abort: 'given up: rolls back where it has not yet',
-  undecided: 'never decided: rolls back',
-  'other-store': 'of another store, which knows what becomes of it',
-  restored: 'of the original store, which may have decided it after the backup: see --restored',
+  open: 'undecided: its process is still running',
+  commit: 'committed: the remaining databases will commit',
+  abort: 'aborted: the remaining databases will roll back',
+  undecided: 'never decided: will roll back',
+  'other-store': 'belongs to another store, which holds its decision',
+  restored: 'from the original store, which may have decided it after the backup: see --restored',
 }
 
 /**
- * `dure database pending`: transactions over several databases that are not finished in each of them. Databases that are named are asked as well, and so show what a store can't know; `--finish`
- * ends there what can be ended.
+ * `dure database pending`: lists unfinished two-phase transactions. Named databases are queried too, which finds
+ * prepared transactions that the store does not know about. `--finish` resolves those that can be resolved.
  */
 export async function showPending(
   context: CommandContext,
@@ -44,11 +44,10 @@ export async function showPending(
   if (options.finish && named.length === 0) {
     throw new DureError(
       'invalid',
-      'which databases? Name them as the program does: shop=postgres://… bank=mariadb://…',
+      '--finish needs the databases, named as in the application: shop=postgres://… bank=mariadb://…',
     )
   }
-  if (options.restored && !options.finish)
-    throw new DureError('invalid', '--restored says what to finish: add --finish')
+  if (options.restored && !options.finish) throw new DureError('invalid', '--restored needs --finish')
   const databases = new Map(named.map((word) => databaseFrom(word, context.shell.env.MYSQL_PWD)))
   const found = await withStore(context, options, 'database pending', async (store) => {
     try {

@@ -1,4 +1,7 @@
-/** An address of MariaDB with the password of the environment, as its own programs read it. That of an address counts. */
+/**
+ * Adds the password from the environment to a MariaDB URL, as MariaDB's own clients do. A password in the URL takes
+ * precedence.
+ */
 export function withPassword(address: string, password: string | undefined): string {
   if (password === undefined || !URL.canParse(address)) return address
   const url = new URL(address)

@@ -11,18 +11,18 @@ import { withExamples } from '../output/examples.ts'
 
 export function addElectionCommands(program: Command, context: CommandContext): void {
   withExamples(program.command('elect <name> <program...>'), [
-    ['dure elect billing -- ./billing', 'started on several machines, it runs on one of them'],
+    ['dure elect billing -- ./billing', 'start it on several machines; only the leader runs the program'],
   ])
-    .description('run a program on one machine at a time')
+    .description('run a program only on the elected leader')
     .action((name, words, _own, command) => runElected(context, name, words, command.optsWithGlobals()))
-  withExamples(program.command('election'), [['dure election list', 'who leads, who stands by, since when']])
-    .description('who leads')
+  withExamples(program.command('election'), [['dure election list', 'leaders and standby candidates']])
+    .description('inspect leader elections')
     .command('list')
-    .description('who leads, and who would be next')
+    .description('list the leader and the waiting candidates of each election')
     .action((_own, command) => showLocks(context, command.optsWithGlobals(), 'election'))
 }
 
-/** Until the program ends by itself, or this command is interrupted. */
+/** Runs until the program exits or this command is interrupted. */
 async function runElected(
   context: CommandContext,
   name: string,
@@ -47,7 +47,7 @@ async function runElected(
     )
     const onInterrupt = (): void => void candidate.close().then(() => resolve(exitCodes.interrupted), reject)
     interrupted.addEventListener('abort', onInterrupt, { once: true })
-    say(context, stderr('quiet', `stands by for "${name}"`))
+    say(context, stderr('quiet', `standing by for "${name}"`))
     try {
       context.exitCode = await ended
     } finally {

@@ -1,10 +1,10 @@
 import { parentPort } from 'node:worker_threads'
 import { type CellRequest, decideCell } from '../../proof/guarantees/decide-cell.ts'
 
-// Simulated clients get many errors, and the table shows no stack.
+// Skip stack traces: simulated clients create many errors, and the table never shows a stack.
 Error.stackTraceLimit = 0
 
-// A thread of the pool: a question in, its cell out.
+// Pool thread: receives a request and posts the resulting table cell.
 parentPort?.on('message', (question: CellRequest) => {
   void decideCell(question).then((cell) => parentPort?.postMessage(cell))
 })

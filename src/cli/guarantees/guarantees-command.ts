@@ -9,11 +9,16 @@ import { wholeNumber } from '../parse/arguments.ts'
 
 export function addGuaranteesCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('guarantees'), [
-    ['dure guarantees', 'what each kind of keyspace promises, shown on simulated clusters'],
+    ['dure guarantees', 'simulate each kind under faults, and print a table'],
     ['dure guarantees --seeds 10 > guarantees.md', ''],
   ])
-    .description('play every kind of keyspace against every workload, under faults: one table')
-    .option('--seeds <count>', 'simulations that each promise must pass', wholeNumber(1, 100_000), 1)
+    .description('verify the guarantees of each kind of keyspace')
+    .option(
+      '--seeds <count>',
+      'number of simulations that each guarantee must pass',
+      wholeNumber(1, 100_000),
+      1,
+    )
     .action((_own, command: Command) => guarantees(context, command.optsWithGlobals()))
 }
 

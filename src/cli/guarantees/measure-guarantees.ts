@@ -5,7 +5,7 @@ import { kinds } from '../../proof/guarantees/kinds.ts'
 import { levelNames } from '../../proof/guarantees/levels.ts'
 import { runOnThreads } from '../../proof/threads/run-on-threads.ts'
 
-/** TypeScript in the checkout, JavaScript in the package. */
+/** The worker is a `.ts` file in the repository, and a `.js` file in the published package. */
 const worker = new URL(`./guarantee-worker${extname(import.meta.url)}`, import.meta.url)
 
 interface MeasureOptions {
@@ -14,7 +14,7 @@ interface MeasureOptions {
   readonly onProgress: (done: number, all: number) => void
 }
 
-/** Plays every kind against every workload, on all cores. Returns the cells row by row. */
+/** Simulates every kind of keyspace with every workload, on all cores. Returns the cells row by row. */
 export async function measureGuarantees({
   seeds,
   signal,

@@ -8,26 +8,26 @@ import type { Write, WriteQueue } from './write-queue.ts'
 const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 2_000 }
 
 export interface SenderOptions {
-  /** Batches under way at once. */
+  /** Maximum number of batches in flight. */
   readonly batchesMax: number
-  /** How long to try again while nothing at all gets through. */
+  /** How long to keep retrying while no write succeeds. */
   readonly patienceMs: number
   readonly onProgress?: ((written: number) => void) | undefined
   readonly signal?: AbortSignal | undefined
 }
 
-/** Commits the batches of a queue, several at once, and knows how many records are written. Nothing is sent after a failure. */
+/** Commits the batches of a queue concurrently, and counts the records written. Stops sending after a failure. */
 export class BatchSender {
   readonly #store: KeyValueStore
   readonly #queue: WriteQueue
   readonly #options: SenderOptions
   readonly #inFlight = new Set<Promise<void>>()
   #progressedAtMs = Number.NEGATIVE_INFINITY
-  /** Records that are certainly written. */
+  /** Records that are known to be written. */
   written = 0
-  /** Records that may be written: no answer came. */
+  /** Records whose commit has an unknown outcome. */
   unconfirmed = 0
-  /** The first error that a retry does not help. */
+  /** The first error that cannot be retried. */
   failure: unknown
 
   constructor(store: KeyValueStore, queue: WriteQueue, options: SenderOptions) {
@@ -36,7 +36,7 @@ export class BatchSender {
     this.#options = options
   }
 
-  /** Takes the next batch, and resolves when there is room for another one. */
+  /** Sends the next batch, and resolves when another may be sent. */
   async send(): Promise<void> {
     const batch = this.#queue.take()
     const whenDone = this.#commit(batch).then(() => {
@@ -47,12 +47,12 @@ export class BatchSender {
     while (this.#inFlight.size >= this.#options.batchesMax) await this.oneDone()
   }
 
-  /** Resolves when a batch has ended. One must be under way. */
+  /** Resolves when any batch finishes. At least one must be in flight. */
   oneDone(): Promise<void> {
     return Promise.race(this.#inFlight)
   }
 
-  /** Sends all that is left in the queue, and resolves when nothing is under way any more. */
+  /** Sends the rest of the queue, and resolves when no batch is in flight. */
   async finish(): Promise<void> {
     for (;;) {
       if (this.#queue.hasReady) await this.send()
@@ -61,7 +61,7 @@ export class BatchSender {
     }
   }
 
-  /** Ends when the batch is written, or when nothing is sent any more. */
+  /** Resolves when the batch is written or the sender has failed. */
   async #commit(batch: readonly Write[]): Promise<void> {
     const { signal, onProgress } = this.#options
     const operations = batch.map(({ operation }) => operation)
@@ -83,7 +83,7 @@ export class BatchSender {
         if (!(error instanceof DureError) || error.outcome === 'unknown') outcome = 'unknown'
         const waitingSinceMs = Math.max(beganAtMs, this.#progressedAtMs)
         this.failure ??= signal?.aborted ? signal.reason : this.#reasonToStop(error, waitingSinceMs)
-        // An abort ends the pause, and the loop sees it.
+        // An abort ends the backoff early, and the next iteration handles it.
         if (this.failure === undefined) await this.#pause(error as DureError, attempt)
       }
     }
@@ -96,7 +96,10 @@ export class BatchSender {
     return setTimeout(pauseMs, undefined, { signal }).catch(() => {})
   }
 
-  /** Undefined when another attempt may help. It does no harm: it writes the same bytes, and nothing newer for the key is under way. */
+  /**
+   * Returns undefined if the batch should be retried. A retry is safe: it writes the same bytes, and no newer write
+   * of these keys is in flight.
+   */
   #reasonToStop(error: unknown, waitingSinceMs: number): unknown {
     const mayTryAgain =
       error instanceof DureError &&
@@ -104,7 +107,7 @@ export class BatchSender {
     if (!mayTryAgain) return error
     const waitedMs = performance.now() - waitingSinceMs
     if (waitedMs < this.#options.patienceMs) return undefined
-    const message = `no write was accepted for ${formatDuration(waitedMs)}: does a majority of the nodes run? Ask dure status`
+    const message = `no write was accepted for ${formatDuration(waitedMs)}: check with dure status that a majority of the nodes is running`
     return new DureError(error.code, message, { cause: error, outcome: error.outcome, retryable: true })
   }
 }

@@ -5,7 +5,7 @@ import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 
-/** What an import is told apart by. */
+/** The fields that identify an import. */
 export interface MarkedImport {
   readonly file: string
   readonly template: string
@@ -14,7 +14,7 @@ export interface MarkedImport {
 
 const KEYSPACE = 'dure-imports'
 
-/** Notes in the store which content a file had when it was imported, so that `dure up --import` does it once. */
+/** Records the checksum of an imported file in the store, so that `dure up --import` imports it only once. */
 export class ImportMarker {
   readonly #store: KeyValueStore
   readonly #import: MarkedImport
@@ -26,20 +26,20 @@ export class ImportMarker {
     this.#options = options
   }
 
-  /** Whether the last import of a file of this name was finished and had the content that the file has now. */
+  /** Whether the last import of a file with this name completed, and the file has not changed since. */
   async isCurrent(sizeBytes: number): Promise<boolean> {
     const found = await this.#store.get(this.#key(), this.#options)
     if (found.exists) {
       const { sha256 } = JSON.parse(text(found.value)) as { readonly sha256?: string }
       return sha256 !== undefined && sha256 === (await sha256Of(this.#import.file))
     }
-    // Markers of earlier versions know only the size. From now on the content is known.
+    // Markers written by earlier versions have only the size. Upgrade such a marker to a checksum.
     if (!(await this.#store.get(this.#key(sizeBytes), this.#options)).exists) return false
     await this.finish(await sha256Of(this.#import.file))
     return true
   }
 
-  /** From here on the store may have a part of the file: no former import is current any more. */
+  /** Invalidates any earlier marker, because the store may now hold only part of the file. */
   async begin(): Promise<void> {
     await this.#store.put(this.#key(), utf8('{}'), this.#options)
   }

@@ -15,11 +15,11 @@ import { WriteQueue } from './write-queue.ts'
 export interface ImportOptions {
   readonly key: KeyTemplate
   readonly keyspace: string
-  /** Records on their way at once. */
+  /** Maximum number of records in flight. */
   readonly concurrency: number
   /** The keyspace cannot change several keys in one commit. */
   readonly isLeaderless?: boolean
-  /** How long to try again while nothing at all gets through. */
+  /** How long to keep retrying while no write succeeds. */
   readonly patienceMs: number
   readonly onProgress?: (imported: number) => void
   readonly signal?: AbortSignal
@@ -27,24 +27,25 @@ export interface ImportOptions {
 
 export interface Imported {
   readonly records: number
-  /** Fewer than records when several have the same key. */
+  /** Number of distinct keys. Less than `records` if some records share a key. */
   readonly keys: number
   /** Whether `keys` was counted, not estimated from a sample. */
   readonly isExact: boolean
 }
 
-/** What one commit carries: enough to share its cost, few enough to keep several on their way. */
+/** Limits of one commit: large enough to amortize its cost, and small enough to keep several in flight. */
 const BATCH_RECORDS_MAX = 64
 const BATCH_BYTES_MAX = 256 << 10
-/** Of records that wait for an earlier one with the same key. */
+/** Limits the size of the records that wait for an in-flight write of the same key. */
 const WAITING_BYTES_MAX = 4 << 20
 
 /**
- * Writes records into a keyspace, many at once; of several with one key the last one stays. Waits as long as the store asks to,
- * and tries again what may be tried again: writing the same record twice does no harm.
+ * Writes records to a keyspace concurrently. If several have the same key, the last one wins. Honors the store's
+ * `retryAfterMs` and retries transient errors, which is safe because writing a record is idempotent.
  *
- * Errors: the first one that a retry does not help, or `invalid` with the number of a record that cannot be written; the records
- * before that one are written. The message says how many are, and the outcome is `failed` only when none is.
+ * Errors: the first error that cannot be retried, or `invalid` with the number of a record that cannot be written, in
+ * which case all earlier records are written. The message says how many were written, and the outcome is `failed`
+ * only if none was.
  */
 export async function importRecords(
   store: KeyValueStore,
@@ -73,7 +74,7 @@ export async function importRecords(
   } catch (error) {
     unreadable = error
   }
-  // Also after a record that cannot be read: those before it are written.
+  // Also after an unreadable record, so that the records before it are written.
   await sender.finish()
   const failure = sender.failure ?? unreadable
   if (failure !== undefined) throw stoppedImport(failure, sender)
@@ -86,7 +87,7 @@ function toWrite({ record, json, number }: FileRecord, template: KeyTemplate, ke
     const name = template(record, json)
     const key = encodeKey(keyspace, name)
     const written = utf8(json)
-    // Blanks between its parts make no record too large.
+    // Remove whitespace before rejecting a record as too large.
     const value = written.length <= limits.valueBytesMax ? written : utf8(compactJson(json))
     if (key.length > limits.keyBytesMax)
       throw new DureError(

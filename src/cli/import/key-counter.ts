@@ -1,12 +1,12 @@
 /**
- * Counts different keys in memory that does not grow with their number. Up to `exactMax` keys the count is exact. From then
- * on, only a sample of the keys is remembered: one in 2, 4, 8 and so on, chosen by hash.
+ * Counts distinct keys in bounded memory. The count is exact up to `exactMax` keys. Beyond that it is estimated from
+ * a sample chosen by hash: one key in 2, then 4, 8 and so on.
  */
 export class KeyCounter {
-  /** Hashes of keys, each at its place or the next one that was free. */
+  /** A hash table of key hashes, with linear probing. */
   #slots: Float64Array
   #used = 0
-  /** One key in so many is remembered. */
+  /** One key in this many is remembered. */
   #sampling = 1
   #keys = 0
   readonly #exactMax: number
@@ -38,7 +38,7 @@ export class KeyCounter {
     return this.#sampling === 1 || Math.floor(hash / 2 ** 32) % this.#sampling === 0
   }
 
-  /** False when it was there. */
+  /** Returns false if the hash was already present. */
   #remember(hash: number): boolean {
     let slot = (hash >>> 0) % this.#slots.length
     while (this.#slots[slot] !== 0) {
@@ -59,7 +59,10 @@ export class KeyCounter {
   }
 }
 
-/** 53 bits, never 0. The lower 32 are FNV-1a with the last steps of MurmurHash3, the upper 21 are mixed in another way. */
+/**
+ * A 53-bit hash, never 0. The low 32 bits are FNV-1a with the MurmurHash3 finalizer; the high 21 bits use a separate
+ * mix.
+ */
 function hashOf(key: string): number {
   let low = 0x811c9dc5
   let high = key.length

@@ -3,13 +3,13 @@ import { DureError } from '../../foundation/errors.ts'
 import { compactJson } from '../output/compact-json.ts'
 import { toUtf8 } from './to-utf8.ts'
 
-/** One record of a file, and where it stood, for messages. */
+/** One record of a file, with its position for error messages. */
 export interface FileRecord {
-  /** To look at fields: numbers are rounded, and fields may stand in another order. */
+  /** The parsed record, only for reading fields: numbers may be rounded and fields reordered. */
   readonly record: Readonly<Record<string, unknown>>
-  /** The record as it is written in the file; on one line, when it spans several there. */
+  /** The original text of the record, compacted to one line if it spans several. */
   readonly json: string
-  /** From 1. */
+  /** Starts at 1. */
   readonly number: number
 }
 
@@ -17,12 +17,12 @@ const [QUOTE, BACKSLASH, COMMA, OPEN_LIST, CLOSE_LIST, OPEN, CLOSE, LINE_FEED] =
   0x22, 0x5c, 0x2c, 0x5b, 0x5d, 0x7b, 0x7d, 0x0a,
 ]
 
-/** A record that grows beyond this is no record: a quote or a brace is missing. */
+/** A record larger than this is assumed to lack a closing quote or brace. */
 const RECORD_BYTES_MAX = 16 << 20
 
 /**
- * The records of a JSON array, or of JSON lines, one after the other, without holding the whole file: a scanner finds where each
- * begins and ends. `source` names the input in messages.
+ * Streams the records of a JSON array or of JSON Lines, without holding the whole file in memory. `source` names the
+ * input in messages.
  *
  * Errors: `invalid`, with the number of the record.
  */
@@ -35,7 +35,7 @@ export async function* readRecords(
   scanner.end()
 }
 
-/** Where the scanner stands between records. */
+/** The scanner's state between records. */
 type ScannerState = 'before' | 'in-list' | 'after-record' | 'after-list' | 'in-lines'
 
 class Scanner {
@@ -64,7 +64,7 @@ class Scanner {
         continue
       }
       if (byte === 0x20 || byte === 0x09 || byte === 0x0d || byte === LINE_FEED) continue
-      // A byte order mark: at the beginning, and where files were joined.
+      // Skip a byte order mark, which appears at the start and where files were concatenated.
       if (byte === 0xef || byte === 0xbb || byte === 0xbf) continue
       if (this.#beginsRecord(byte)) begin = i
     }
@@ -81,7 +81,7 @@ class Scanner {
       this.#refuse(`the list does not end after record ${this.#number}`)
   }
 
-  /** Takes a byte between records; true when a record begins with it. */
+  /** Consumes a byte between records. Returns true if it starts a record. */
   #beginsRecord(byte: number): boolean {
     const isOpen = byte === OPEN
     switch (this.#state) {
@@ -116,7 +116,7 @@ class Scanner {
         break
     }
     return this.#refuse(
-      `${JSON.stringify(String.fromCharCode(byte))} stands ${this.#number === 0 ? 'at its beginning' : `after record ${this.#number}`}`,
+      `${JSON.stringify(String.fromCharCode(byte))} is unexpected ${this.#number === 0 ? 'at the start' : `after record ${this.#number}`}`,
     )
   }
 
@@ -126,7 +126,7 @@ class Scanner {
     return true
   }
 
-  /** Takes a byte of a record; true when it is the last. */
+  /** Consumes a byte of a record. Returns true if it ends the record. */
   #endsRecord(byte: number): boolean {
     if (this.#isInText) {
       if (this.#isEscaped) this.#isEscaped = false
@@ -159,10 +159,13 @@ class Scanner {
     }
   }
 
-  /** For a record without an end. In some code pages a letter may end with the byte of a backslash, which hides the quote after it. */
+  /**
+   * Reports an unterminated record, checking its encoding first: in some code pages the last byte of a character
+   * equals a backslash, which would escape the closing quote.
+   */
   #refuseUnended(found: string): never {
     try {
-      // As a stream, because the file may be cut in the middle of a letter.
+      // Decode as a stream, because the file may be truncated inside a character.
       new TextDecoder('utf-8', { fatal: true }).decode(Buffer.concat(this.#held), { stream: true })
     } catch {
       return this.#refuseEncoding(this.#number + 1)
@@ -178,7 +181,7 @@ class Scanner {
   #refuse(found: string): never {
     throw new DureError(
       'invalid',
-      `${this.#source} is not understood: ${found}. It must be a JSON list of objects, or one object per line.`,
+      `${this.#source} cannot be parsed: ${found}. It must be a JSON array of objects, or one object per line.`,
     )
   }
 }

@@ -26,7 +26,7 @@ export interface ImportResult extends Imported {
   readonly tookMs: number
 }
 
-/** An election in the middle is no reason to give up. */
+/** Long enough to outlast a leader election. */
 const PATIENCE_MS = 30_000
 
 /** Imports a file with progress on stderr. */
@@ -77,7 +77,7 @@ export async function runImport(
     return result
   } catch (error) {
     progress.abandon()
-    // The command line says nothing about what ended by Ctrl-C.
+    // The program prints no error after Ctrl-C, but this one says how much was written.
     if (signal.aborted && error instanceof DureError) say(context, error.message)
     throw error
   }
@@ -95,13 +95,13 @@ async function checkTarget(store: KeyValueStore, keyspace: string, signal: Abort
   )
 }
 
-/** Whether this very import was finished before, and the file has the same content still. */
+/** Whether the same import has already completed, and the file has not changed since. */
 export async function wasImported(store: KeyValueStore, source: ImportSource): Promise<boolean> {
   const sizeBytes = fileSize(source.file)
   return sizeBytes !== undefined && new ImportMarker(store, source).isCurrent(sizeBytes)
 }
 
-/** Everything is written. Without the marker, the next `dure up --import` writes it once more. */
+/** The records are all written, so a missing marker only makes the next `dure up --import` repeat the import. */
 function ignoreRefusal(error: unknown): void {
   if (!(error instanceof DureError)) throw error
 }
@@ -138,7 +138,7 @@ function fileSize(file: string): number | undefined {
   } catch (cause) {
     throw unreadable(cause)
   }
-  throw new DureError('invalid', `${file} is no file: name a JSON file, or - for stdin`)
+  throw new DureError('invalid', `${file} is not a file: name a JSON file, or - for stdin`)
 }
 
 const unreadable = (cause: unknown) =>

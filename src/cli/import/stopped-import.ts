@@ -1,17 +1,20 @@
 import { DureError } from '../../foundation/errors.ts'
 import { formatCount, formatRecords } from '../output/format.ts'
 
-/** What is known of the records of an import that did not reach its end. */
+/** The progress of an import that stopped early. */
 export interface Progressed {
-  /** Certainly written. */
+  /** Records that are known to be written. */
   readonly written: number
-  /** Perhaps written: no answer came. */
+  /** Records whose commit has an unknown outcome. */
   readonly unconfirmed: number
 }
 
-/** The error of an import that stopped: why, what is written, and what to do. `failed` only when nothing can be written. */
+/**
+ * Extends the error of a stopped import with its progress and what to do. The outcome is `failed` only if nothing was
+ * written.
+ */
 export function stoppedImport(error: unknown, { written, unconfirmed }: Progressed): unknown {
-  // Anything else is a bug, and is reported as it is.
+  // Any other error is a bug, and is reported unchanged.
   if (!(error instanceof DureError)) return error
   const isUntouched = written === 0 && unconfirmed === 0
   const perhaps = unconfirmed > 0 ? `, and perhaps ${formatCount(unconfirmed)} more` : ''

@@ -2,7 +2,7 @@ import { TextDecoder } from 'node:util'
 import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** Enough to tell encodings apart. */
+/** Number of bytes needed to detect the encoding. */
 const BEGINNING_BYTES = 4
 
 /**
@@ -21,7 +21,7 @@ export async function* toUtf8(chunks: AsyncIterable<Uint8Array>, source: string)
   if (decoder !== undefined) yield decode(decoder, undefined, source)
 }
 
-/** The same bytes; the first chunk has at least `BEGINNING_BYTES`, unless there are fewer in all. */
+/** Rechunks the input so that the first chunk has at least `BEGINNING_BYTES`, unless the whole input is shorter. */
 async function* withWholeBeginning(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let beginning: Uint8Array = new Uint8Array()
   for await (const chunk of chunks) {
@@ -35,7 +35,10 @@ async function* withWholeBeginning(chunks: AsyncIterable<Uint8Array>): AsyncGene
   if (beginning.length < BEGINNING_BYTES) yield beginning
 }
 
-/** Undefined for UTF-8. JSON begins with an ASCII character, so zero bytes tell the encoding without a byte order mark. */
+/**
+ * Returns undefined for UTF-8. JSON starts with an ASCII character, so zero bytes reveal the encoding even without a
+ * byte order mark.
+ */
 function utf16Decoder(beginning: Uint8Array, source: string): TextDecoder | undefined {
   const refuse = (found: string, advice: string): never => {
     throw new DureError('invalid', `${source} is ${found}: ${advice}`)
@@ -50,7 +53,7 @@ function utf16Decoder(beginning: Uint8Array, source: string): TextDecoder | unde
   return undefined
 }
 
-/** `undefined` as the chunk ends the text. */
+/** Pass `undefined` as the chunk to flush the decoder. */
 function decode(decoder: TextDecoder, chunk: Uint8Array | undefined, source: string): Uint8Array {
   try {
     return utf8(decoder.decode(chunk, { stream: chunk !== undefined }))

@@ -1,10 +1,10 @@
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
 
-/** The newest write of a key that was not sent yet. */
+/** The latest unsent write of a key. */
 export interface Write {
   readonly key: string
   readonly operation: Extract<Operation, { readonly kind: 'put' }>
-  /** How many records it stands for: itself, and earlier ones with the same key that it replaced. */
+  /** Number of records that it covers: itself, and earlier ones with the same key that it replaced. */
   readonly records: number
 }
 
@@ -14,13 +14,13 @@ export interface WriteQueueLimits {
 }
 
 /**
- * Puts writes together into batches. A write replaces an earlier one of its key that was not taken yet, and a key is in one batch
- * at a time: so the last write of a key is the last to arrive, though batches may overtake each other.
+ * Groups writes into batches. A write replaces any unsent write of the same key, and a key is in at most one batch at
+ * a time. So the last write of a key is applied last, even if batches overtake each other.
  */
 export class WriteQueue {
   readonly #limits: WriteQueueLimits
   readonly #ready = new Writes()
-  /** Their keys are in a batch that is under way. */
+  /** Writes whose key is in a batch that is in flight. */
   readonly #waiting = new Writes()
   readonly #inFlight = new Set<string>()
 
@@ -40,17 +40,17 @@ export class WriteQueue {
     )
   }
 
-  /** Whether `take` gives anything. */
+  /** Whether `take` would return any write. */
   get hasReady(): boolean {
     return this.#ready.count > 0
   }
 
-  /** What waits for batches under way takes memory, too. */
+  /** The size of the writes that wait for in-flight batches. */
   get waitingBytes(): number {
     return this.#waiting.sizeBytes
   }
 
-  /** The next batch, also when it is not full; empty when all that is left waits for batches under way. */
+  /** Takes the next batch, even if it is not full. It is empty if all remaining writes wait for in-flight batches. */
   take(): readonly Write[] {
     const batch: Write[] = []
     let sizeBytes = 0
@@ -65,7 +65,7 @@ export class WriteQueue {
     return batch
   }
 
-  /** The batch is no longer under way. */
+  /** Marks a batch as finished, which releases the writes that waited for its keys. */
   done(batch: readonly Write[]): void {
     for (const { key } of batch) {
       this.#inFlight.delete(key)
@@ -75,7 +75,7 @@ export class WriteQueue {
   }
 }
 
-/** Writes by key, in the order in which they came, and their size. */
+/** Writes by key, in insertion order, with their total size. */
 class Writes implements Iterable<Write> {
   readonly #byKey = new Map<string, Write>()
   sizeBytes = 0

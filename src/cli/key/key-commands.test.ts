@@ -78,7 +78,7 @@ test('a list of several pages has every row, and one remark', async () => {
 test('list of an empty keyspace names the way to another one', async () => {
   const stderr = new Written()
   await runInto(new Written(), stderr, 'list', '--keyspace', 'nobody')
-  expect(stderr.text).toBe('keyspace nobody has no keys; --keyspace names another one\n')
+  expect(stderr.text).toBe('keyspace nobody has no keys; --keyspace selects another one\n')
   await runInto(new Written(), stderr, 'list', 'x/', '--keyspace', 'nobody')
   expect(stderr.text).toContain('has no key that begins with "x/"')
 })

@@ -17,37 +17,37 @@ import { timeToLive } from '../parse/time-to-live.ts'
 export function addKeyCommands(program: Command, context: CommandContext): void {
   withExamples(program.command('put <key> <value>'), [
     [`dure put city:seoul '{"population":9602000}'`, ''],
-    ['dure put greeting hello --node 1', 'through node 1 and no other'],
-    ['dure put photo - < photo.jpg', 'the value from stdin'],
-    ['dure put session:7 alice --ttl 30m', 'gone after half an hour'],
+    ['dure put greeting hello --node 1', 'send it only to node 1'],
+    ['dure put photo - < photo.jpg', 'read the value from stdin'],
+    ['dure put session:7 alice --ttl 30m', 'expires after 30 minutes'],
   ])
-    .description('set a key; a value of "-" is read from stdin')
-    .option('--ttl <duration>', 'it goes by itself after this time: 500ms, 30s, 5m, 12h, 30d', timeToLive)
+    .description('set a key; the value "-" is read from stdin')
+    .option('--ttl <duration>', 'time to live, such as 500ms, 30s, 5m, 12h or 30d', timeToLive)
     .option(
       '--acknowledge <nodes>',
-      'in a keyspace with a primary: nodes that have this write',
+      'in a primary-backup keyspace, the number of nodes that must acknowledge the write',
       wholeNumber(1, 7),
     )
     .action((key, value, _own, command) => put(context, key, value, command.optsWithGlobals()))
 
   withExamples(program.command('get <key>'), [
     ['dure get city:seoul', ''],
-    ['dure get city:seoul --json', 'with its version'],
-    ['dure get city:seoul --node 1 --consistency eventual', 'what node 1 has, perhaps an old value'],
+    ['dure get city:seoul --json', 'include the version'],
+    ['dure get city:seoul --node 1 --consistency eventual', 'read from node 1; may be stale'],
   ])
-    .description('print the value of a key; exit code 1 when there is none')
+    .description('print the value of a key; exit code 1 if missing')
     .action((key, _own, command) => get(context, key, command.optsWithGlobals()))
 
   withExamples(program.command('delete <key>'), [['dure delete city:seoul', '']])
-    .description('remove a key')
+    .description('delete a key')
     .action((key, _own, command) => remove(context, key, command.optsWithGlobals()))
 
   withExamples(program.command('list [prefix]'), [
     ['dure list "KR/" --limit 20', ''],
     ['dure list "KR/" --json', 'one JSON object per line'],
   ])
-    .description('list keys in order, those that begin with a prefix')
-    .option('--limit <rows>', 'at most so many', wholeNumber(1, 100_000_000), 100)
+    .description('list keys and values in key order')
+    .option('--limit <rows>', 'maximum number of rows', wholeNumber(1, 100_000_000), 100)
     .action((prefix, own, command) => list(context, prefix ?? '', own.limit, command.optsWithGlobals()))
 }
 
@@ -92,7 +92,7 @@ async function get(context: CommandContext, key: string, options: GlobalOptions)
     say(context, `${context.styles.stderr('warn', 'sibling')}  ${printableShown(showValue(sibling))}`)
   }
   if (options.json) return writeData(context, jsonLine({ key, exists: true, version }, value))
-  // To a pipe or a file the bytes go as they are stored.
+  // A pipe or a file gets the stored bytes unchanged.
   if (!context.shell.stdout.isTTY) return writeData(context, value)
   return writeData(context, `${printableShown(showValue(value))}\n`)
 }
@@ -110,7 +110,7 @@ async function remove(context: CommandContext, key: string, options: GlobalOptio
   say(context, `${stderr('good', 'done')}  ${state}`)
 }
 
-/** Rows that are aligned together. */
+/** Number of rows whose columns are aligned together. */
 const PAGE_ROWS = 200
 
 async function list(
@@ -123,7 +123,7 @@ async function list(
   const from = encodeBound(keyspace, prefix)
   const range = { from, to: prefixEnd(from) }
   let count = 0
-  /** About the first value that is no JSON. */
+  /** A note about the first value that is not JSON. */
   let remark: string | undefined
   await withStore(context, options, 'list', async (store) => {
     let page: StoredRow[] = []
@@ -133,7 +133,7 @@ async function list(
       page = []
     }
     const signal = context.shell.interrupted
-    // One more than asked for tells whether that was all.
+    // Read one extra row to find out whether there are more.
     for await (const row of store.range(range, { limit: limit + 1, timeoutMs, consistency, signal })) {
       if (++count > limit) break
       page.push(row)
@@ -144,13 +144,13 @@ async function list(
   if (options.json) return
   if (count === 0) {
     const found = prefix === '' ? 'has no keys' : `has no key that begins with ${JSON.stringify(prefix)}`
-    say(context, `keyspace ${keyspace} ${found}; --keyspace names another one`)
+    say(context, `keyspace ${keyspace} ${found}; --keyspace selects another one`)
   }
   if (remark !== undefined) say(context, remark)
   if (count > limit) say(context, context.styles.stderr('quiet', `there are more: --limit ${limit * 10}`))
 }
 
-/** Returns a remark when a value is no JSON. */
+/** Prints rows. Returns a note if a value is not JSON. */
 export async function writeRows(
   context: CommandContext,
   rows: readonly StoredRow[],

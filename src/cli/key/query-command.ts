@@ -17,24 +17,24 @@ export function addQueryCommand(program: Command, context: CommandContext): void
     [`dure query products --where 'name contains "phone"' --sort createdAt:desc`, ''],
     [`dure query products --prefix books/ --where 'price < 20' --select name,price`, ''],
   ])
-    .description('search the values of a keyspace, over all its partitions')
+    .description('filter and sort the values of a keyspace')
     .option(
       '--where <condition>',
-      'fields with = != < <= > >= contains, joined by and, or, not',
+      'filter on fields with = != < <= > >= contains, combined with and, or, not',
       addCondition,
     )
-    .option('--select <fields>', 'only these fields of each value', (text) =>
+    .option('--select <fields>', 'comma-separated fields to return', (text) =>
       text.split(',').map((name) => name.trim()),
     )
-    .option('--sort <fields>', 'such as createdAt:desc or price,name; by key unless given')
-    .option('--prefix <text>', 'read only the keys that begin with this')
-    .option('--limit <rows>', 'rows of a page', wholeNumber(1, QUERY_LIMIT_MAX), 100)
-    .option('--after <token>', 'go on after the page that printed this token')
-    .option('--partial', 'leave out partitions that do not answer, and name them')
+    .option('--sort <fields>', 'sort order, such as createdAt:desc or price,name (default: by key)')
+    .option('--prefix <text>', 'read only keys with this prefix')
+    .option('--limit <rows>', 'page size', wholeNumber(1, QUERY_LIMIT_MAX), 100)
+    .option('--after <token>', 'continue after the page that printed this token')
+    .option('--partial', 'skip partitions that do not respond, and list them')
     .action((name, own, command) => query(context, name, own, command.optsWithGlobals()))
 }
 
-/** For commander: where several are given, all must hold. */
+/** Commander parser that combines repeated `--where` options with AND. */
 function addCondition(text: string, before: Condition = () => true): Condition {
   const added = condition(text)
   return (value) => before(value) && added(value)
@@ -66,7 +66,7 @@ async function query(
   }))
   await writeRows(context, rows, options)
   if (entries.length === 0) say(context, `nothing was found in keyspace ${name}`)
-  if (unreadable > 0) say(context, `values that are not JSON were left out: ${formatCount(unreadable)}`)
+  if (unreadable > 0) say(context, `values that are not JSON were skipped: ${formatCount(unreadable)}`)
   if (missing.length > 0)
     say(context, `${stderr('warn', 'partial')}  partitions that did not answer: ${missing.join(', ')}`)
   if (next !== undefined) say(context, stderr('quiet', `there are more: --after ${next}`))

@@ -26,7 +26,7 @@ class Written extends Writable {
   }
 }
 
-/** A command under way, on a store of its own model. */
+/** Starts a command against its own model store. */
 function run(...args: readonly string[]) {
   const stdout = new Written()
   const stderr = new Written()
@@ -109,7 +109,7 @@ test('a place that is gone says what to do, and a cursor that is none is a matte
   model.compact()
   const late = run('watch', '--from', cursor)
   expect(await late.exitCode).toBe(exitCodes.unavailable)
-  expect(late.messages()).toContain('leave --from out')
+  expect(late.messages()).toContain('omit --from')
   const wrong = run('watch', '--from', 'nonsense')
   expect(await wrong.exitCode).toBe(exitCodes.usage)
 })

@@ -21,14 +21,14 @@ interface WatchOptions extends GlobalOptions {
 
 export function addWatchCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('watch [prefix]'), [
-    ['dure watch "flags/"', 'every change from now on; Ctrl-C ends it'],
-    ['dure watch "flags/" --json', 'one JSON object per line, with the cursor to go on after it'],
-    ['dure watch "flags/" --from 1z141z3-2s-1', 'everything since that cursor'],
-    ['dure watch "" --limit 10', 'any key, and the end after ten changes'],
+    ['dure watch "flags/"', 'print changes until Ctrl-C'],
+    ['dure watch "flags/" --json', 'one JSON object per line, each with its cursor'],
+    ['dure watch "flags/" --from 1z141z3-2s-1', 'resume from a cursor'],
+    ['dure watch "" --limit 10', 'watch all keys, and stop after ten changes'],
   ])
-    .description('print changes of keys as they happen, those that begin with a prefix')
-    .option('--from <cursor>', 'go on after this place')
-    .option('--limit <changes>', 'end after so many', wholeNumber(1, 1_000_000_000))
+    .description('print changes to keys as they happen')
+    .option('--from <cursor>', 'resume after this cursor')
+    .option('--limit <changes>', 'stop after this many changes', wholeNumber(1, 1_000_000_000))
     .action((prefix, _own, command) => watch(context, prefix ?? '', command.optsWithGlobals()))
 }
 
@@ -56,7 +56,7 @@ async function printChanges(
     ...(options.from !== undefined && { from: cursorFromText(options.from) }),
   })
   await begun(changes, options.timeoutMs)
-  if (!json) say(context, context.styles.stderr('quiet', 'watching; Ctrl-C ends it'))
+  if (!json) say(context, context.styles.stderr('quiet', 'watching; press Ctrl-C to stop'))
   let count = 0
   let isRemarked = false
   try {
@@ -74,19 +74,19 @@ async function printChanges(
       if (++count >= limit) break
     }
   } finally {
-    // Known also when nothing happened: so that nothing is missed until the next time.
+    // The cursor exists even if nothing changed, so the next run can resume without a gap.
     const { cursor } = changes
     if (!json && cursor !== undefined)
-      say(context, context.styles.stderr('quiet', `to go on: --from ${cursor}`))
+      say(context, context.styles.stderr('quiet', `to resume: --from ${cursor}`))
   }
 }
 
-/** A watch waits for as long as it takes; a person wants to know. */
+/** A watch retries indefinitely. The CLI reports an error if it is not established within the timeout. */
 async function begun(watch: Watch, timeoutMs: number): Promise<void> {
   let timer: NodeJS.Timeout | undefined
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(() => {
-      const message = `no node took the watch within ${timeoutMs} ms: is a majority of the nodes running?`
+      const message = `no node accepted the watch within ${timeoutMs} ms: is a majority of the nodes running?`
       reject(new DureError('timeout', message, { retryable: true }))
     }, timeoutMs)
   })
@@ -113,6 +113,6 @@ function textLine({ shell, styles }: CommandContext, change: Change, shown: Show
 
 function explained(error: unknown): unknown {
   if (!(error instanceof DureError) || error.code !== 'compacted') return error
-  const advice = 'here: leave --from out to see what happens from now on, and `dure list` for what is there'
+  const advice = 'omit --from to watch from now on, and use `dure list` for the current values'
   return new DureError('compacted', `${error.message}; ${advice}`)
 }

@@ -6,7 +6,7 @@ import { printable } from '../output/style.ts'
 interface Change {
   readonly name: string
   readonly key: string
-  /** A number where it is one, else an element. */
+  /** An amount for a counter if it is an integer, otherwise an element of a set. */
   readonly given: string
 }
 

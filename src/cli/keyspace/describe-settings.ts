@@ -3,7 +3,7 @@ import { quorumsOverlap } from '../../ports/key-value/keyspace-settings.ts'
 import { effectiveSettings, type WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 
-/** In the words of the options that it was created with. */
+/** Describes the settings in terms of the options of `dure keyspace create`. */
 export function describeSettings(settings: AnyKeyspaceSettings): string {
   if (settings.copy === 'quorum') {
     const { copies, write, read, conflicts, type } = settings
@@ -23,22 +23,22 @@ export function describeGuarantee(settings: AnyKeyspaceSettings, weakened?: Weak
     return `only ${replicas} replicas: ${describeGuarantee(effectiveSettings(settings, replicas))}`
   }
   if (settings.copy === 'primary') return primaryGuarantee(settings)
-  if (settings.copy === 'consensus')
-    return 'reads are never old; a transaction changes keys of any partitions, or none'
+  if (settings.copy === 'consensus') return 'reads are never stale; transactions are atomic across partitions'
   const { copies, write, read, conflicts } = settings
   if (conflicts === 'siblings')
-    return 'every side of a cut goes on; writes that did not know of each other stay as siblings'
-  if (conflicts !== 'newest') return 'every side of a cut goes on; no write is lost to another one'
+    return 'available on every side of a network partition; concurrent writes are kept as siblings'
+  if (conflicts !== 'newest')
+    return 'available on every side of a network partition; concurrent writes are merged'
   if (!quorumsOverlap(settings))
-    return 'any node that is up takes reads and writes; a read may miss the newest write'
+    return 'any running node accepts reads and writes; a read may miss the latest write'
   const needed = Math.max(write, read)
-  return `a read finds what was acknowledged before; ${needed} of the ${copies} copies of a key must be up`
+  return `reads see all acknowledged writes; ${needed} of the ${copies} replicas of a key must be up`
 }
 
 function primaryGuarantee({ copies, acknowledge }: PrimarySettings): string {
-  if (copies === 1) return 'one node keeps it: it goes on while that node is up'
-  if (acknowledge === 1) return 'writes wait for one node; the last of them can be lost with it'
-  if (acknowledge === 'all') return 'no read is old; it goes on while two copies keep up'
+  if (copies === 1) return 'stored on one node, and available while that node is up'
+  if (acknowledge === 1) return 'writes wait for one node; the latest ones can be lost if it fails'
+  if (acknowledge === 'all') return 'reads are never stale; available while two replicas are in sync'
   const spare = Math.min(acknowledge - 1, copies - acknowledge)
-  return `no read is old; ${spare === 0 ? 'all' : copies - spare} of the ${copies} copies must be up`
+  return `reads are never stale; ${spare === 0 ? 'all' : copies - spare} of the ${copies} replicas must be up`
 }

@@ -17,7 +17,7 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { withMembers } from '../with-members.ts'
 
-/** Comparing much takes long, and a person can press Ctrl-C. */
+/** Anti-entropy over a large keyspace is slow, and the user can always press Ctrl-C. */
 const REPAIR_MS_MAX = 10 * 60_000
 const SHOWN_MAX = 20
 
@@ -38,8 +38,8 @@ export async function repair(context: CommandContext, name: string, options: Glo
     await writeData(context, renderTable(columns, rows, context.styles.stdout))
   }
   const more = repaired > shown.length && shown.length > 0 ? `, ${shown.length} of which are shown` : ''
-  const equal = away.length === 0 ? 'all copies are equal' : 'the copies that were compared are equal'
-  const result = repaired === 0 ? equal : `${formatCount(repaired)} copies were older${more}`
+  const equal = away.length === 0 ? 'all replicas are equal' : 'the replicas that were compared are equal'
+  const result = repaired === 0 ? equal : `${formatCount(repaired)} stale replicas were repaired${more}`
   say(context, `${context.styles.stderr(away.length === 0 ? 'good' : 'warn', 'done')}  ${name}: ${result}`)
   if (away.length > 0)
     say(context, `      not compared, because they do not answer: nodes ${away.join(', ')}`)
@@ -61,7 +61,10 @@ export async function showPlacement(
   if (options.json) return writeJson(context, place)
   if ('copies' in place) return showReplicas(context, place)
   if (key === undefined) {
-    throw new DureError('invalid', `keys of ${name} lie on different nodes: name one, as in user-7`)
+    throw new DureError(
+      'invalid',
+      `the keys of ${name} are stored on different nodes: name a key, such as user-7`,
+    )
   }
   if ('partition' in place) return showPartition(context, place)
   const newest = Math.max(...place.nodes.map(({ version }) => version))
@@ -75,8 +78,8 @@ export async function showPlacement(
     const notes = [
       ...(state === 'away' ? ['does not answer'] : []),
       ...(state === 'deleted' ? ['deleted'] : []),
-      ...(isOld ? ['older'] : []),
-      ...(keeps ? [] : ['holds it for another node']),
+      ...(isOld ? ['stale'] : []),
+      ...(keeps ? [] : ['hint for another node']),
     ]
     return [
       { text: `${node}` },
@@ -85,7 +88,7 @@ export async function showPlacement(
     ]
   })
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  say(context, `${printable(key)} lies in slot ${formatCount(place.slot)} of 65,536`)
+  say(context, `${printable(key)} is in slot ${formatCount(place.slot)} of 65,536`)
 }
 
 async function showReplicas(
@@ -103,7 +106,7 @@ async function showReplicas(
     { text: state === 'away' ? '–' : formatCount(behind) },
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  say(context, `epoch ${epoch}: it grows with each primary`)
+  say(context, `epoch ${epoch} (increases with each new primary)`)
 }
 
 /** `dure keyspace distribution`. */
@@ -136,7 +139,7 @@ export async function showDistribution(
     ),
   )
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  say(context, `one more node would take over ${percent(movedByOneMore).slice(1)} of all copies`)
+  say(context, `one more node would take over ${percent(movedByOneMore).slice(1)} of all replicas`)
   if (away.length > 0) say(context, `not counted, because they do not answer: nodes ${away.join(', ')}`)
 }
 
@@ -147,7 +150,7 @@ async function showPartition(
   const columns = ['NODE', ''].map((title) => ({ title, align: 'left' }) as const)
   const rows = nodes.map((node) => [{ text: `${node}` }, { text: node === leader ? 'leads' : '' }])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  say(context, `${printable(key)} lies in partition ${partition}`)
+  say(context, `${printable(key)} is in partition ${partition}`)
 }
 
 async function showPartitions(context: CommandContext, { partitions }: PartitionDistribution): Promise<void> {

@@ -29,70 +29,80 @@ import { showLost } from './show-lost.ts'
 
 export function addKeyspaceCommands(program: Command, context: CommandContext): void {
   const keyspace = withExamples(program.command('keyspace'), [
-    ['dure keyspace create features --write 1 --read 1', 'both sides of a cut network go on with it'],
-    ['dure keyspace create likes --type counter', 'what both sides of a cut add counts'],
+    ['dure keyspace create features --write 1 --read 1', 'leaderless: available during a network partition'],
+    ['dure keyspace create likes --type counter', 'a counter that merges concurrent additions'],
     ['dure keyspace add likes post-7 1', ''],
-    ['dure keyspace create visits --copy consensus --split ring', 'all nodes share the work of its leaders'],
-    ['dure keyspace split visits --partition 3', 'two partitions in place of one, while everybody goes on'],
-    ['dure keyspace rebalance --plan', 'which partitions would move, and why'],
-    ['dure keyspace create logs --copy primary --acknowledge 2', 'one node takes the writes, two have each'],
+    ['dure keyspace create visits --copy consensus --split ring', 'sharded by consistent hashing'],
+    ['dure keyspace split visits --partition 3', 'split a partition online'],
+    ['dure keyspace rebalance --plan', 'show which partitions would move, and why'],
+    ['dure keyspace create logs --copy primary --acknowledge 2', 'primary-backup replication'],
     ['dure put user-7 0.93 --keyspace features', ''],
-    ['dure keyspace list', 'those that were created, and what each promises'],
-    ['dure keyspace where features user-7', 'which nodes have the key, and which version'],
-    ['dure keyspace repair features', 'compares all copies at once, and tells what differed'],
-  ]).description(
-    'keyspaces that are kept in a way of their own: create, split, list, where, lost, distribution, repair',
-  )
+    ['dure keyspace list', 'show settings and guarantees'],
+    ['dure keyspace where features user-7', 'show the replicas of a key'],
+    ['dure keyspace repair features', 'run anti-entropy now'],
+  ]).description('create, shard and repair keyspaces')
   keyspace
     .command('create <name>')
     .description(
-      'make a keyspace without a leader, with a primary, or split over many leaders; any other needs no command',
+      'create a leaderless, primary-backup or sharded keyspace; ordinary keyspaces need no command',
     )
     .addOption(
       new Option(
         '--copy <way>',
-        'quorum: without a leader; primary: one node takes the writes; consensus: with a leader for each partition, as --split says',
+        'replication: quorum (leaderless), primary (primary-backup) or consensus (one Raft group per partition; needs --split)',
       ).choices(['quorum', 'primary', 'consensus']),
     )
     .option(
       '--acknowledge <nodes>',
-      'with a primary: nodes that have a write when it is acknowledged, or all; 2 unless given',
+      'with --copy primary: nodes that must acknowledge a write, or "all" (default: 2)',
       (given) => (given === 'all' ? given : wholeNumber(1, 7)(given)),
     )
     .addOption(
       new Option(
         '--split <rule>',
-        'by a hash of the key, by its order, by lists of beginnings, or by beginnings that you place',
+        'sharding: ring (hash of the key), range (key order), list (lists of prefixes) or directory (prefixes that you place)',
       ).choices(['ring', 'range', 'list', 'directory']),
     )
-    .option('--partitions <count>', 'of a ring; 8 unless given', wholeNumber(1, PARTITIONS_MAX))
-    .option('--at <keys>', 'of a range: where new partitions begin, such as 2026-01,2026-07', commaList)
-    .option('--list <name=beginnings>', 'of lists: one, such as asia=KR,JP; may be repeated', addList)
+    .option(
+      '--partitions <count>',
+      'with --split ring: number of partitions (default: 8)',
+      wholeNumber(1, PARTITIONS_MAX),
+    )
+    .option('--at <keys>', 'with --split range: the boundary keys, such as 2026-01,2026-07', commaList)
+    .option(
+      '--list <name=beginnings>',
+      'with --split list: a named list of prefixes, such as asia=KR,JP; may be repeated',
+      addList,
+    )
     .option(
       '--by <part>',
-      "what lies together: --by 'until /' keeps books/1 and books/2 in one partition",
+      "partition key: --by 'until /' keeps books/1 and books/2 in one partition",
       untilPart,
     )
-    .option('--copies <nodes>', 'nodes that keep each key; 3 unless given', wholeNumber(1, 7))
+    .option('--copies <nodes>', 'number of replicas of each key (default: 3)', wholeNumber(1, 7))
     .option(
       '--write <nodes>',
-      'nodes that have a write on their disks when it is acknowledged; 2 unless given',
+      'write quorum: replicas that must store a write before it is acknowledged (default: 2)',
       wholeNumber(1, 7),
     )
-    .option('--read <nodes>', 'nodes that answer a read; 2 unless given', wholeNumber(1, 7))
-    .addOption(
-      new Option(
-        '--conflicts <rule>',
-        'what stays of writes that did not know of each other; newest unless given',
-      ).choices(['newest', 'siblings']),
+    .option(
+      '--read <nodes>',
+      'read quorum: replicas that must respond to a read (default: 2)',
+      wholeNumber(1, 7),
     )
     .addOption(
-      new Option('--type <type>', 'values that merge, whoever changes them').choices(['counter', 'set']),
+      new Option('--conflicts <rule>', 'how concurrent writes are resolved; newest by default').choices([
+        'newest',
+        'siblings',
+      ]),
+    )
+    .addOption(
+      new Option('--type <type>', 'store CRDTs, which merge concurrent changes').choices(['counter', 'set']),
     )
     .action((name, own, command) => create(context, name, own, command.optsWithGlobals()))
   for (const [what, description] of [
-    ['add', 'add to a counter, below 0 after --, or an element to a set'],
-    ['take', 'take an element from a set'],
+    ['add', 'add to a counter (put -- before a negative amount), or add an element to a set'],
+    ['take', 'remove an element from a set'],
   ] as const) {
     keyspace
       .command(`${what} <name> <key> <value>`)
@@ -103,30 +113,34 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
   }
   keyspace
     .command('list')
-    .description('keyspaces that were created, and what each promises')
+    .description('list created keyspaces with their settings and guarantees')
     .action((_own, command) => list(context, command.optsWithGlobals()))
   keyspace
     .command('split <name>')
-    .description('put two partitions in the place of one, while everybody goes on')
-    .option('--at <key>', 'of a range: where the second one begins')
-    .option('--partition <number>', 'of a ring: which one, in its middle', wholeNumber(1, 1e9))
+    .description('split a partition in two, without downtime')
+    .option('--at <key>', 'for a range keyspace: the first key of the second partition')
+    .option(
+      '--partition <number>',
+      'for a ring keyspace: the partition to split in half',
+      wholeNumber(1, 1e9),
+    )
     .action((name, own, command) => splitFurther(context, name, own, command.optsWithGlobals()))
   addMoveCommands(keyspace, context)
   keyspace
     .command('where <name> [key]')
-    .description('the nodes that keep a key; with a primary, how far each copy is')
+    .description('show the replicas of a key, or the replication lag of a primary-backup keyspace')
     .action((name, key, _own, command) => showPlacement(context, name, key, command.optsWithGlobals()))
   keyspace
     .command('lost <name>')
-    .description('writes that a primary had acknowledged alone, and that its successor did not have')
+    .description('list acknowledged writes that were lost in a failover, recovery or removal')
     .action((name, _own, command) => showLost(context, name, command.optsWithGlobals()))
   keyspace
     .command('distribution <name>')
-    .description('how much each node or partition has')
+    .description('show the keys and bytes on each node or partition')
     .action((name, _own, command) => showDistribution(context, name, command.optsWithGlobals()))
   keyspace
     .command('repair <name>')
-    .description('compare all copies and bring the newest everywhere; the nodes do it by themselves, too')
+    .description('compare all replicas and repair stale ones; the nodes also do this in the background')
     .action((name, _own, command) => repair(context, name, command.optsWithGlobals()))
 }
 
@@ -137,7 +151,7 @@ async function splitFurther(
   options: GlobalOptions,
 ): Promise<void> {
   if ((at === undefined) === (partition === undefined)) {
-    refuse('it is not said where to split', 'give --at with a key of a range, or --partition of a ring')
+    refuse('split needs exactly one split point', 'give --at for a range keyspace, or --partition for a ring')
   }
   const cut = at === undefined ? { partition: partition! } : { at }
   const split = await withMovingCluster(
@@ -154,7 +168,7 @@ async function splitFurther(
   const into = split.into.join(' and ')
   say(
     context,
-    `${context.styles.stderr('good', 'done')}  ${name}: partitions ${into} take the place of ${split.partition}`,
+    `${context.styles.stderr('good', 'done')}  ${name}: partitions ${into} replace partition ${split.partition}`,
   )
 }
 
@@ -204,7 +218,10 @@ function leaderlessOptions({
   ...split
 }: CreateOptions): LeaderlessOptions {
   if (copy === 'consensus') {
-    refuse('--copy consensus was given without --split', 'any keyspace that you do not create has one leader')
+    refuse(
+      '--copy consensus was given without --split',
+      'add --split; a keyspace with a single leader needs no command',
+    )
   }
   const [other] = Object.keys(split)
   if (other === 'acknowledge') {
@@ -213,7 +230,8 @@ function leaderlessOptions({
       'add --copy primary, or use --write for a quorum keyspace',
     )
   }
-  if (other !== undefined) refuse(`--${other} was given without --split`, 'say how the keyspace is split')
+  if (other !== undefined)
+    refuse(`--${other} was given without --split`, 'add --split ring, range, list or directory')
   return {
     ...(copies !== undefined && { copies }),
     ...(write !== undefined && { write }),
@@ -267,11 +285,11 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     return
   }
   if (found.length === 0)
-    return say(context, 'every keyspace has one leader: dure keyspace create makes one without, or with many')
+    return say(context, 'no keyspace was created, so all have a single leader: see dure keyspace create')
   const columns = [
     { title: 'KEYSPACE', align: 'left' },
-    { title: 'KEPT', align: 'left' },
-    { title: 'PROMISE', align: 'left' },
+    { title: 'SETTINGS', align: 'left' },
+    { title: 'GUARANTEE', align: 'left' },
   ] as const
   const rows = found.map(({ name, settings, weakened }): Cell[] => [
     { text: name },
@@ -284,15 +302,15 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
 
 const commaList = (text: string): string[] => text.split(',').map((part) => part.trim())
 
-/** For commander: one more list. */
+/** Commander parser for the repeatable `--list` option. */
 function addList(text: string, before: Readonly<Record<string, readonly string[]>> = {}) {
   const [, name, beginnings] = /^([^=]+)=(.+)$/.exec(text) ?? []
   if (name === undefined || beginnings === undefined)
-    throw new InvalidArgumentError('Use name=beginning,beginning.')
+    throw new InvalidArgumentError('Use name=prefix,prefix.')
   return { ...before, [name]: commaList(beginnings) }
 }
 
-/** For commander: the one character of `until /`. */
+/** Commander parser that extracts the delimiter from `until /`. */
 function untilPart(text: string): string {
   const [, character] = /^until (\S)$/.exec(text) ?? []
   if (character === undefined)

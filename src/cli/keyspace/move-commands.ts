@@ -26,7 +26,7 @@ import { type MovingCluster, partitionsOf, withMovingCluster } from './moving-cl
 const oneNode = (text: string): NodeId => nodeId(wholeNumber(1, NODE_ID_MAX)(text.trim()))
 const ON = [
   '--on <nodes>',
-  'such as 3 or 3,4,5; the first one leads',
+  'target nodes, such as 3 or 3,4,5; the first becomes the leader',
   (text: string) => text.split(',').map(oneNode),
 ] as const
 
@@ -34,27 +34,25 @@ const ON = [
 export function addMoveCommands(keyspace: Command, context: CommandContext): void {
   keyspace
     .command('move <name>')
-    .description('bring a partition to other nodes, while everybody goes on')
-    .requiredOption('--partition <number>', 'which one', wholeNumber(1, 1e9))
+    .description('move a partition to other nodes, without downtime')
+    .requiredOption('--partition <number>', 'the partition to move', wholeNumber(1, 1e9))
     .requiredOption(...ON)
     .action((name, { partition, on }, command) =>
       move(context, command, (cluster) => movePartition(cluster, name, partition, on)),
     )
   keyspace
     .command('place <name> <beginning>')
-    .description(
-      'in a directory: give keys such as acme/… a partition of their own, on nodes that you choose',
-    )
+    .description('in a directory keyspace, give a key prefix such as acme/ its own partition on chosen nodes')
     .requiredOption(...ON)
     .action((name, beginning, { on }, command) =>
       move(context, command, (cluster) => placeKeys(cluster, name, beginning, on)),
     )
   keyspace
     .command('rebalance')
-    .description('spread the copies and leaders of all partitions evenly, one move at a time')
-    .option('--plan', 'only say what would move, and why')
+    .description('spread the replicas and leaders of all partitions evenly, one move at a time')
+    .option('--plan', 'only show what would move, and why')
     .addOption(
-      new Option('--auto <state>', 'whether the nodes do it by themselves from now on')
+      new Option('--auto <state>', 'turn automatic rebalancing on or off')
         .choices(['on', 'off'])
         .conflicts('plan'),
     )
@@ -125,23 +123,20 @@ function rebalance(context: CommandContext, options: GlobalOptions & { plan?: bo
     }
     if (options.json) return
     if (count === 0) say(context, 'no move would spread the partitions more evenly')
-    else if (options.plan) say(context, 'nothing was moved: leave out --plan for that')
+    else if (options.plan) say(context, 'nothing was moved: omit --plan to apply these moves')
     else sayDone(context, count === 1 ? '1 move' : `${count} moves`)
     if (layout.isBalancing) say(context, AUTOMATIC)
-    if (drained.length > 0) say(context, `drained, and so left out: node ${drained.join(', ')}`)
+    if (drained.length > 0) say(context, `skipped because drained: node ${drained.join(', ')}`)
   })
 }
 
 async function automate(context: CommandContext, isOn: boolean, options: GlobalOptions): Promise<void> {
   await withMovingCluster(context, options, 'keyspace rebalance', (cluster) => setBalancing(cluster, isOn))
   if (options.json) return writeJson(context, { auto: isOn })
-  sayDone(
-    context,
-    isOn ? AUTOMATIC : 'the nodes no longer rebalance by themselves; a move that has begun goes on',
-  )
+  sayDone(context, isOn ? AUTOMATIC : 'automatic rebalancing is off; a move in progress will finish')
 }
 
-const AUTOMATIC = 'the nodes rebalance by themselves; dure keyspace distribution shows what moves, and why'
+const AUTOMATIC = 'automatic rebalancing is on; dure keyspace distribution shows what moves, and why'
 
 async function drain(context: CommandContext, node: NodeId, options: GlobalOptions): Promise<void> {
   const { layout, handover } = await withMovingCluster(context, options, 'member drain', async (cluster) => {
@@ -164,7 +159,7 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
   const { kept: keptKeyspaces = [], weakened = [] } = handover ?? {}
   if (options.json)
     return writeJson(context, { node, drained: true, kept, kept_keyspaces: keptKeyspaces, weakened })
-  const copies = kept === 0 ? 'and keeps none' : `but keeps copies of ${kept}: too few other nodes are left`
+  const copies = kept === 0 ? 'and keeps none' : `but keeps replicas of ${kept}: too few other nodes are left`
   sayDone(context, `node ${node} leads no partition, ${copies}`)
   if (keptKeyspaces.length > 0) {
     const names = keptKeyspaces.join(', ')
@@ -178,7 +173,7 @@ async function drain(context: CommandContext, node: NodeId, options: GlobalOptio
 
 const HANDOVER_POLL_MS = 300
 
-/** For a cluster of an older version, which moves nothing but partitions. */
+/** Nodes of an older version can drain only partitions, so refuse if there are other kinds of keyspace. */
 async function refuseUnlessOnlyPartitions({ store, call }: MovingCluster, node: NodeId): Promise<void> {
   const made = [...(await createdKeyspaces(store, call))]
   const names = made.filter(([, { copy }]) => copy !== 'consensus').map(([name]) => name)

@@ -17,12 +17,16 @@ const REPORT_INTERVAL_MS = 10_000
 /** Far longer than an election. A partition without a leader cannot move. */
 const LEADERLESS_MS_MAX = 30_000
 
-/** A cluster for commands that move partitions. */
+/** A connection to a cluster, for commands that move partitions. */
 export interface MovingCluster extends Cluster {
   readonly members: MembersClient
-  /** Throws `unavailable` when one of the nodes did not answer as the command began. */
+  /** Throws `unavailable` if one of the nodes was unreachable when the command started. */
   requireUp(nodes: readonly NodeId[]): void
-  /** Waits until the chosen partitions are where the map says, and the map is as `isPlanned` expects. A large copy takes long, so only a partition without a leader ends the wait. */
+  /**
+   * Waits until the chosen partitions are on the nodes that the partition map assigns, and the layout satisfies
+   * `isPlanned`. There is no timeout, because large partitions take long to copy, but a partition without a leader
+   * fails the wait.
+   */
   arrived(
     isChosen: (partition: Partition) => boolean,
     isPlanned?: (layout: Layout) => boolean,
@@ -78,7 +82,10 @@ export function withMovingCluster<Result>(
           if (performance.now() - toldMs < REPORT_INTERVAL_MS) continue
           toldMs = performance.now()
           const awaited = left.length === 0 ? 'the leader of the cluster' : `partition ${left.join(', ')}`
-          say(context, context.styles.stderr('quiet', `waiting for ${awaited}; the nodes go on after Ctrl-C`))
+          say(
+            context,
+            context.styles.stderr('quiet', `waiting for ${awaited}; the move continues after Ctrl-C`),
+          )
         }
       }
       return run({ store, members, voters: voters.toSorted((a, b) => a - b), call, requireUp, arrived })

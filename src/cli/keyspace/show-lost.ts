@@ -24,7 +24,7 @@ export async function showLost(context: CommandContext, name: string, options: G
     const found = notes.sort((left, right) => left.epoch - right.epoch)
     const departures = await store.get(leavingMembersKey, { timeoutMs }).catch((error: unknown) => {
       if (!hasCode(error, 'forbidden')) throw error
-      say(context, 'losses with removed members are not shown: reading them takes the role administrator')
+      say(context, 'losses from removed members are not shown: reading them requires the administrator role')
       return undefined
     })
     const removals = decodeLeavingMembers(departures?.value).removals.flatMap(({ node, lost }) =>

@@ -15,7 +15,7 @@ interface ChangeOptions extends PairOptions {
   readonly force?: true
 }
 
-/** One cluster, and its row of the link. */
+/** One cluster, and its stored record of the link. */
 interface Side extends StoredLink {
   readonly cluster: NamedCluster
   readonly store: KeyValueStore
@@ -32,10 +32,10 @@ export async function createLink(context: CommandContext, pair: Pair, options: C
   const sides = await readSides(clusters, pair, options)
   for (const { store, cluster } of sides) {
     if (!(await createdKeyspaces(store, { timeoutMs })).has(keyspace)) continue
-    const advice = 'link one that needed no command'
+    const advice = 'only ordinary keyspaces can be linked'
     throw new DureError(
       'unsupported',
-      `${keyspace} of ${cluster.name} was made by dure keyspace create: ${advice}`,
+      `${keyspace} of ${cluster.name} was created with dure keyspace create: ${advice}`,
     )
   }
   await connectSides(context, clusters, sides, { ...options, conflicts })
@@ -53,7 +53,7 @@ export async function pauseLink(context: CommandContext, pair: Pair, options: Ch
   await using clusters = new LinkedClusters(context, pair, options)
   const side = await readSide(clusters, pair, options)
   await writeLink(side, pausedLink(requireLink(side, pair[1], options), 'operator'), options)
-  const what = `${options.keyspace} is not copied between ${pair[0].name} and ${pair[1].name} until dure link resume`
+  const what = `${options.keyspace} is not replicated between ${pair[0].name} and ${pair[1].name} until dure link resume`
   say(context, `${context.styles.stderr('warn', 'paused')}  ${what}`)
 }
 
@@ -64,7 +64,7 @@ export async function removeLink(context: CommandContext, pair: Pair, options: C
     const store = await clusters.connect(own)
     await deleteLink(store, { keyspace, other: other.name }, { timeoutMs })
   }
-  say(context, `${context.styles.stderr('good', 'done')}  ${keyspace} is copied no more`)
+  say(context, `${context.styles.stderr('good', 'done')}  ${keyspace} is no longer replicated`)
 }
 
 const bothWays = <Item>([one, other]: readonly [Item, Item]) =>
@@ -95,7 +95,7 @@ function requireLink({ link, cluster }: Side, other: NamedCluster, { keyspace }:
 
 const isRestored = ({ link }: Side): boolean => link?.paused?.by === 'restore'
 
-/** Writes both rows of a running link. After an error the command can be repeated. */
+/** Writes the record of an active link to both clusters. After an error, the command can safely be repeated. */
 async function connectSides(
   context: CommandContext,
   clusters: LinkedClusters,
@@ -129,16 +129,19 @@ async function connectSides(
   const names = `${one.cluster.name} and ${other.cluster.name}`
   say(
     context,
-    `${stderr('good', 'done')}  ${names} copy ${keyspace} to each other; in a conflict ${winner} stays`,
+    `${stderr('good', 'done')}  ${names} replicate ${keyspace} to each other; in a conflict ${winner} wins`,
   )
   for (const [{ cluster }, peer] of bothWays(sides).filter(([side]) => isRestored(side))) {
     const [copy, live] = [cluster.name, peer.cluster.name]
-    const effect = `Values from the backup replace no newer value in ${live}. What was written or deleted in ${copy} since the restore is copied to ${live}`
+    const effect = `Values from the backup do not overwrite newer values in ${live}. What was written or deleted in ${copy} since the restore is copied to ${live}`
     say(context, `${stderr('warn', 'note')}  ${copy} was restored, so all keys are compared again. ${effect}`)
   }
 }
 
-/** Refuses to put a restored copy in the place of a cluster that `peer` is still linked with: that is a drill, and not a disaster. */
+/**
+ * Refuses to link a restored copy while `peer` is still linked with the running original: the restore is then a
+ * drill, not disaster recovery.
+ */
 async function requireOriginalGone(
   context: CommandContext,
   clusters: LinkedClusters,
@@ -149,7 +152,7 @@ async function requireOriginalGone(
   if (copy.link?.restoredVersion === undefined || peer.link === undefined || isRestored(peer)) return
   const { name } = copy.cluster
   const { addresses } = peer.link.paused ?? peer.link
-  const advice = `Stop it first. --force cuts it off, and copies what was changed in the restored copy to ${peer.cluster.name}`
+  const advice = `Stop it first. --force disconnects it, and copies what was changed in the restored copy to ${peer.cluster.name}`
   let original: Side
   try {
     original = await readSide(clusters, [{ name, addresses }, peer.cluster], options)

@@ -10,7 +10,7 @@ test('link create says which cluster it cannot find', async () => {
 
 test('link create wants two clusters, and names that it can show', async () => {
   const same = await runInProcess(['link', 'create', 'eu=127.0.0.1:1', 'eu=127.0.0.1:2'])
-  expect(same.stderr).toContain('both clusters are called eu: name two')
+  expect(same.stderr).toContain('both clusters are called eu: give them different names')
   const odd = await runInProcess(['link', 'create', 'E U', 'us'])
   expect(odd.code).toBe(exitCodes.usage)
   expect(odd.stderr).toContain('as eu or eu=10.0.0.1:7001')

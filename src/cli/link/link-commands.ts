@@ -11,40 +11,34 @@ import { namedPair } from './linked-clusters.ts'
 
 export function addLinkCommands(program: Command, context: CommandContext): void {
   const link = withExamples(program.command('link'), [
-    ['dure link create eu us --keyspace catalogue', 'of dure up --directory data/eu and data/us'],
-    ['dure link create eu=10.0.0.1:7001 us=10.1.0.1:7001 --keyspace catalogue', 'clusters anywhere'],
-    ['dure link list', 'whether changes wait for the other cluster, and since when'],
-    ['dure link pause eu us --keyspace catalogue', 'until dure link resume eu us --keyspace catalogue'],
-  ]).description(
-    'two clusters that both take writes, and copy a keyspace to each other: create, list, pause, resume, remove',
-  )
+    ['dure link create eu us --keyspace catalogue', 'local clusters in data/eu and data/us'],
+    ['dure link create eu=10.0.0.1:7001 us=10.1.0.1:7001 --keyspace catalogue', 'remote clusters'],
+    ['dure link list', 'show the replication lag'],
+    ['dure link pause eu us --keyspace catalogue', 'until dure link resume'],
+  ]).description('replicate a keyspace between two clusters (multi-master)')
   const ofPair = (name: string, description: string, run: typeof createLink): Command =>
     link
       .command(`${name} <cluster> <other>`)
       .description(description)
       .option(
         '--certificates-of <cluster=path>',
-        'the certificates of one of the two; its token is read from DURE_USER_TOKEN_<CLUSTER>',
+        'certificates directory of one cluster; its token is read from DURE_USER_TOKEN_<CLUSTER>',
         (given: string, before: readonly string[] = []) => [...before, given],
       )
       .action((one, other, _own, command) => run(context, namedPair(one, other), command.optsWithGlobals()))
-  ofPair('create', 'copy the keyspace both ways from now on, beginning with what is there', createLink)
-    .option(
-      '--conflicts <rule>',
-      'which of two writes that did not know of each other stays: newest, or prefer:CLUSTER',
-      'newest',
-    )
+  ofPair('create', 'start replicating the keyspace in both directions, including existing data', createLink)
+    .option('--conflicts <rule>', 'how concurrent writes are resolved: newest, or prefer:CLUSTER', 'newest')
     .option('--force', FORCE)
   link
     .command('list')
-    .description('what this cluster copies to others, and whether it waits')
+    .description('list the links of this cluster and their replication lag')
     .action((_own, command) => list(context, command.optsWithGlobals()))
-  ofPair('pause', 'stop copying in both directions; only the first cluster must be reachable', pauseLink)
-  ofPair('resume', 'copy again after a pause or a restore', resumeLink).option('--force', FORCE)
-  ofPair('remove', 'stop copying the keyspace; both keep what they have', removeLink)
+  ofPair('pause', 'pause replication in both directions; only the first cluster must be reachable', pauseLink)
+  ofPair('resume', 'resume replication after a pause or a restore', resumeLink).option('--force', FORCE)
+  ofPair('remove', 'stop replicating the keyspace; both clusters keep their data', removeLink)
 }
 
-const FORCE = 'link a restored copy although its original may still run; the original is cut off'
+const FORCE = 'link a restored copy although its original may still run; the original is disconnected'
 
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
   const read = { timeoutMs: options.timeoutMs }
@@ -53,7 +47,7 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
     for (const link of found) await writeJson(context, link)
     return
   }
-  if (found.length === 0) return say(context, 'this cluster copies nothing to others: dure link create')
+  if (found.length === 0) return say(context, 'this cluster has no links: see dure link create')
   const columns = [
     { title: 'KEYSPACE', align: 'left' },
     { title: 'TO', align: 'left' },
@@ -75,5 +69,5 @@ function describeLag({ paused, state }: LinkSummary): string {
     return `paused by ${paused.by === 'restore' ? 'a restore' : 'an operator'}: see dure link resume`
   if (state?.waitingSinceMs === undefined) return 'none'
   const seconds = Math.round((Date.now() - state.waitingSinceMs) / 1_000)
-  return `${formatCount(seconds)} s: ${state.problem ?? 'a change waits'}`
+  return `${formatCount(seconds)} s: ${state.problem ?? 'changes are pending'}`
 }

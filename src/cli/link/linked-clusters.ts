@@ -7,28 +7,28 @@ import { addressList } from '../parse/arguments.ts'
 
 export interface NamedCluster {
   readonly name: string
-  /** Undefined for one that `dure up` started in `data/NAME`. */
+  /** Undefined for a local cluster that `dure up` started in `data/NAME`. */
   readonly addresses: readonly string[] | undefined
 }
 
 export type Pair = readonly [NamedCluster, NamedCluster]
 
 export interface PairOptions extends GlobalOptions {
-  /** `NAME=PATH` each. */
+  /** Each entry is `NAME=PATH`. */
   readonly certificatesOf?: readonly string[]
 }
 
 export function namedPair(one: string, other: string): Pair {
   const pair = [namedCluster(one), namedCluster(other)] as const
   if (pair[0].name !== pair[1].name) return pair
-  throw new DureError('invalid', `both clusters are called ${pair[0].name}: name two`)
+  throw new DureError('invalid', `both clusters are called ${pair[0].name}: give them different names`)
 }
 
 function namedCluster(given: string): NamedCluster {
   const [name = '', addresses] = given.split('=', 2)
   if (!/^[a-z0-9-]{1,32}$/.test(name)) {
-    const advice = 'use small letters and digits, as eu or eu=10.0.0.1:7001'
-    throw new DureError('invalid', `a cluster is called ${JSON.stringify(name)}: ${advice}`)
+    const advice = 'use lower-case letters, digits and dashes, such as eu or eu=10.0.0.1:7001'
+    throw new DureError('invalid', `invalid cluster name ${JSON.stringify(name)}: ${advice}`)
   }
   return { name, addresses: addresses === undefined ? undefined : addressList(addresses) }
 }

@@ -5,7 +5,7 @@ import { formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 
-/** `dure lock list`, `dure election list`: who holds what, and who waits for it, in the order in which they get it. */
+/** `dure lock list` and `dure election list`: the holders, then the waiters in the order in which they will acquire. */
 export async function showLocks(
   context: CommandContext,
   options: GlobalOptions,
@@ -22,7 +22,8 @@ export async function showLocks(
     }
     return
   }
-  if (locks.length === 0) return say(context, `nobody has or wants ${kind === 'lock' ? 'a lock' : 'to lead'}`)
+  if (locks.length === 0)
+    return say(context, kind === 'lock' ? 'no lock is held or awaited' : 'no election has candidates')
   const holds: Cell = { text: kind === 'lock' ? 'holds' : 'leads', tone: 'good' }
   const waits: Cell = { text: kind === 'lock' ? 'waits' : 'stands by', tone: 'quiet' }
   const rows = locks.flatMap(({ name, holders, waiters }) =>

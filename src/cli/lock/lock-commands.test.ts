@@ -23,7 +23,7 @@ const run = (args: readonly string[], interrupted?: AbortSignal) =>
     ...(interrupted && { interrupted }),
   })
 
-/** A program that notes what it was given, and then does as it is told. */
+/** A program that records its environment and then runs `then`. */
 const program = (then: string): readonly string[] => [
   process.execPath,
   '-e',
@@ -43,9 +43,9 @@ test('a program runs while the lock is held, and its exit code is that of the co
   const { code, stderr } = await run(['lock', 'deploy', '--', './nothing'])
   expect([code, stderr]).toEqual([
     64,
-    expect.stringContaining('asked to run ./nothing, and there is no such file'),
+    expect.stringContaining('cannot run ./nothing, because there is no such file'),
   ])
-  expect((await run(['lock', 'list'])).stderr).toContain('nobody has or wants a lock')
+  expect((await run(['lock', 'list'])).stderr).toContain('no lock is held or awaited')
 })
 
 test('a lock that others hold is listed, and not taken with --wait 0s', async () => {

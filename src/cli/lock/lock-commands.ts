@@ -15,24 +15,24 @@ interface LockOptions extends GlobalOptions {
 
 export function addLockCommands(program: Command, context: CommandContext): void {
   const lock = withExamples(program.command('lock'), [
-    ['dure lock deploy -- ./deploy.sh', 'runs it while the lock is held'],
-    ['dure lock deploy --wait 0s -- ./deploy.sh', 'only if nobody has it; else exit code 1'],
-    ['dure lock gpu --permits 4 -- python train.py', 'four at a time'],
-    ['dure lock list', 'who holds, who waits, since when'],
+    ['dure lock deploy -- ./deploy.sh', 'wait for the lock, then run'],
+    ['dure lock deploy --wait 0s -- ./deploy.sh', 'exit code 1 if the lock is taken'],
+    ['dure lock gpu --permits 4 -- python train.py', 'a semaphore: four at a time'],
+    ['dure lock list', 'list holders and waiters'],
   ])
     .argument('<name>')
-    .argument('<program...>', 'after --, with its arguments')
-    .description('run a program while a lock is held')
+    .argument('<program...>', 'the program and its arguments, after --')
+    .description('run a program while holding a lock')
     .option(
       '--wait <duration>',
-      'how long to wait for others: 0s, 30s, 5m; as long as it takes unless said',
+      'how long to wait for the lock, such as 0s, 30s or 5m (default: no limit)',
       duration,
     )
-    .option('--permits <number>', 'how many may hold it at a time', wholeNumber(1, 1_000), 1)
+    .option('--permits <number>', 'maximum number of concurrent holders', wholeNumber(1, 1_000), 1)
     .action((name, words, _own, command) => runLocked(context, name, words, command.optsWithGlobals()))
   lock
     .command('list')
-    .description('who holds which lock, and who waits for it')
+    .description('list the holders and waiters of each lock')
     .action((_own, command) => showLocks(context, command.optsWithGlobals(), 'lock'))
 }
 

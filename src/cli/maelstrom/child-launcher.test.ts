@@ -7,7 +7,7 @@ import { canExitWithParent } from '../../proof/clusters/exit-with-parent.ts'
 import { waitFor } from '../../proof/clusters/wait-for.ts'
 import { requireProgram } from './child-launcher.ts'
 
-/** Starts a node, pauses it, says which process it is, and stays. */
+/** Starts a node, pauses it, prints its pid, and keeps running. */
 const runner = (directory: string): string => `
   import { readFileSync } from 'node:fs'
   import { ChildLauncher } from ${JSON.stringify(new URL('./child-launcher.ts', import.meta.url).href)}
@@ -51,11 +51,11 @@ test('a command is looked for where commands are, and only programs count', () =
   const directory = mkdtempSync(join(tmpdir(), 'dure-commands-'))
   onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
   expect(requireProgram('sh')).toMatch(/\/sh$/)
-  expect(() => requireProgram('sh', directory)).toThrow('no command is called that')
-  expect(() => requireProgram('./src')).toThrow('which is a directory')
+  expect(() => requireProgram('sh', directory)).toThrow('it is not in PATH')
+  expect(() => requireProgram('./src')).toThrow('it is a directory')
 })
 
-/** As Linux tells it: T is paused. Undefined when there is no such process, or what is left of one. */
+/** The Linux process state, where T means stopped. Undefined for a missing or zombie process. */
 function stateOf(pid: number): string | undefined {
   try {
     const state = readFileSync(`/proc/${pid}/stat`, 'utf8').replace(/^.*\) /, '')[0]

@@ -17,27 +17,27 @@ import { exitWithParent } from '../../proof/clusters/exit-with-parent.ts'
 import type { LaunchedNode, NodeEvents, NodeLauncher } from '../../proof/maelstrom/run/node-launcher.ts'
 
 export interface ChildLauncherOptions {
-  /** The program, and what it is given. */
+  /** The program to run as each node. `args` are its arguments. */
   readonly bin: string
   readonly args: readonly string[]
-  /** For the standard error of each node: `n1.log` … */
+  /** Receives the standard error of each node: `n1.log`, `n2.log` and so on. */
   readonly logDirectory: string
-  /** Where a node may keep what must outlive a kill: a directory of its own, told by `DURE_NODE_DIRECTORY`. */
+  /** Holds a directory per node for data that must survive a kill. A node finds its own in `DURE_NODE_DIRECTORY`. */
   readonly dataDirectory: string
-  /** Shown as it comes as well, with the node's name. */
+  /** If set, the nodes' standard error is also streamed here, prefixed with the node name. */
   readonly stderr?: Writable | undefined
 }
 
-/** A program that has not ended by itself this long after its input did is ended. */
+/** A program is killed if it has not exited this long after its input was closed. */
 const STOP_MS_MAX = 500
 const TAIL_LINES = 8
-/** A line without end is no message. */
+/** Bounds the buffer for output that has no line break. */
 const LINE_CHARACTERS_MAX = 64 << 20
 
 /**
- * Nodes as child processes, each in a process group of its own: signals reach what a wrapper script started as well, and
- * Ctrl-C in the terminal reaches none of them. Whatever still runs when this process ends is ended with it, by the kernel
- * where this process is killed.
+ * Runs nodes as child processes, each in its own process group, so that signals also reach the children of a wrapper
+ * script and Ctrl-C in the terminal reaches none of them. Remaining children are killed when this process exits, by
+ * the kernel if this process is itself killed.
  */
 export class ChildLauncher implements NodeLauncher {
   readonly #options: ChildLauncherOptions
@@ -68,7 +68,7 @@ export class ChildLauncher implements NodeLauncher {
     closeSync(log)
     this.#running.add(child)
     if (stderr !== undefined) this.#show(node, child, logPath, stderr)
-    // A write to a node that died is answered by its end.
+    // A write to a dead node fails, but its `close` event already reports that.
     child.stdin!.on('error', () => {})
     const lines = new Lines(hears)
     child.stdout!.on('data', (bytes: Buffer) => lines.take(bytes))
@@ -88,7 +88,7 @@ export class ChildLauncher implements NodeLauncher {
     return new ChildNode(child, ended)
   }
 
-  /** Nothing of it is left. */
+  /** Kills all remaining nodes. */
   close(): void {
     this.#endAll()
     process.off('exit', this.#endAll)
@@ -108,33 +108,33 @@ export class ChildLauncher implements NodeLauncher {
   }
 }
 
-/** Its path. Throws an `invalid` error that says what to do when the program cannot be run. */
+/** Resolves the path of a program. Throws `invalid`, with advice, if it cannot be run. */
 export function requireProgram(bin: string, searchPath = process.env.PATH ?? ''): string {
-  // Windows looks for a command by rules of its own.
+  // Windows has its own rules for finding a command.
   if (!bin.includes('/')) return process.platform === 'win32' ? bin : requireCommand(bin, searchPath)
   const path = resolve(bin)
   if (!exists(path)) {
     const advice = 'give the path of the program'
-    throw new DureError('invalid', `asked to run ${bin}, and there is no such file: ${advice}`)
+    throw new DureError('invalid', `cannot run ${bin}, because there is no such file: ${advice}`)
   }
   if (statSync(path).isDirectory())
-    throw new DureError('invalid', `asked to run ${bin}, which is a directory: name the program in it`)
+    throw new DureError('invalid', `cannot run ${bin}, because it is a directory: name the program inside it`)
   if (!isProgram(path)) {
-    const advice = `chmod +x ${bin}, and let its first line say what runs it, such as #!/usr/bin/env python3`
-    throw new DureError('invalid', `asked to run ${bin}, which is no program: ${advice}`)
+    const advice = `chmod +x ${bin}, and start it with a shebang line such as #!/usr/bin/env python3`
+    throw new DureError('invalid', `cannot run ${bin}, because it is not executable: ${advice}`)
   }
   return path
 }
 
-/** Without a slash it is looked for where commands are. */
+/** Looks up a name without a slash in the search path. */
 function requireCommand(bin: string, searchPath: string): string {
   const found = searchPath
     .split(delimiter)
     .map((directory) => join(directory, bin))
     .find(isProgram)
   if (found !== undefined) return found
-  const advice = exists(bin) ? `for the one that is here give ./${bin}` : 'give the path of the program'
-  throw new DureError('invalid', `asked to run ${bin}, and no command is called that: ${advice}`)
+  const advice = exists(bin) ? `for the file in this directory, use ./${bin}` : 'give the path of the program'
+  throw new DureError('invalid', `cannot run ${bin}, because it is not in PATH: ${advice}`)
 }
 
 const exists = (path: string): boolean => isAccessible(path, constants.F_OK)
@@ -175,7 +175,7 @@ class ChildNode implements LaunchedNode {
     const timer = setTimeout(() => signalGroup(this.#child, 'SIGKILL'), STOP_MS_MAX)
     await this.#ended
     clearTimeout(timer)
-    // What it started and left behind.
+    // Also kill any children that it left behind.
     signalGroup(this.#child, 'SIGKILL')
   }
 
@@ -188,7 +188,7 @@ class ChildNode implements LaunchedNode {
   }
 }
 
-/** To the group that the child leads; to nobody when it is gone. */
+/** Signals the child's process group. Does nothing if the group no longer exists. */
 function signalGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   if (pid === undefined) return
   try {
@@ -198,7 +198,7 @@ function signalGroup({ pid }: ChildProcess, signal: NodeJS.Signals): void {
   }
 }
 
-/** Bytes as lines. */
+/** Splits a byte stream into lines. */
 class Lines {
   readonly #listener: Pick<NodeEvents, 'line'>
   readonly #decoder = new StringDecoder('utf8')
@@ -231,9 +231,9 @@ class Lines {
   }
 }
 
-/** The last words of a program say best why it ended. */
+/** The end of a node's standard error, which usually explains why it exited. */
 function tailOf(logPath: string): string {
   const lines = readFileSync(logPath, 'utf8').trimEnd().split('\n').slice(-TAIL_LINES)
   if (lines.join('') === '') return '  it wrote nothing to stderr'
-  return `  the last it wrote to stderr, in ${logPath}:\n${lines.map((line) => `  | ${line}`).join('\n')}`
+  return `  the end of its stderr, from ${logPath}:\n${lines.map((line) => `  | ${line}`).join('\n')}`
 }

@@ -30,7 +30,7 @@ async function maelstrom(
   return { ...ran, store }
 }
 
-/** Of a program of ours; `sh` notes which process it is. */
+/** Runs one of the test programs through `sh`, which records its pid. */
 const noted = (name: string): readonly [options: string[], words: string[]] => [
   ['--bin', 'sh', '--node-count', '3', '--rate', '50', '-w', name],
   ['-c', `echo $$ > $DURE_NODE_DIRECTORY/pid; exec "${process.execPath}" "${program}" ${name}`],
@@ -112,7 +112,7 @@ describe.concurrent('dure maelstrom test', () => {
     [
       'ends',
       'read line; echo "no module named json" >&2; exit 3',
-      /^invalid {2}n1 ended with exit code 3: it should run until.*the last it wrote to stderr, in .*n1\.log:.*\| no module named json/ms,
+      /^invalid {2}n1 ended with exit code 3: it should run until.*the end of its stderr, from .*n1\.log:.*\| no module named json/ms,
     ],
     [
       'writes what is no message',
@@ -134,15 +134,15 @@ describe.concurrent('dure maelstrom test', () => {
     const asked: readonly (readonly [readonly string[], RegExp])[] = [
       [['--bin', './nothing.py'], /there is no such file/],
       [['--bin', file], /chmod \+x/],
-      [['--bin', 'no-such-program'], /no command is called that: give the path/],
-      [['--bin', 'package.json'], /for the one that is here give \.\/package\.json/],
-      [['--bin', directory], /which is a directory/],
+      [['--bin', 'no-such-program'], /it is not in PATH: give the path/],
+      [['--bin', 'package.json'], /for the file in this directory, use \.\/package\.json/],
+      [['--bin', directory], /it is a directory/],
       [['--bin', 'sh', '-w', 'lin-tv'], /lin-tv.*use echo, unique-ids/],
-      [['--bin', 'sh', '--nemesis', 'fire'], /"fire" is no kind of fault/],
+      [['--bin', 'sh', '--nemesis', 'fire'], /"fire" is not a kind of fault/],
       [['--bin', 'sh', '--concurrency', 'n4'], /10, 4n/],
-      [['--bin', 'sh', '-w', 'broadcast', '--concurrency', '2'], /reads every node in the end/],
+      [['--bin', 'sh', '-w', 'broadcast', '--concurrency', '2'], /reads every node at the end/],
       [['--bin', 'sh', '--topology', 'ring'], /no topology is called "ring"/],
-      [['--bin', 'sh', '--availability', 'all'], /total, or a part/],
+      [['--bin', 'sh', '--availability', 'all'], /total, or a fraction/],
       [[], /--bin/],
     ]
     for (const [options, told] of asked) {

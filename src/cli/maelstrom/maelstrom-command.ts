@@ -21,22 +21,26 @@ const SEED_MAX = 999_999_999
 export function addMaelstromCommand(program: Command, context: CommandContext): void {
   const maelstrom = program
     .command('maelstrom')
-    .description('Maelstrom’s protocol: test programs in any language that speak it, or be one')
-    .configureHelp({ showGlobalOptions: false })
+    .description('test any program that speaks the Maelstrom protocol')
   addTestCommand(maelstrom, context)
   addNodeCommand(maelstrom, context)
 }
 
 function addNodeCommand(maelstrom: Command, { shell }: CommandContext): void {
   withExamples(maelstrom.command('node'), [
-    ['dure maelstrom test -w lin-kv --bin npx -- dure maelstrom node', 'Dure’s own store, under the runner'],
-    ['maelstrom test -w lin-kv --bin npx … -- dure maelstrom node', 'or under the original'],
+    ['dure maelstrom test -w lin-kv --bin npx -- dure maelstrom node', 'test Dure’s own store'],
+    ['maelstrom test -w lin-kv --bin npx … -- dure maelstrom node', 'with the original Maelstrom'],
   ])
-    .description('be a node: Dure’s store for the workloads lin-kv, txn-list-append and txn-rw-register')
+    .description(
+      'run Dure’s store as a Maelstrom node, for the workloads lin-kv, txn-list-append and txn-rw-register',
+    )
     .configureHelp({ showGlobalOptions: false })
-    .option('--data <path>', 'what outlives a kill; $DURE_NODE_DIRECTORY unless said, else nothing does')
+    .option(
+      '--data <path>',
+      'directory for data that survives a kill (default: $DURE_NODE_DIRECTORY, else a temporary one)',
+    )
     .action(async ({ data }: { readonly data?: string }) => {
-      // Loaded here: no other command of these needs storage.
+      // Imported lazily, because only this subcommand needs the storage engine.
       const { runDureNode } = await import('./run-dure-node.ts')
       const directory = data ?? shell.env.DURE_NODE_DIRECTORY
       await runDureNode({ stdin: shell.stdin, stdout: shell.stdout, directory })
@@ -48,74 +52,97 @@ function addTestCommand(maelstrom: Command, context: CommandContext): void {
     ['dure maelstrom test --workload echo --bin ./echo.py', 'does it speak the protocol?'],
     ['dure maelstrom test --workload lin-kv --bin ./kv.py --nemesis partition', 'is it linearizable?'],
     ['dure maelstrom test --workload broadcast --bin ./node --node-count 25 --latency 100', ''],
-    ['dure maelstrom test --workload lin-kv --bin node -- ./server.js --verbose', 'words for the program'],
+    ['dure maelstrom test --workload lin-kv --bin node -- ./server.js --verbose', 'pass arguments'],
   ])
     .description(
-      'nodes of a program, a network between them, clients, faults, and a verdict: exit code 0, 1 or 2',
+      'run a program as several nodes on a simulated network, with clients and faults; exit code 0 if valid, 1 if invalid, 2 if unknown',
     )
     .configureHelp({ showGlobalOptions: false })
     .addHelpText('after', () => `\n${workloadsHelp()}`)
     .addOption(
-      new Option('-w, --workload <name>', 'what is asked of it, see below')
+      new Option('-w, --workload <name>', 'workload to run (listed below)')
         .choices(Object.keys(workloadDescriptions))
         .argParser((text) => text)
         .default('lin-kv'),
     )
     .requiredOption('--bin <path>', 'the program that runs a node')
-    .argument('[arguments...]', 'after --: words for the program')
-    .option('--node-count <count>', 'nodes: n1, n2 …', wholeNumber(1, 1_000), 5)
+    .argument('[arguments...]', 'arguments for the program, after --')
+    .option('--node-count <count>', 'number of nodes, named n1, n2 and so on', wholeNumber(1, 1_000), 5)
     .addOption(
-      new Option('--concurrency <clients>', 'clients, or so many for each node: 10, 4n')
+      new Option('--concurrency <clients>', 'number of clients, in total (10) or per node (4n)')
         .argParser(concurrency)
         .default((nodes: number) => nodes, '1n'),
     )
-    .option('--rate <calls>', 'calls a second, of all clients together', positive, 5)
-    .option('--time-limit <seconds>', 'of the load', positive, 60)
-    .option('--timeout-ms <ms>', 'of a call; 1000, or 10 × latency', wholeNumber(1, 600_000))
-    .option('--latency <ms>', 'between nodes, on average', notNegative, 0)
+    .option('--rate <calls>', 'calls per second, across all clients', positive, 5)
+    .option('--time-limit <seconds>', 'duration of the load', positive, 60)
+    .option(
+      '--timeout-ms <ms>',
+      'timeout of a call (default: 1000, or 10 × latency if that is longer)',
+      wholeNumber(1, 600_000),
+    )
+    .option('--latency <ms>', 'mean latency between nodes', notNegative, 0)
     .addOption(
-      new Option('--latency-dist <name>', 'how it is spread')
+      new Option('--latency-dist <name>', 'distribution of the latency')
         .choices(latencyDistributions)
         .default('constant'),
     )
     .option('--topology <name>', `for broadcast: ${topologyNames.join(', ')}`, 'grid')
     .option(
       '--availability <part>',
-      'calls that must be acknowledged: total, or a part such as 0.99',
+      'fraction of calls that must be acknowledged: total, or a number such as 0.99',
       availability,
     )
     .addOption(
-      new Option('--consistency-models <names>', 'for transactions, between commas')
+      new Option(
+        '--consistency-models <names>',
+        'for transactions: comma-separated consistency models to check',
+      )
         .argParser(modelList)
         .default(['strict-serializable'], 'strict-serializable'),
     )
     .option(
       '--key-count <count>',
-      'for transactions and kafka: keys in use at a time',
+      'for transactions and kafka: number of keys in use at a time',
       wholeNumber(1, 10_000),
     )
-    .option('--max-txn-length <count>', 'for transactions: steps', wholeNumber(1, 1_000))
-    .option('--max-writes-per-key <count>', 'for transactions and kafka', wholeNumber(1, 1_000_000))
-    .option('--no-crash-clients', 'for kafka: clients stay')
-    .option('--nemesis <faults>', `between commas: ${nemesisKinds.join(', ')}; or all, or none`, faultList)
+    .option(
+      '--max-txn-length <count>',
+      'for transactions: maximum number of operations',
+      wholeNumber(1, 1_000),
+    )
+    .option(
+      '--max-writes-per-key <count>',
+      'for transactions and kafka: maximum writes to one key',
+      wholeNumber(1, 1_000_000),
+    )
+    .option('--no-crash-clients', 'for kafka: do not crash clients')
+    .option(
+      '--nemesis <faults>',
+      `comma-separated faults: ${nemesisKinds.join(', ')}; or all, or none`,
+      faultList,
+    )
     .option(
       '--nemesis-interval <seconds>',
-      'between faults, and how long each lasts; 10, or a quarter of the time',
+      'time between faults, and duration of each (default: 10, or a quarter of the time limit if that is shorter)',
       positive,
     )
-    .option('--settle <seconds>', 'before the final reads; 10 after faults, else 5', notNegative)
+    .option(
+      '--settle <seconds>',
+      'wait before the final reads (default: 10 with faults, otherwise 5)',
+      notNegative,
+    )
     .option(
       '--seed <number>',
-      'for load, latencies and faults; a fresh one unless said',
+      'random seed for load, latencies and faults (default: random)',
       wholeNumber(0, SEED_MAX),
     )
     .option('--log-stderr', 'show what nodes write to stderr')
     .option('--log-net-send', 'show messages as they are sent')
     .option('--log-net-recv', 'show messages as they are received')
-    .option('--store <path>', 'where runs are kept', 'store')
-    .option('--json', 'answer in JSON')
+    .option('--store <path>', 'directory for test results', 'store')
+    .option('--json', 'print JSON')
     .action(async (words: string[], options: TestCommandOptions, command: Command) => {
-      // Loaded here: no other command needs the checkers of all workloads.
+      // Imported lazily, because no other command needs the checkers of all workloads.
       const { runTest } = await import('./run-test.ts')
       await runTest(context, words, {
         ...options,

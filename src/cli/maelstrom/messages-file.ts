@@ -2,10 +2,10 @@ import { createWriteStream, type WriteStream } from 'node:fs'
 import { finished } from 'node:stream/promises'
 import type { Message } from '../../proof/maelstrom/protocol/message.ts'
 
-/** Beyond so many events, only their numbers are kept. */
+/** Events beyond this limit are counted but not written. */
 const EVENTS_MAX = 200_000
 
-/** Who sent what to whom, and when it was received: a line for each. */
+/** The message log of a test: one line for each message sent or received. */
 export class MessagesFile {
   readonly #stream: WriteStream
   readonly #startedMs = performance.now()
@@ -17,10 +17,10 @@ export class MessagesFile {
   }
 
   add(event: 'sent' | 'received', id: number, { src, dest, body }: Message): void {
-    // What is on its way when a test ends is of nobody's interest.
+    // Messages that are still in flight when the test ends are not recorded.
     if (this.#isClosed || this.#events++ >= EVENTS_MAX) return
     const timeMs = Math.round((performance.now() - this.#startedMs) * 1_000) / 1_000
-    // A message is told once in full; what is received is known by its id.
+    // A message is written in full when it is sent. Its receipt refers to it by id.
     const reported = event === 'sent' ? { timeMs, event, id, src, dest, body } : { timeMs, event, id }
     this.#stream.write(`${JSON.stringify(reported)}\n`)
   }

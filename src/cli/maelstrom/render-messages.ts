@@ -8,7 +8,7 @@ import { spreadLatency } from './results.ts'
 
 const INDENT = '  '
 
-/** How many messages a run took, and how much of what was asked was done. */
+/** Renders the message counts of a run, and the fraction of calls that were acknowledged. */
 export function renderMessages(run: MaelstromRun, style: Style): string {
   const { messages, messagesPerCall, availability } = run
   const columns: readonly Column[] = [
@@ -25,13 +25,13 @@ export function renderMessages(run: MaelstromRun, style: Style): string {
     columns,
     [
       row('all', messages.all, messagesPerCall?.all),
-      row('of clients', messages.clients, undefined),
-      row('of nodes', messages.servers, messagesPerCall?.servers),
+      row('clients', messages.clients, undefined),
+      row('nodes', messages.servers, messagesPerCall?.servers),
     ],
     style,
   )
   const part = `${Math.floor(availability.found * 1_000) / 10} % of the calls were acknowledged`
-  const asked = availability.asked === undefined ? '' : `, ${availability.asked * 100} % were asked for`
+  const asked = availability.asked === undefined ? '' : `, ${availability.asked * 100} % were required`
   const spread = spreadLatency(run)
   const lines = [
     ...table.trimEnd().split('\n'),

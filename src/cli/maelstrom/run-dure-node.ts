@@ -11,14 +11,14 @@ import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 export interface DureNodeStreams {
   readonly stdin: Readable
   readonly stdout: Writable
-  /** Where it keeps its data; a directory of its own that goes when it ends, unless said. */
+  /** The data directory. By default, a temporary one that is removed on exit. */
   readonly directory: string | undefined
 }
 
-/** Messages to peers beyond this are dropped, as a network would. */
+/** Messages to peers are dropped beyond this backlog, as on a congested network. */
 const QUEUE_BYTES_MAX = 32 << 20
 
-/** Serves until its input ends. */
+/** Serves until standard input is closed. */
 export async function runDureNode({ stdin, stdout, directory }: DureNodeStreams): Promise<void> {
   const own = directory ?? mkdtempSync(join(tmpdir(), 'dure-maelstrom-'))
   mkdirSync(own, { recursive: true })

@@ -27,7 +27,7 @@ import { renderMessages } from './render-messages.ts'
 import { maelstromResults } from './results.ts'
 import type { Concurrency } from './test-options.ts'
 
-/** What the command line says. */
+/** The options of `dure maelstrom test`. */
 export interface TestCommandOptions {
   readonly workload: string
   readonly bin: string
@@ -58,12 +58,12 @@ export interface TestCommandOptions {
 
 const SEED_MAX = 999_999_999
 const NEMESIS_INTERVAL_SECONDS = 10
-/** A fault must strike, and be over, well within the test. */
+/** A fault must both start and end well within the test. */
 const INTERVALS_PER_TEST = 4
 const TIMEOUT_MS_MIN = 1_000
 const LATENCIES_PER_TIMEOUT = 10
 
-/** The test that a command line asks for, from its options to what a person reads. */
+/** Runs `dure maelstrom test`: validates the options, records the run, and prints the report. */
 export async function runTest(
   context: CommandContext,
   argv: readonly string[],
@@ -118,7 +118,7 @@ interface TestRequest {
   readonly options: TestCommandOptions & { readonly seed: number; readonly workers: number }
 }
 
-/** Runs it, and writes down what happens as it happens. */
+/** Runs the test, and writes its history and messages to disk as they happen. */
 async function record(
   context: CommandContext,
   directory: RunDirectory,
@@ -134,7 +134,7 @@ async function record(
   })
   const end = (): void => launcher.close()
   shell.killed.addEventListener('abort', end, { once: true })
-  // For its clock and its timers; it listens nowhere.
+  // Only its clock and timers are used. It does not listen.
   const runtime = await createNodeRuntime({
     directory: directory.path,
     network: { framing: tcpFraming, clusterId: 'maelstrom', nodeId: 0 },
@@ -211,20 +211,17 @@ function workloadOf({ workload }: TestCommandOptions): MaelstromWorkload {
   const found = maelstromWorkloads.find(({ name }) => name === workload)
   if (found !== undefined) return found
   const known = maelstromWorkloads.map(({ name }) => name).join(', ')
-  throw new DureError(
-    'invalid',
-    `asked for the workload ${workload}, and there is none of that name: use ${known}`,
-  )
+  throw new DureError('invalid', `unknown workload ${workload}: use ${known}`)
 }
 
-/** What every node has in the end is asked by a client of its own. */
+/** Some workloads end by reading every node, which needs one client per node. */
 function requireReaders(
   workload: MaelstromWorkload,
   workers: number,
   { nodeCount }: TestCommandOptions,
 ): void {
   if (workers >= nodeCount || !workload.readsEachNode) return
-  const message = `${workload.name} reads every node in the end: ${workers} clients for ${nodeCount} nodes are too few, give --concurrency 1n or more`
+  const message = `${workload.name} reads every node at the end: ${workers} clients for ${nodeCount} nodes are too few, give --concurrency 1n or more`
   throw new DureError('invalid', message)
 }
 
@@ -259,7 +256,7 @@ function testSetup(
   }
 }
 
-/** What is not as it is unless said. */
+/** The command line that repeats the run. */
 function replayCommand(workload: string, options: TestRequest['options'], argv: readonly string[]): string {
   const said: readonly (readonly [name: string, value: string | number | undefined])[] = [
     ['--workload', workload],

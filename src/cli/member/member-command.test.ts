@@ -41,7 +41,7 @@ test('up tells what to try with the numbers of the nodes that there are, and nam
   await cluster.stop()
   await cluster.up()
   expect(cluster.messages).toMatch(
-    new RegExp(`curl localhost:${cluster.basePort + 1}/status +what node 2 says of itself`),
+    new RegExp(`curl localhost:${cluster.basePort + 1}/status +the status of node 2 over HTTP`),
   )
   for (const example of ['partition --split "2|3,4"', 'get city:seoul --node 2', 'kill 4', 'dure start 4'])
     expect(cluster.messages).toContain(example)

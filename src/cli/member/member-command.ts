@@ -28,46 +28,46 @@ interface ForceOptions {
   readonly force?: boolean
 }
 
-/** A node's number on any cluster; those of a local one end earlier, with its ports. */
+/** A node id on any cluster. A local cluster has a lower limit, because ids determine its ports. */
 const memberNumber = wholeNumber(1, 65_535)
 
 export function addMemberCommand(program: Command, context: CommandContext): void {
   const member = withExamples(program.command('member'), [
     ['dure member list', ''],
-    ['dure member add 6', 'a learner: it copies everything and decides nothing yet'],
-    ['dure member promote 6', 'it votes, once it has caught up'],
-    ['dure member drain 2', 'its partitions and keyspaces move to other nodes'],
-    ['dure member remove 2', 'for good, the leader too'],
+    ['dure member add 6', 'add a learner, which replicates but does not vote'],
+    ['dure member promote 6', 'make it a voter once it has caught up'],
+    ['dure member drain 2', 'move its partitions and keyspaces to other nodes'],
+    ['dure member remove 2', 'remove a node permanently, even the leader'],
     ['dure member replace 3 6', 'add 6, promote it, remove 3'],
     [
       'dure member add 6 --connect db1:7001 --peer-address db6:7006',
-      'a cluster anywhere: prints how to start it',
+      'remote cluster: prints the start command',
     ],
-  ]).description('who belongs to the cluster: changed while it runs')
+  ]).description('add, promote, drain and remove cluster members')
 
   member
     .command('list')
-    .description('members, their roles and addresses')
+    .description('list the members with their roles and addresses')
     .action((_own, command) => list(context, command.optsWithGlobals()))
   member
     .command('add')
     .argument('<node>', '', memberNumber)
     .description('add a new node as a learner, and start it')
-    .option('--peer-address <host:port>', 'where it listens to peers and clients (with --connect)')
-    .option('--http-address <host:port>', 'where it answers HTTP (with --connect)')
+    .option('--peer-address <host:port>', 'with --connect: its address for peers and clients')
+    .option('--http-address <host:port>', 'with --connect: its HTTP address')
     .action((node, own, command) => add(context, node, own, command.optsWithGlobals()))
   member
     .command('promote')
     .argument('<node>', '', memberNumber)
-    .description('make a learner that has caught up a voter')
-    .option('--force', 'even when too few voters answer')
+    .description('promote a learner that has caught up to a voter')
+    .option('--force', 'proceed even if too few voters respond')
     .action((node, own, command) => promote(context, node, own, command.optsWithGlobals()))
   addDrainCommand(member, context)
   member
     .command('remove')
     .argument('<node>', '', memberNumber)
     .description("hand over a node's data, remove the node permanently, and stop it")
-    .option('--force', 'even when too few of the remaining nodes answer, or data could be lost')
+    .option('--force', 'proceed even if too few of the remaining nodes respond, or data could be lost')
     .action(async (node, { force }, command) => {
       await remove(context, node, { force, isPatient: isPatient(command) }, command.optsWithGlobals())
     })
@@ -75,7 +75,7 @@ export function addMemberCommand(program: Command, context: CommandContext): voi
     .command('replace')
     .argument('<dead>', '', memberNumber)
     .argument('<new>', '', memberNumber)
-    .description('replace a node that is gone for good: add, promote, remove')
+    .description('replace a permanently lost node: add, promote, remove')
     .action((dead, node, _own, command) =>
       replace(context, dead, node, isPatient(command), command.optsWithGlobals()),
     )
@@ -104,7 +104,7 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
   ])
   await writeData(
     context,
-    renderTable([...left, { title: 'HOLDS', align: 'right' }], rows, context.styles.stdout),
+    renderTable([...left, { title: 'MATCH INDEX', align: 'right' }], rows, context.styles.stdout),
   )
 }
 
@@ -124,22 +124,22 @@ async function add(
   const { directory, layout, nodes } = localCluster(options, 'member add')
   requireLocalNumber(node)
   const { peer, http } = addressOf(layout, node)
-  // Asked for again: it may run already.
+  // If the command is being repeated, the node may already hold its ports.
   if (!nodes.some((known) => known.node === node)) await requireFreePorts([{ node, peer, http }])
   const status = await withMembers(context, options, 'member add', async (members) => {
     await members.add({ node, peerAddress: peer, httpAddress: http }, { timeoutMs: options.timeoutMs })
     return members.status<NodeStatus>({ timeoutMs: options.timeoutMs })
   })
   await askSupervisor(directory, { command: 'add', node })
-  // It may be a voter already: to ask for a member again is no error.
+  // Adding an existing member is not an error, so the node may already be a voter.
   const role = status.members.find(({ node_id }) => node_id === node)?.role ?? 'learner'
   const { stderr } = context.styles
   if (options.json) return writeJson(context, { node, role, peer_address: peer, http_address: http })
   say(context, `node ${node} ${stderr('good', `is a ${role}`)}, and runs at http://${http}`)
-  if (role === 'learner') say(context, stderr('quiet', `it votes after: dure member promote ${node}`))
+  if (role === 'learner') say(context, stderr('quiet', `to make it a voter: dure member promote ${node}`))
 }
 
-/** The cluster knows it; whoever runs that machine starts it. */
+/** Adds a member to a remote cluster, and prints the command with which the operator starts it. */
 async function addElsewhere(
   context: CommandContext,
   node: number,
@@ -149,7 +149,7 @@ async function addElsewhere(
   if (peerAddress === undefined) {
     throw new DureError(
       'invalid',
-      `asked to add node ${node} without saying where it listens: give --peer-address host:port`,
+      `adding node ${node} to a remote cluster needs its address: give --peer-address host:port`,
     )
   }
   const status = await withMembers(context, options, 'member add', async (members) => {
@@ -173,9 +173,12 @@ async function addElsewhere(
   if (options.json)
     return writeJson(context, { node, role: 'learner', peer_address: peerAddress, arguments: args })
   const { stderr } = context.styles
-  say(context, `node ${node} ${stderr('good', 'is a learner')}. Start it there, with --join this once:\n`)
+  say(
+    context,
+    `node ${node} ${stderr('good', 'is a learner')}. Start it on its machine; --join is needed only the first time:\n`,
+  )
   await writeData(context, `npx dure node ${args.join(' ')}\n`)
-  say(context, `\n${stderr('quiet', `it votes after: dure member promote ${node} --connect …`)}`)
+  say(context, `\n${stderr('quiet', `to make it a voter: dure member promote ${node} --connect …`)}`)
 }
 
 async function promote(
@@ -210,11 +213,11 @@ async function remove(
     return removal
   }
   const { stderr } = context.styles
-  say(context, `node ${node} ${stderr('warn', 'is removed')}; its number is never used again`)
+  say(context, `node ${node} ${stderr('warn', 'is removed')}; its id cannot be reused`)
   if (options.connect !== undefined)
     say(
       context,
-      stderr('quiet', 'its process ends by itself once it hears of it; then its data can be deleted'),
+      stderr('quiet', 'its process exits once it learns of the removal; then its data can be deleted'),
     )
   sayRemoval(context, node, removal)
   return removal
@@ -230,13 +233,13 @@ async function replace(
   if (dead === node) {
     throw new DureError(
       'invalid',
-      `asked to replace node ${dead} by itself, but a number is never used again: name a new one`,
+      `cannot replace node ${dead} with itself, because node ids are never reused: choose a new id`,
     )
   }
   if (options.connect !== undefined) {
     throw new DureError(
       'invalid',
-      'replace starts the new node, so it works on a cluster of this machine: elsewhere use member add, promote and remove',
+      'replace starts the new node, so it works only on a local cluster: for a remote one use member add, promote and remove',
     )
   }
   const { directory } = localCluster(options, 'member replace')
@@ -257,7 +260,10 @@ async function replace(
   if (options.json) await writeJson(context, { node, role: 'voter', replaced: dead, ...removal })
 }
 
-/** A node that was asked may not have heard of the newest members yet; the supervisor runs those that came through it. */
+/**
+ * Combines the member list with the supervisor's processes, because the node that responds may not know the newest
+ * members yet.
+ */
 async function knownNodes(
   context: CommandContext,
   directory: string,
@@ -272,8 +278,8 @@ async function knownNodes(
 }
 
 /**
- * Of a number that no known node has. To remove what was removed is done already, and what never was is refused: either
- * way nothing changes.
+ * Whether an id that no known node has belonged to a removed node. It probes with a removal, which changes nothing:
+ * that succeeds for a removed node, and is refused for an id that never existed.
  */
 function isUsedUp(context: CommandContext, node: number, options: GlobalOptions): Promise<boolean> {
   return withMembers(context, options, 'member replace', (members) =>
@@ -287,7 +293,7 @@ function isUsedUp(context: CommandContext, node: number, options: GlobalOptions)
   )
 }
 
-/** How a command to paste names the same cluster. */
+/** The options with which a suggested command selects the same cluster. */
 function whereOptions({ directory, basePort }: GlobalOptions): string {
   const isUsual = resolve(directory) === resolve('./data/local')
   return [
@@ -300,6 +306,6 @@ function requireLocalNumber(node: number): void {
   if (node <= NODE_NUMBER_MAX) return
   throw new DureError(
     'invalid',
-    `asked for node ${node}: the nodes of a cluster on one machine have numbers from 1 to ${NODE_NUMBER_MAX}`,
+    `invalid node ${node}: the nodes of a local cluster have ids from 1 to ${NODE_NUMBER_MAX}`,
   )
 }

@@ -14,7 +14,7 @@ export function waitingNotice(context: CommandContext, node: number): () => void
   return () => {
     if (performance.now() - saidMs < NOTICE_EVERY_MS) return
     saidMs = performance.now()
-    const text = `waiting for node ${node} to hand over its keyspaces; the nodes go on after Ctrl-C`
+    const text = `waiting for node ${node} to hand over its keyspaces; the handover continues after Ctrl-C`
     say(context, context.styles.stderr('quiet', text))
   }
 }

@@ -4,7 +4,7 @@ import { type ReplacementSteps, replaceMember } from './replace-member.ts'
 
 const replacement = { dead: 3, node: 6, where: ' --directory ./data/three' }
 
-/** A cluster that does as it is told; `asked` is what it was told. */
+/** A fake cluster that accepts every step. `asked` records the steps. */
 function stepsOf(found: Partial<ReplacementSteps> = {}) {
   const asked: string[] = []
   const step = (name: string) => async () => void asked.push(name)

@@ -1,19 +1,19 @@
 import { DureError } from '../../foundation/errors.ts'
 
 export interface Replacement {
-  /** The node that is gone for good. */
+  /** The node that is permanently lost. */
   readonly dead: number
-  /** The one that comes for it. */
+  /** The node that replaces it. */
   readonly node: number
-  /** What follows a command that is named, so that it means the same cluster; empty for the usual one. */
+  /** Options to append to suggested commands so that they select the same cluster. Empty for the default one. */
   readonly where: string
 }
 
-/** What a replacement is made of. Each of the changes may be asked for again. */
+/** The steps of a replacement. Each change is idempotent. */
 export interface ReplacementSteps {
-  /** Nodes that belong to the cluster, or did so not long ago. */
+  /** Current and recent members of the cluster. */
   knownNodes(): Promise<readonly number[]>
-  /** Whether the number of a node that is not known belonged to one that was removed. Changes nothing. */
+  /** Whether an unknown id belonged to a node that was removed. Changes nothing. */
   isUsedUp(node: number): Promise<boolean>
   add(): Promise<void>
   promote(): Promise<void>
@@ -21,16 +21,16 @@ export interface ReplacementSteps {
 }
 
 /**
- * Puts a new node in the place of one that is gone. The cluster is never smaller than it was, and what was interrupted is
- * done by asking again: so the dead node may be removed already, and the new one may be a member.
+ * Replaces a lost node with a new one, without ever shrinking the cluster. An interrupted replacement is completed by
+ * repeating it, so the dead node may already be removed and the new one may already be a member.
  *
- * Errors: `invalid`, with nothing changed, when there never was such a dead node; those of the steps, with what was done
- * and what is left.
+ * Errors: `invalid`, with nothing changed, if the dead node never existed; errors of the steps, extended with what
+ * was done and what is left.
  */
 export async function replaceMember(replacement: Replacement, steps: ReplacementSteps): Promise<void> {
   const { dead, node, where } = replacement
   const known = await steps.knownNodes()
-  // Before anything is added: a wrong number would leave the cluster with a voter that nobody meant to have.
+  // Check before adding anything: a mistyped id would leave the cluster with an extra voter.
   if (!known.includes(dead) && !(await steps.isUsedUp(dead))) {
     throw new DureError(
       'invalid',
@@ -62,11 +62,11 @@ export async function replaceMember(replacement: Replacement, steps: Replacement
 interface HalfDone {
   readonly done: string
   readonly open: string
-  /** The commands that do what is left; to ask for one again does no harm. */
+  /** The commands that complete the replacement. They are safe to repeat. */
   readonly left: string
 }
 
-/** The error of a step as one of the whole: that this step changed nothing does not say that nothing was changed. */
+/** Wraps the error of one step, whose "Nothing was changed" would be wrong for the replacement as a whole. */
 function halfDone({ dead, node }: Replacement, error: unknown, { done, open, left }: HalfDone): unknown {
   if (!(error instanceof DureError)) return error
   const { code, outcome, retryable, retryAfterMs } = error

@@ -15,7 +15,7 @@ export function addMigrateCommand(program: Command, context: CommandContext): vo
     ['dure migrate --engine postgres://owner@127.0.0.1/shop', 'create or upgrade the schema'],
     ['dure migrate --sql --role app > dure.sql', 'for your own migration tool'],
   ])
-    .description("create or upgrade Dure's schema in PostgreSQL, or print its SQL")
+    .description("create or upgrade Dure's schema in PostgreSQL")
     .option('--sql', 'print the SQL instead of running it')
     .option('--schema <name>', 'the name of the schema', 'dure')
     .option('--role <name>', 'also grant this role the privileges to use the store')

@@ -1,10 +1,10 @@
 import type { Command } from 'commander'
 
-/** A node for good, on this machine: its options are those of its process, and it ends that process itself. */
+/** `dure node` runs a production node in this process. The node parses its own options and exits the process itself. */
 export function addNodeCommand(program: Command, args: readonly string[]): void {
   program
     .command('node')
-    .description('run one member of a cluster: dure node --help')
+    .description('run one node of a production cluster')
     .allowUnknownOption()
     .allowExcessArguments()
     .helpOption(false)

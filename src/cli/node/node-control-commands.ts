@@ -10,10 +10,10 @@ import { wholeNumber } from '../parse/arguments.ts'
 type NodeCommandName = 'kill' | 'start' | 'pause' | 'resume'
 
 const descriptions: Readonly<Record<NodeCommandName, string>> = {
-  kill: 'end a node at once, as a power cut would (SIGKILL)',
-  start: 'start a node that was killed or died',
-  pause: 'freeze a node: it holds its connections and does nothing (SIGSTOP)',
-  resume: 'let a paused node go on (SIGCONT)',
+  kill: 'kill a node, as a power failure would (SIGKILL)',
+  start: 'start a node that was killed or crashed',
+  pause: 'freeze a node; its connections stay open (SIGSTOP)',
+  resume: 'resume a paused node (SIGCONT)',
 }
 
 const done: Readonly<Record<NodeCommandName, string>> = {

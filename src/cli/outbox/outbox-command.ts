@@ -8,7 +8,7 @@ export function addOutboxCommand(program: Command, context: CommandContext): voi
   withExamples(program.command('outbox'), [
     ['dure outbox resume --directory ./new', 'when the restored cluster replaces the original'],
   ])
-    .description('events that transactions have published, on their way to Kafka')
+    .description('resume the outbox relay to Kafka after a restore')
     .command('resume')
     .description('let the relay of a restored cluster publish again')
     .action((_own, command) => resume(context, command.optsWithGlobals()))

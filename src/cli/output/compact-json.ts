@@ -1,6 +1,6 @@
 /**
- * JSON without the blanks and line breaks between its parts. Every part keeps its text and its place: `JSON.parse` and
- * `JSON.stringify` would round large numbers and reorder fields.
+ * Removes insignificant whitespace from JSON and leaves every token unchanged. `JSON.parse` and `JSON.stringify`
+ * would round large numbers and reorder fields.
  *
  * ```ts
  * compactJson('{ "id": 9007199254740993 }') // '{"id":9007199254740993}'

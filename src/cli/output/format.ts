@@ -1,4 +1,4 @@
-/** Numbers as people read them: `172,345`. Independent of the locale, so that scripts and tests see the same. */
+/** Formats with thousands separators: `172,345`. Ignores the locale, so that the output is the same everywhere. */
 export const formatCount = (value: number): string =>
   String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',')
 

@@ -1,10 +1,10 @@
 import type { Writable } from 'node:stream'
 
-/** How often a terminal is redrawn, and how often a log gets a line. */
+/** Minimum time between updates: redraws on a terminal, and lines elsewhere. */
 const REDRAW_INTERVAL_MS = 100
 const LINE_INTERVAL_MS = 5_000
 
-/** A line that says how far something is: redrawn in place on a terminal, one line now and then elsewhere. */
+/** A progress line. It is redrawn in place on a terminal, and printed periodically elsewhere. */
 export class Progress {
   readonly #stream: Writable & { readonly isTTY?: boolean }
   readonly #nowMs: () => number
@@ -19,11 +19,11 @@ export class Progress {
     this.#nowMs = nowMs
   }
 
-  /** Shows the line unless it was shown a moment ago. */
+  /** Shows the line, unless the last update was too recent. */
   update(line: () => string): void {
     const nowMs = this.#nowMs()
     if (nowMs - this.#shownAtMs < (this.#stream.isTTY ? REDRAW_INTERVAL_MS : LINE_INTERVAL_MS)) return
-    // Without a terminal the first line would say only that nothing happened yet.
+    // In a log, skip the first update, which would only say that nothing has happened yet.
     if (!this.#stream.isTTY && this.#shownAtMs === Number.NEGATIVE_INFINITY) {
       this.#shownAtMs = nowMs
       return
@@ -33,13 +33,13 @@ export class Progress {
     this.#isDrawn = this.#stream.isTTY === true
   }
 
-  /** Replaces the line by the last word on it. */
+  /** Replaces the progress line with a final one. */
   finish(line: string): void {
     this.#stream.write(this.#isDrawn ? `\r${line}\u001b[K\n` : `${line}\n`)
     this.#isDrawn = false
   }
 
-  /** Ends the line where it is, before something else is said. */
+  /** Leaves the progress line as it is, so that other output starts on a new line. */
   abandon(): void {
     if (this.#isDrawn) this.#stream.write('\n')
     this.#isDrawn = false

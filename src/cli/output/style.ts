@@ -3,10 +3,10 @@ import { styleText } from 'node:util'
 
 export type Tone = 'plain' | 'strong' | 'good' | 'warn' | 'bad' | 'quiet'
 
-/** Colours a text, or leaves it alone. */
+/** Applies a color to a string, or returns it unchanged if colors are off. */
 export type Style = (tone: Tone, text: string) => string
 
-/** For a stream: only a terminal is coloured, and none when `NO_COLOR` is set (no-color.org) or the terminal is dumb. */
+/** Colors are on for a terminal or with `FORCE_COLOR`, and off with `NO_COLOR` (no-color.org) or a dumb terminal. */
 export function styleFor(stream: Writable & { readonly isTTY?: boolean }, env: NodeJS.ProcessEnv): Style {
   const isForced = env.FORCE_COLOR !== undefined && env.FORCE_COLOR !== '0'
   const isWanted = !env.NO_COLOR && env.TERM !== 'dumb' && (stream.isTTY === true || isForced)
@@ -22,7 +22,7 @@ const formats = {
   quiet: 'dim',
 } as const
 
-/** What others wrote, made harmless: a stored value must not steer the terminal that shows it. */
+/** Escapes control characters, so that a stored value cannot control the terminal that shows it. */
 export function printable(text: string): string {
   return text.replace(/[\p{Cc}\p{Cf}\u2028\u2029]/gu, (character) => {
     const known = { '\n': '\\n', '\r': '\\r', '\t': '\\t' }[character]
@@ -30,7 +30,7 @@ export function printable(text: string): string {
   })
 }
 
-/** Columns that a text takes in a terminal: wide characters take two, marks that combine none. */
+/** The width of a string in terminal columns: two for a wide character, none for a combining mark. */
 export function displayWidth(text: string): number {
   let width = 0
   for (const { segment } of graphemes.segment(text)) width += isWide.test(segment) ? 2 : 1

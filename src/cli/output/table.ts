@@ -5,14 +5,14 @@ export interface Column {
   readonly align: 'left' | 'right'
 }
 
-/** One place of a table: its text, and how it is coloured. */
+/** One cell of a table: its text and its color. */
 export interface Cell {
   readonly text: string
   readonly tone?: Tone
 }
 
 /**
- * A table in plain text: a quiet head, columns two spaces apart, numbers to the right.
+ * Renders a plain-text table with a dimmed header and two spaces between columns.
  *
  * ```ts
  * renderTable([{ title: 'NODE', align: 'left' }], [[{ text: '1' }]], style)

@@ -1,6 +1,6 @@
 import { compactJson } from './compact-json.ts'
 
-/** What a stored value is, and its text: JSON and other text as stored, anything else in base64. */
+/** A stored value for display: JSON and other text as stored, anything else in base64. */
 export interface ShownValue {
   readonly encoding: 'json' | 'text' | 'base64'
   readonly text: string
@@ -35,7 +35,7 @@ export function jsonLine(fields: Readonly<Record<string, unknown>>, value: Uint8
   return `${known},"value":${encoding === 'json' ? onOneLine(text) : JSON.stringify(text)}}\n`
 }
 
-/** A line break in valid JSON always stands between its parts. */
+/** In valid JSON, a line break can occur only between tokens. */
 const onOneLine = (json: string) => (/[\r\n]/.test(json) ? compactJson(json) : json)
 
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })

@@ -1,9 +1,9 @@
 import { displayWidth } from './style.ts'
 
 /**
- * Breaks a text between words so that no line takes more columns than `width`; breaks that are there stay. A word that is
- * longer stands alone. A line that begins with blanks is part of a table: it stays as it is where it fits, and what it
- * is broken into begins with the same blanks.
+ * Wraps text at word boundaries to `width` columns, keeping existing line breaks. A longer word gets its own line. An
+ * indented line is treated as a table row: it is unchanged if it fits, and otherwise its continuation lines keep the
+ * indentation.
  *
  * ```ts
  * wrap('a long sentence', 8) // ['a long', 'sentence']

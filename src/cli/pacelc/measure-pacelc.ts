@@ -6,14 +6,14 @@ import { describeSettings } from '../keyspace/describe-settings.ts'
 import { type NodeClient, Probe, type ProbeCall } from './probe.ts'
 import { type KeyspaceStatistics, summarizeSamples } from './render-pacelc.ts'
 
-/** The figures are those of a cut that lasts, after the nodes have noticed it. */
+/** Wait after partitioning, so that the results describe a lasting partition that the nodes have detected. */
 const NOTICED_MS = 3_000
 
 export interface PacelcPlan {
   readonly names: readonly string[]
   readonly clients: readonly NodeClient[]
   readonly sides: readonly (readonly number[])[]
-  /** Of each kind through each node. */
+  /** Number of calls of each kind through each node. */
   readonly calls: number
   readonly signal: AbortSignal
   cut(): Promise<unknown>
@@ -21,7 +21,10 @@ export interface PacelcPlan {
   progress(text: string): void
 }
 
-/** Measures every call of each keyspace on a whole network, then on each side of a cut. It heals the cut whatever happens. */
+/**
+ * Measures each kind of call on each keyspace, first on a healthy network and then on each side of a partition.
+ * Always heals the partition.
+ */
 export async function measurePacelc(plan: PacelcPlan): Promise<KeyspaceStatistics[]> {
   await plan.heal()
   const keyspaces: Prepared[] = []
@@ -57,7 +60,7 @@ async function prepare(name: string, { clients, calls, signal }: PacelcPlan): Pr
   const probe = new Probe(settings, clients, calls, signal)
   if (settings !== undefined)
     await createKeyspace({ store, runtime: nodeTime }, probe.twin, settings, { signal })
-  // Not measured: connections open, and clients learn how the keyspace is kept.
+  // Warm-up, not measured: it opens connections and lets the clients load the keyspace settings.
   await probe.run('write')
   await probe.run('read')
   const { reads } = keyspaceGuarantees(store.guarantees, settings)

@@ -16,12 +16,18 @@ import { renderPacelc } from './render-pacelc.ts'
 
 export function addPacelcCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('pacelc <keyspaces...>'), [
-    ['dure pacelc features accounts', 'cuts the local cluster; leaves test keyspaces named pacelc-…'],
-    ['dure pacelc carts --split "1|2,3,4,5" --json', 'with the 99th percentile'],
+    ['dure pacelc features accounts', 'partitions the local cluster; leaves test keyspaces named pacelc-…'],
+    ['dure pacelc carts --split "1|2,3,4,5" --json', 'include the 99th percentile'],
   ])
-    .description('measure latency and availability of reads and writes, with the network whole and cut')
-    .option('--split <groups>', 'the sides of the cut; by default the first half of the nodes and the rest')
-    .option('--calls <count>', 'of each kind through each node', wholeNumber(1, 10_000), 20)
+    .summary('measure latency and availability under a partition')
+    .description(
+      'measure the latency and availability of reads and writes, with and without a network partition',
+    )
+    .option(
+      '--split <groups>',
+      'the sides of the partition (default: the first half of the nodes, and the rest)',
+    )
+    .option('--calls <count>', 'number of calls of each kind through each node', wholeNumber(1, 10_000), 20)
     .action((names, _own, command) => pacelc(context, names, command.optsWithGlobals()))
 }
 
@@ -35,7 +41,7 @@ async function pacelc(
   const cluster = localCluster(options, 'pacelc')
   const nodes = cluster.nodes.map(({ node }) => node)
   if (nodes.length === 1)
-    throw new DureError('invalid', 'a cluster of one node cannot be cut: start one with more nodes')
+    throw new DureError('invalid', 'a cluster of one node cannot be partitioned: start one with more nodes')
   const half = nodes.length >> 1
   const sides =
     options.split === undefined ? [nodes.slice(0, half), nodes.slice(half)] : parseSplit(options.split, nodes)
@@ -54,17 +60,17 @@ async function pacelc(
       heal: () => healNetwork(context, cluster, options),
       progress: (text) => progress.update(() => text),
     })
-    progress.finish(`${options.calls} calls of each kind through each node; the network is whole again\n`)
+    progress.finish(`${options.calls} calls of each kind through each node; the partition is healed\n`)
     for (const statistics of found) {
       await (options.json
         ? writeJson(context, statistics)
         : writeData(context, renderPacelc(statistics, styles.stdout)))
     }
-    const legend = `WHOLE, CUT: calls answered within ${formatDuration(RESPONSE_MS_MAX)}. OLD: reads that missed an acknowledged write.`
+    const legend = `WHOLE (healthy network), CUT (partitioned): calls answered within ${formatDuration(RESPONSE_MS_MAX)}. OLD: reads that missed an acknowledged write.`
     if (!options.json) say(context, styles.stderr('quiet', legend))
     const twins = [...new Set(found.map(({ twin }) => twin))].join(', ')
     if (!options.json)
-      say(context, styles.stderr('quiet', `These test keyspaces stay for the next run: ${twins}`))
+      say(context, styles.stderr('quiet', `These test keyspaces are kept for the next run: ${twins}`))
   } finally {
     await Promise.all(clients.map(({ store }) => store.close({ timeoutMs: 0 })))
   }

@@ -7,10 +7,10 @@ import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore, ReadLevel } from '../../ports/key-value/key-value-store.ts'
 import { OwnWrites } from '../../ports/key-value/read-session.ts'
 
-/** `read` asks for no level, so it gets that of the keyspace. */
+/** `read` specifies no consistency level, so it gets the keyspace's default. */
 export type ProbeCall = 'write' | 'read' | ReadLevel
 
-/** A client that asks one node and no other. */
+/** A client that is pinned to one node. */
 export interface NodeClient {
   readonly node: number
   readonly store: KeyValueStore
@@ -18,14 +18,14 @@ export interface NodeClient {
 
 export interface Sample {
   readonly node: number
-  /** Undefined for a call that got no answer. */
+  /** Undefined if the call failed or timed out. */
   readonly latencyMs: number | undefined
-  /** A read missed a write that was acknowledged before it. */
+  /** Whether the read was stale: it missed a write that was acknowledged earlier. */
   readonly isOld: boolean
 }
 
 export const RESPONSE_MS_MAX = 1_000
-/** Calls begin at this distance and do not wait for each other, so that slow ones count as often as quick ones. */
+/** Calls start at this interval without waiting for each other, which avoids coordinated omission. */
 const DISTANCE_MS = 5
 
 interface ProbedKey {
@@ -34,7 +34,7 @@ interface ProbedKey {
   acknowledged: number
 }
 
-/** Calls on a twin of a keyspace: it has the same settings and none of the user's keys. */
+/** Makes calls on a twin of a keyspace, which has the same settings but none of the user's keys. */
 export class Probe {
   readonly twin: string
   readonly #merges: boolean
@@ -66,7 +66,7 @@ export class Probe {
     const samples: Promise<Sample>[] = []
     for (const [round, keys] of this.#rounds.entries()) {
       for (const [i, client] of this.#clients.entries()) {
-        // A session reads its own keys. Other reads take the keys of all clients in turn.
+        // A session reads its own keys. Other reads rotate through the keys of all clients.
         const writer = call === 'write' || call === 'read-your-writes' ? i : (i + round) % keys.length
         samples.push(this.#sample(client, call, keys[writer]!))
         await sleep(DISTANCE_MS, undefined, { signal: this.#signal })

@@ -3,24 +3,24 @@ import type { Style } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import type { ProbeCall, Sample } from './probe.ts'
 
-/** One kind of call through the nodes of one side. */
+/** Statistics of one kind of call, made through the nodes of one side. */
 export interface SideStatistics {
   readonly nodes: readonly number[]
   readonly calls: number
   readonly answered: number
   readonly old: number
-  /** Null if no call was answered. */
+  /** Null if no call succeeded. */
   readonly medianMs: number | null
   readonly p99Ms: number | null
 }
 
 export interface KeyspaceStatistics {
   readonly name: string
-  /** The keyspace that was measured in its place. It stays in the cluster. */
+  /** The test keyspace that was measured instead of the real one. It remains in the cluster. */
   readonly twin: string
   readonly kept: string
   readonly refused: readonly ProbeCall[]
-  /** The first side is the whole network. */
+  /** The first entry of `sides` is the healthy network. */
   readonly calls: readonly { readonly call: ProbeCall; readonly sides: SideStatistics[] }[]
 }
 

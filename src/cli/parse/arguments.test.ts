@@ -15,6 +15,6 @@ test('addresses are host:port', () => {
     '[::1]:7003',
   ])
   for (const text of ['', 'host', 'host:', 'host:0', 'host:65536', '::1:7001', 'a:1,,b:2', 'ht tp:80']) {
-    expect(() => addressList(text)).toThrow('is no address')
+    expect(() => addressList(text)).toThrow('is not an address')
   }
 })

@@ -1,7 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { described } from '../../foundation/described.ts'
 
-/** For commander: a whole number in words that say what was expected. */
+/** Commander parser for an integer in a range. */
 export function wholeNumber(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN
@@ -10,7 +10,7 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
   }
 }
 
-/** For commander: `1-8`, or a number alone. */
+/** Commander parser for a range such as `1-8`, or a single number. */
 export function fromTo(max: number): (text: string) => { readonly least: number; readonly most: number } {
   return (text) => {
     const [, from, to = from] = /^(\d{1,3})(?:-(\d{1,3}))?$/.exec(text) ?? []
@@ -20,7 +20,7 @@ export function fromTo(max: number): (text: string) => { readonly least: number;
   }
 }
 
-/** For commander: `host:port`, several between commas. */
+/** Commander parser for a comma-separated list of `host:port`. */
 export function addressList(text: string): string[] {
   const addresses = text.split(',').map((address) => address.trim())
   for (const address of addresses) {
@@ -34,7 +34,7 @@ export function addressList(text: string): string[] {
     }
     if (!(port >= 1 && port <= 65_535)) {
       throw new InvalidArgumentError(
-        `${described(shown)} is no address. Use host:port, for example 127.0.0.1:7001.`,
+        `${described(shown)} is not an address. Use host:port, for example 127.0.0.1:7001.`,
       )
     }
   }

@@ -18,8 +18,8 @@ test.each([
 test.each([
   ['', 'the name of a field'],
   ['price == 3', 'found =='],
-  ['name = phone', 'a text in quotes'],
-  ['name = "phone', 'a text in quotes'],
+  ['name = phone', 'a quoted string'],
+  ['name = "phone', 'a quoted string'],
   ['(price = 3', '")"'],
   ['price = 3 4', 'found 4'],
   ['('.repeat(1_001), 'at most'],

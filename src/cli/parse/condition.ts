@@ -32,7 +32,7 @@ const tests = new Map<string, Test>([
   ],
 ])
 
-/** For commander: `name contains "phone" and not (price > 500 or maker.country = "DE")`. */
+/** Commander parser for a filter such as `name contains "phone" and not (price > 500 or maker.country = "DE")`. */
 export function condition(text: string): Condition {
   const words: string[] = text.match(WORDS) ?? []
   if (words.length > WORDS_MAX) throw new InvalidArgumentError(`Use at most ${WORDS_MAX} words.`)
@@ -66,7 +66,7 @@ function comparison([field, operator, literal]: readonly (string | undefined)[])
 
 function literalOf(word: string | undefined): Literal {
   if (word !== undefined && /^'.*'$/s.test(word)) return word.slice(1, -1)
-  const refuse = () => expected('a number, a text in quotes, true, false or null', word)
+  const refuse = () => expected('a number, a quoted string, true, false or null', word)
   if (word === undefined || /^[[{]/.test(word)) return refuse()
   try {
     return JSON.parse(word) as Literal

@@ -1,6 +1,9 @@
 const ADDRESS = /^postgres(ql)?:\/\//
 
-/** `--engine postgres://…` means `--postgres`. It cannot be an option of the program, because some commands have an `--engine` of their own. */
+/**
+ * Rewrites `--engine postgres://…` to `--postgres`. It cannot be a global option, because some commands have their
+ * own `--engine`.
+ */
 export function withEngineAddress(args: readonly string[]): readonly string[] {
   const end = args.includes('--') ? args.indexOf('--') : args.length
   return args.map((word, i) => {

@@ -31,8 +31,8 @@ test('an empty text is a value, an inherited property is not', () => {
 test.for([
   ['plain', 'names no field'],
   ['', 'names no field'],
-  ['{a', 'without its other half'],
-  ['a}', 'without its other half'],
+  ['{a', 'has an unmatched'],
+  ['a}', 'has an unmatched'],
   ['{}', 'braces without a field'],
 ] as const)('the template %j %s', ([template, reason]) => {
   expect(() => parseKeyTemplate(template)).toThrow(reason)
@@ -40,7 +40,7 @@ test.for([
 
 test('a record without the field says which it has', () => {
   expect(() => keyOf('{id}', '{"name":"Seoul","lat":1}')).toThrow(
-    'the key needs the field "id" as text or number: this record has name, lat',
+    'the key needs the field "id" as a string or number: this record has name, lat',
   )
   expect(() => keyOf('{id}', '{"id":null}')).toThrow('in this record it is null')
 })

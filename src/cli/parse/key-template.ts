@@ -2,20 +2,20 @@ import { assert } from '../../foundation/assert.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 
-/** Makes the key of a record from its fields; `json` is the text that the record was read from. */
+/** Builds the key of a record from its fields. `json` is the record's original text. */
 export type KeyTemplate = (record: Readonly<Record<string, unknown>>, json: string) => string
 
 /**
- * Keys from the fields of records: `{country}/{name}` takes `country` and `name`, what stands between is kept.
+ * Parses a key template. `{country}/{name}` inserts the fields `country` and `name`, and keeps the text between them.
  *
  * ```ts
  * const json = '{"country":"KR","id":9007199254740993}'
  * parseKeyTemplate('{country}/{id}')(JSON.parse(json), json) // 'KR/9007199254740993'
  * ```
  *
- * A number keeps the text that it has in `json`, because a parsed number is rounded.
- * Braces themselves are doubled: `{{` and `}}`. Errors: `invalid` for a template without a field or with a brace that does not
- * close; and, for a record, for a field that is missing or neither text, number nor truth value.
+ * A number keeps its original text from `json`, because parsing may round it. Write a literal brace as `{{` or `}}`.
+ * Errors: `invalid` for a template with no field or an unmatched brace, and for a record whose field is missing or is
+ * not a string, number or boolean.
  */
 export function parseKeyTemplate(template: string): KeyTemplate {
   const refuse = (found: string): never => {
@@ -27,7 +27,7 @@ export function parseKeyTemplate(template: string): KeyTemplate {
   const parts: ({ readonly text: string } | { readonly field: string })[] = []
   for (const [part] of template.matchAll(/\{\{|\}\}|\{[^{}]*\}|[^{}]+|[{}]/g)) {
     if (part === '{{' || part === '}}') parts.push({ text: part[0]! })
-    else if (part === '{' || part === '}') refuse(`has a ${part} without its other half`)
+    else if (part === '{' || part === '}') refuse(`has an unmatched ${part}`)
     else if (part === '{}') refuse('has braces without a field')
     else if (part.startsWith('{')) parts.push({ field: part.slice(1, -1).trim() })
     else parts.push({ text: part })
@@ -50,12 +50,12 @@ function fieldText(record: Readonly<Record<string, unknown>>, json: string, fiel
     value === undefined
       ? `this record has ${Object.keys(record).join(', ') || 'none'}`
       : `in this record it is ${described(value)}`
-  throw new DureError('invalid', `the key needs the field "${field}" as text or number: ${found}`)
+  throw new DureError('invalid', `the key needs the field "${field}" as a string or number: ${found}`)
 }
 
-/** The number in a field of a JSON object, as it is written there. */
+/** The original text of a numeric field of a JSON object. */
 function numberText(json: string, field: string): string {
-  // Without escapes, a name that occurs once is that of the field, and the record need not be parsed again.
+  // Fast path: if there are no escapes and the name occurs once, it is the field, and no second parse is needed.
   const [, behind, ...others] = json.split(JSON.stringify(field))
   if (behind !== undefined && others.length === 0 && !json.includes('\\')) return /[^\s:,}]+/.exec(behind)![0]
   // Objects inside the record may have a field of the same name.

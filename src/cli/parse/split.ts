@@ -1,13 +1,13 @@
 import { DureError } from '../../foundation/errors.ts'
 
 /**
- * How a cluster is cut: `1,2|3,4,5` is two groups that do not hear each other.
+ * Parses a network partition. `1,2|3,4,5` is two groups that cannot reach each other.
  *
  * ```ts
  * parseSplit('1,2|3,4,5', [1, 2, 3, 4, 5]) // [[1, 2], [3, 4, 5]]
  * ```
  *
- * Every node stands in exactly one group. Errors: `invalid`, naming the node or the place.
+ * Every node must be in exactly one group. Errors: `invalid`, naming the offending node or entry.
  */
 export function parseSplit(text: string, nodes: readonly number[]): number[][] {
   const example = `write for example --split "${exampleSplit(nodes)}"`
@@ -18,23 +18,23 @@ export function parseSplit(text: string, nodes: readonly number[]): number[][] {
     group.split(',').map((part) => {
       const name = part.trim()
       if (!/^[1-9]\d{0,4}$/.test(name))
-        refuse(name === '' ? 'has an empty place' : `names ${JSON.stringify(name)}, which is no node`)
+        refuse(name === '' ? 'has an empty entry' : `names ${JSON.stringify(name)}, which is not a node`)
       return Number(name)
     }),
   )
   const seen = new Set<number>()
   for (const node of groups.flat()) {
-    if (!nodes.includes(node)) refuse(`names node ${node}, and there are ${nodes.join(', ')}`)
+    if (!nodes.includes(node)) refuse(`names node ${node}, but the nodes are ${nodes.join(', ')}`)
     if (seen.has(node)) refuse(`names node ${node} twice`)
     seen.add(node)
   }
   const missing = nodes.filter((node) => !seen.has(node))
   if (missing.length > 0) refuse(`leaves out node ${missing.join(' and node ')}`)
-  if (groups.length < 2) refuse('is one group: nothing would be cut')
+  if (groups.length < 2) refuse('has only one group, so nothing would be partitioned')
   return groups
 }
 
-/** Whom each node may not hear: everybody of the other groups. */
+/** For each node, the nodes that it must block: all those in other groups. */
 export function blockedBySplit(groups: readonly (readonly number[])[]): Map<number, number[]> {
   const all = groups.flat()
   return new Map(

@@ -3,7 +3,7 @@ import { limits } from '../../ports/key-value/limits.ts'
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const
 
-/** For commander: `0s`, `500ms`, `30s`, `5m`, `12h`, `30d` in milliseconds. */
+/** Commander parser that converts `0s`, `500ms`, `30s`, `5m`, `12h` or `30d` to milliseconds. */
 export function duration(text: string): number {
   const [, digits, unit] = /^(\d{1,12})(ms|s|m|h|d)$/.exec(text) ?? []
   if (digits === undefined)

@@ -10,19 +10,19 @@ import { blockedBySplit, parseSplit } from '../parse/split.ts'
 
 export function addPartitionCommands(program: Command, context: CommandContext): void {
   withExamples(program.command('partition'), [
-    ['dure partition --split "1,2|3,4,5"', '3, 4 and 5 go on; 1 and 2 cannot'],
-    ['dure partition --split "1|2,3,4,5"', 'one node alone'],
+    ['dure partition --split "1,2|3,4,5"', '3, 4 and 5 keep a majority'],
+    ['dure partition --split "1|2,3,4,5"', 'isolate node 1'],
   ])
-    .description('cut the network between groups of nodes')
-    .requiredOption('--split <groups>', 'nodes with commas, groups with bars: "1,2|3,4,5"')
+    .description('partition the network between groups of nodes')
+    .requiredOption('--split <groups>', 'groups separated by bars, and their nodes by commas: "1,2|3,4,5"')
     .action((own, command) => partition(context, own.split, command.optsWithGlobals()))
 
   withExamples(program.command('heal'), [['dure heal', '']])
-    .description('undo every cut')
+    .description('remove all network partitions')
     .action((_own, command) => heal(context, command.optsWithGlobals()))
 }
 
-/** What comes of a cut shows within an election or two. */
+/** Long enough for one or two elections after the network changes. */
 const SETTLE_TIMEOUT_MS = 3_000
 const POLL_INTERVAL_MS = 50
 
@@ -49,7 +49,10 @@ async function partition(context: CommandContext, split: string, options: Global
   for (const group of groups) {
     const name = group.join(', ').padEnd(width)
     if (group !== majority)
-      say(context, `  ${name}  ${stderr('warn', 'minority')}  has no leader: it serves only what needs none`)
+      say(
+        context,
+        `  ${name}  ${stderr('warn', 'minority')}  has no leader: it serves only requests that need no leader`,
+      )
     else if (leader === undefined)
       say(context, `  ${name}  ${stderr('warn', 'majority')}  has not elected a leader yet`)
     else {
@@ -74,12 +77,12 @@ async function heal(context: CommandContext, options: GlobalOptions): Promise<vo
   const tookMs = performance.now() - beganMs
   const result =
     leader === undefined
-      ? stderr('warn', 'the nodes have not agreed on a leader yet: look again with dure status')
+      ? stderr('warn', 'the nodes have not agreed on a leader yet: check with dure status')
       : `node ${leader.leader_id} leads in term ${leader.term}, after ${formatDuration(tookMs)}`
   say(context, `${stderr('good', 'healed')}  ${result}`)
 }
 
-/** Returns once only the majority has a leader, or that takes too long. */
+/** Partitions the network. Returns once only the majority has a leader, or after a timeout. */
 export async function cutNetwork(
   context: CommandContext,
   cluster: LocalCluster,
@@ -88,7 +91,7 @@ export async function cutNetwork(
 ) {
   const nodes = cluster.nodes.map(({ node }) => node)
   const blocked = blockedBySplit(groups)
-  const unheard = 'the others keep the cut'
+  const unheard = 'the other nodes enforce the partition'
   await onEveryNode(context, cluster, options, unheard, (http) => http.block(blocked.get(http.node)!))
 
   const majority = groups.find((group) => group.length > nodes.length / 2) ?? []
@@ -101,9 +104,9 @@ export async function cutNetwork(
   return { majority, settled }
 }
 
-/** Returns once all nodes know the same leader, or that takes too long. */
+/** Removes all partitions. Returns once all nodes agree on a leader, or after a timeout. */
 export async function healNetwork(context: CommandContext, cluster: LocalCluster, options: GlobalOptions) {
-  const unheard = 'once it runs, heal again: it may keep a cut'
+  const unheard = 'heal again once it is running, because it may still block traffic'
   await onEveryNode(context, cluster, options, unheard, (http) => http.clearFaults())
   const agree = (statuses: readonly NodeStatus[]) => {
     const leaders = new Set(statuses.map(({ leader_id }) => leader_id))
@@ -113,7 +116,8 @@ export async function healNetwork(context: CommandContext, cluster: LocalCluster
 }
 
 /**
- * Tells every node. One that cannot hear it (dead, paused) is named and left out: a cut holds as long as either side keeps it.
+ * Sends a request to every node. A dead or paused node is reported and skipped, because a partition holds as long as
+ * either side enforces it.
  */
 async function onEveryNode(
   context: CommandContext,
@@ -127,12 +131,14 @@ async function onEveryNode(
   )
   const reasons = results.flatMap((result) => (result.status === 'rejected' ? [result.reason as Error] : []))
   if (reasons.length === nodes.length) {
-    throw new DureError('unavailable', `no node did as asked: ${reasons[0]!.message}`, { cause: reasons[0] })
+    throw new DureError('unavailable', `no node accepted the request: ${reasons[0]!.message}`, {
+      cause: reasons[0],
+    })
   }
   for (const { message } of reasons) say(context, context.styles.stderr('warn', `${message}; ${unheard}`))
 }
 
-/** Looks at the nodes that answer until they are as they should be. */
+/** Polls the responding nodes until `isSettled` holds, or until the timeout. */
 async function settle(
   { shell }: CommandContext,
   { nodes }: LocalCluster,

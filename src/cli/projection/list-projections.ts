@@ -30,8 +30,8 @@ export async function showProjections(context: CommandContext, options: GlobalOp
     error !== undefined
       ? { text: 'stuck', tone: 'bad' }
       : isLive
-        ? { text: 'read', tone: 'good' }
-        : { text: 'being built', tone: 'quiet' },
+        ? { text: 'live', tone: 'good' }
+        : { text: 'building', tone: 'quiet' },
     { text: topic },
     { text: formatCount(behind) },
   ])

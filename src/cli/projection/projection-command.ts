@@ -5,10 +5,10 @@ import { showProjections } from './list-projections.ts'
 
 export function addProjectionCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('projection'), [
-    ['dure projection list', 'which version readers see, and how far it is behind'],
+    ['dure projection list', 'the live version of each, and its lag'],
   ])
-    .description('rows that are made from events')
+    .description('inspect projections (read models built from events)')
     .command('list')
-    .description('each version: whether readers see it, and how many events it is behind')
+    .description('list each version of each projection, whether it is live, and its lag in events')
     .action((_own, command) => showProjections(context, command.optsWithGlobals()))
 }

@@ -9,7 +9,7 @@ const RESULT_CHARACTERS_MAX = 50
 
 type Run = ScheduleSummary['runs'][number]
 
-/** `dure schedule list`: all of them with their last run, or the last runs of one. */
+/** `dure schedule list`: every schedule with its last run, or the recent runs of one schedule. */
 export async function listSchedules(
   context: CommandContext,
   only: string | undefined,
@@ -30,14 +30,14 @@ export async function listSchedules(
     return
   }
   if (all.length === 0)
-    return say(context, only === undefined ? 'nothing is scheduled' : `nothing called ${only} is scheduled`)
+    return say(context, only === undefined ? 'nothing is scheduled' : `there is no schedule ${only}`)
   const [titles, rows] = only === undefined ? [ALL, all.map(scheduleRow)] : [ONE, all[0]!.runs.map(runRow)]
   const columns = titles.map((title) => ({ title, align: 'left' as const }))
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
 const ALL = ['SCHEDULE', 'WHEN', 'NEXT', 'LAST', 'TOOK', '']
-const ONE = ['DUE', 'BEGAN', 'TOOK', 'BY', '']
+const ONE = ['DUE', 'STARTED', 'TOOK', 'BY', '']
 
 function scheduleRow({ name, when, dueAt, begunAt, by, runs: [last] }: ScheduleSummary): Cell[] {
   const next: Cell =
@@ -75,11 +75,11 @@ const toJson = ({ name, when, dueAt, by, runs }: ScheduleSummary) => ({
   runs: runs.map(({ dueAt, begunAt, ...run }) => ({ dueAt: toIso(dueAt), begunAt: toIso(begunAt), ...run })),
 })
 
-/** To the second, in UTC: machines of a cluster may be anywhere. */
+/** Formats to the second in UTC, because the machines of a cluster may be in different time zones. */
 const formatTime = (ms: number): string =>
   toIso(ms)
     ?.replace('T', ' ')
     .replace(/\.\d+Z$/, 'Z') ?? 'never'
 
-/** Null where nothing is due any more. */
+/** Null if no further run is due. */
 const toIso = (ms: number): string | null => (ms > 8.64e15 ? null : new Date(ms).toISOString())

@@ -8,13 +8,13 @@ import { listSchedules } from './list-schedules.ts'
 
 export function addScheduleCommands(program: Command, context: CommandContext): void {
   const schedule = withExamples(program.command('schedule'), [
-    ['dure schedule list', 'what runs next, and how the last run ended'],
-    ['dure schedule list report', 'the last runs of one'],
+    ['dure schedule list', 'the next run and last result of each'],
+    ['dure schedule list report', 'the recent runs of one schedule'],
     ['dure schedule remove report', 'delete it, and stop it in every process'],
-  ]).description('recurring runs: list, remove')
+  ]).description('list and remove cron and interval schedules')
   schedule
     .command('list [schedule]')
-    .description('what runs next and how the last run ended; with a name its last runs')
+    .description('list schedules with their next run and last result, or the recent runs of one')
     .action((name, _own, command) => listSchedules(context, name, command.optsWithGlobals()))
   schedule
     .command('remove <schedule>')

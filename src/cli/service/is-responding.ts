@@ -1,6 +1,9 @@
 const TIMEOUT_MS = 2_000
 
-/** Whether anything comes back in time, whatever its status: a process that is paused takes connections and says nothing. */
+/**
+ * Whether the URL returns any HTTP response in time. Connecting is not enough, because a paused process still accepts
+ * connections.
+ */
 export async function isResponding(url: string, ended: AbortSignal): Promise<boolean> {
   try {
     const signal = AbortSignal.any([ended, AbortSignal.timeout(TIMEOUT_MS)])

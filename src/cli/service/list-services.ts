@@ -25,7 +25,7 @@ export async function listServices(context: CommandContext, options: GlobalOptio
     }
     return
   }
-  if (services.length === 0) return say(context, 'no process serves anything')
+  if (services.length === 0) return say(context, 'no service instance is registered')
   const columns = ['SERVICE', 'URL', 'PROCESS', 'FOR'].map((title, at) => ({
     title,
     align: at === 3 ? ('right' as const) : ('left' as const),

@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises'
 
-/** Settles after `delayMs`, or when the signal fires. */
+/** Resolves after `delayMs`, or as soon as the signal aborts. */
 export const pause = (delayMs: number, signal: AbortSignal): Promise<void> =>
   setTimeout(delayMs, undefined, { signal }).catch(() => undefined)

@@ -12,10 +12,10 @@ import { isResponding } from './is-responding.ts'
 import { pause } from './pause.ts'
 
 const RESTART_BACKOFF: Backoff = { firstMs: 500, maxMs: 30_000 }
-/** Who ran for so long begins with a short pause again. */
+/** The restart backoff is reset once a program has run for this long. */
 const HEALTHY_MS = 60_000
 const POLL_MS = 1_000
-/** A program that answered and has been silent for so long is started again. */
+/** A program that has responded before is restarted after this long without a response. */
 const SILENCE_MS = 10_000
 
 export interface RunServiceOptions extends GlobalOptions {
@@ -23,7 +23,7 @@ export interface RunServiceOptions extends GlobalOptions {
   readonly allowFaults?: boolean
 }
 
-/** `dure service run`: until the program ends by itself with exit code 0, or this command is interrupted. */
+/** `dure service run`: restarts the program until it exits with code 0 or this command is interrupted. */
 export async function runService(
   context: CommandContext,
   name: string,
@@ -56,22 +56,22 @@ export async function runService(
       if (agent !== undefined) agent.child = undefined
       await watched
       if (interrupted.aborted) break
-      // A program that hung may answer our SIGTERM with 0.
+      // A hung program may exit with 0 in response to our SIGTERM, and must still be restarted.
       if (code === 0 && !hung.signal.aborted) return
       if (performance.now() - beganMs > HEALTHY_MS) restarts = 0
       const pauseMs = backoffMs(RESTART_BACKOFF, restarts++)
-      const why = hung.signal.aborted ? 'answered no more' : `ended with ${code}`
-      say(
-        context,
-        `${stderr('warn', 'ended')}  ${name} ${why}: it starts again in ${formatDuration(pauseMs)}`,
-      )
+      const why = hung.signal.aborted ? 'stopped responding' : `exited with code ${code}`
+      say(context, `${stderr('warn', 'ended')}  ${name} ${why}: restarting in ${formatDuration(pauseMs)}`)
       await pause(pauseMs, interrupted)
     }
     context.exitCode = exitCodes.interrupted
   })
 }
 
-/** Lists a program while it answers, so that nobody calls one that starts or hangs. */
+/**
+ * Health check: keeps the program registered only while it responds, so that no caller reaches one that is starting
+ * or hung.
+ */
 async function watch(
   url: string,
   {

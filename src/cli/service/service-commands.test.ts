@@ -24,12 +24,12 @@ test('a program that ends with an error is started again, and one that ends well
     process.exit(fs.readFileSync(${JSON.stringify(notes)}).length > 10 ? 0 : 3)`
   const { code, stderr } = await run(['service', 'run', 'payments', '--', process.execPath, '-e', program])
   expect([code, readFileSync(notes, 'utf8')]).toEqual([0, 'payments payments '])
-  expect(stderr).toContain('payments ended with 3: it starts again in 500 ms')
+  expect(stderr).toContain('payments exited with code 3: restarting in 500 ms')
   rmSync(directory, { recursive: true })
 })
 
 test('a program that answers is listed until it ends, also while its database is down', async () => {
-  expect((await run(['service', 'list'])).stderr).toContain('no process serves anything')
+  expect((await run(['service', 'list'])).stderr).toContain('no service instance is registered')
   const [port] = await freePorts(1)
   const url = `http://127.0.0.1:${port}`
   const program = `require('http').createServer((_, response) => response.writeHead(500).end('no database')).listen(${port}, '127.0.0.1')`
@@ -62,5 +62,5 @@ test('a program that hung is started again, although it then ends well', async (
   const listed = async () => (await dure.service('hanging').instances()).length
   for (const count of [1, 0, 1]) await expect.poll(listed, { timeout: 60_000 }).toBe(count)
   interrupted.abort()
-  expect((await ended).stderr).toContain('hanging answered no more')
+  expect((await ended).stderr).toContain('hanging stopped responding')
 })

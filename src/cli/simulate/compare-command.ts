@@ -10,10 +10,10 @@ interface CompareOptions extends GlobalOptions {
 
 export function addCompareCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('compare'), [
-    ['dure compare', 'each protocol on the same seeds: what it survives, and what a decision costs'],
+    ['dure compare', 'fault tolerance and cost per decision, on the same seeds'],
   ])
-    .description('protocols by which nodes agree, side by side under the same faults')
-    .option('--seeds <count>', 'how many seeds each of them plays', wholeNumber(5, 10_000), 100)
+    .description('compare consensus and commit protocols under faults')
+    .option('--seeds <count>', 'number of seeds per protocol', wholeNumber(5, 10_000), 100)
     .action(async (_own, command: Command) => {
       const { compareProtocols } = await import('./compare-protocols.ts')
       const { seeds, json = false }: CompareOptions = command.optsWithGlobals()

@@ -11,7 +11,7 @@ import { exitCodes } from '../exit-code.ts'
 import { formatBytes, formatCount } from '../output/format.ts'
 import { renderTable } from '../output/table.ts'
 
-/** The fewest with which each of them survives one node. */
+/** Each protocol runs with the fewest nodes that tolerate one faulty node. */
 const protocols = [
   { name: 'raft', nodes: 3, survives: '1 dead node', begin: study(() => raftNodes, 3) },
   { name: 'paxos', nodes: 3, survives: '1 dead node', begin: study(() => paxosNodes, 3) },
@@ -44,7 +44,7 @@ const columns = [
   'CUT',
 ]
 
-/** `dure compare`: each protocol on the same seeds, and a row of what it cost. */
+/** `dure compare`: runs each protocol on the same seeds, and prints a row with its costs. */
 export async function compareProtocols(
   context: CommandContext,
   { seeds, json }: { readonly seeds: number; readonly json: boolean },
@@ -53,14 +53,14 @@ export async function compareProtocols(
   for (const { name, nodes, survives, begin } of protocols) {
     const played = begin()
     for (let seed = 0; seed < seeds; seed++) {
-      // An interrupt is heard in between.
+      // Yield to the event loop, so that Ctrl-C is handled.
       if (seed % 20 === 0) await eventsOfNode()
       context.shell.interrupted.throwIfAborted()
       played.run(seed)
     }
     const { disagreed, unfinished, broken = [] } = played.report()
     const price = played.price()
-    // Three phases are known for it, when the network splits.
+    // Three-phase commit is known to disagree under a network partition, so that is not a failure.
     if (name !== 'three-phase' && disagreed.length + unfinished.length + broken.length > 0)
       context.exitCode = exitCodes.no
     if (json) {
@@ -88,6 +88,6 @@ export async function compareProtocols(
   await writeData(context, renderTable(titles, cells, context.styles.stdout))
   say(
     context,
-    'Of one decision on a good day: messages that follow one another, all messages and their bytes, heartbeats included. Then the longest wait for one while nodes died, and while the network split.',
+    'IN A ROW, MESSAGES, BYTES: sequential messages, all messages and their size for one decision without faults, heartbeats included. WAIT: the longest wait for a decision during crashes (CRASH) and network partitions (CUT).',
   )
 }

@@ -6,7 +6,7 @@ import { runInProcess } from '../testing/run-in-process.ts'
 
 const page = join(import.meta.dirname, '../../../docs/consensus.md')
 const example = /```\n\$ npx dure ([^\n]*)\n[\s\S]*?```/g
-/** It plays a hundred seeds of each, so only `.ci/run` asks for it. */
+/** It runs a hundred seeds per protocol, so only `.ci/run` enables it. */
 const isLong = (command: string) => command === 'compare' && process.env.DURE_COMPARE === undefined
 
 test('the page shows what its commands say; -u writes it anew', async () => {

@@ -4,10 +4,10 @@ import type { StoryRequest } from '../../proof/simulation/agreement/stories/cata
 import { runOnThreads } from '../../proof/threads/run-on-threads.ts'
 import type { Story } from '../../protocols/story/story.ts'
 
-/** A story takes a tenth of a second; the rest is for a busy machine. */
+/** A story takes about 100 ms. The rest is margin for a busy machine. */
 const TIMEOUT_MS = 30_000
 
-/** TypeScript in the checkout, JavaScript in the package. */
+/** The worker is a `.ts` file in the repository, and a `.js` file in the published package. */
 const worker = new URL(`./story-worker${extname(import.meta.url)}`, import.meta.url)
 
 /** Simulates one story on a worker thread, so that the dashboard stays responsive. */

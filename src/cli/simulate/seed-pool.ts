@@ -5,12 +5,12 @@ import type { ScenarioOptions } from '../../proof/simulation/scenario-options.ts
 import { runOnThreads } from '../../proof/threads/run-on-threads.ts'
 import type { SeedJob } from './seed-worker.ts'
 
-/** TypeScript in the checkout, JavaScript in the package. */
+/** The worker is a `.ts` file in the repository, and a `.js` file in the published package. */
 const worker = new URL(`./seed-worker${extname(import.meta.url)}`, import.meta.url)
 
 /**
- * Runs seeds on all cores; reports come as they end, in any order. Every seed is a world of its own, so threads change
- * nothing but the time it takes.
+ * Runs seeds on all cores, and reports each as it finishes, in any order. Seeds are independent, so the number of
+ * threads does not affect the results.
  */
 export function runSeeds(
   seeds: Iterable<number>,

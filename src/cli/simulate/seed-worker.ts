@@ -9,7 +9,7 @@ export interface SeedJob {
   readonly options: ScenarioOptions
 }
 
-// A thread of the pool: a seed in, its report out.
+// Pool thread: receives a seed and posts its report.
 parentPort?.on('message', (job: SeedJob) => {
   void run(job).then((report) => parentPort?.postMessage(report))
 })

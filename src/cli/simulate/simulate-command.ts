@@ -38,52 +38,52 @@ interface SimulateOptions extends GlobalOptions {
 /** Tests replace `run` to avoid minutes of simulation. */
 export function addSimulateCommand(program: Command, context: CommandContext, run = runSeeds): void {
   withExamples(program.command('simulate'), [
-    ['dure simulate --seeds 1000 --nodes 5', 'a thousand clusters, each with its own bad days'],
-    ['dure simulate --seed 4711 --nodes 5', 'the very same run again'],
+    ['dure simulate --seeds 1000 --nodes 5', '1,000 clusters, each with random faults'],
+    ['dure simulate --seed 4711 --nodes 5', 'replay one seed exactly'],
     ['dure simulate --seeds 200 --without crash,disk', ''],
-    [
-      'dure simulate --workload list-append --seeds 5000 --nemesis all',
-      'one kind of load, judged by its own check',
-    ],
+    ['dure simulate --workload list-append --seeds 5000 --nemesis all', 'one workload, with its own checker'],
     ['dure simulate --workload operations --seeds 20', 'drain, remove, restore and recover lose no data'],
-    [
-      'dure simulate --protocol two-phase --seeds 200',
-      'another way to agree, alone: who waits, who disagrees',
-    ],
-    ['dure simulate --protocol raft --show leader-dies', 'one short run, told step by step'],
+    ['dure simulate --protocol two-phase --seeds 200', 'one protocol on its own'],
+    ['dure simulate --protocol raft --show leader-dies', 'one short run, step by step'],
   ])
-    .description('whole clusters on virtual time under seeded faults: fault phase, liveness phase, verdict')
-    .option('--seeds <count>', 'how many seeds to run', wholeNumber(1, 999_999_999), 100)
-    .option('--seed <number>', 'run this seed alone', wholeNumber(0, SEED_MAX))
+    .summary('run deterministic fault simulations on virtual time')
+    .description(
+      'simulate clusters on virtual time: inject seeded faults, heal them, then check safety and liveness',
+    )
+    .option('--seeds <count>', 'number of seeds to run', wholeNumber(1, 999_999_999), 100)
+    .option('--seed <number>', 'run only this seed', wholeNumber(0, SEED_MAX))
     .option('--from <number>', 'the first seed (default: a random one)', wholeNumber(0, SEED_MAX))
-    .option('--nodes <count>', 'nodes of each cluster', wholeNumber(1, 9), scenarioDefaults.nodeCount)
+    .option(
+      '--nodes <count>',
+      'number of nodes in each cluster',
+      wholeNumber(1, 9),
+      scenarioDefaults.nodeCount,
+    )
     .option(
       '--seconds <count>',
-      'virtual seconds of faults',
+      'duration of the fault phase, in virtual seconds',
       wholeNumber(1, 86_400),
       scenarioDefaults.faultPhaseMs / 1_000,
     )
-    .option('--without <kinds>', `what to leave out: ${faultKinds.join(', ')}`, faultList)
+    .option('--without <kinds>', `faults to disable: ${faultKinds.join(', ')}`, faultList)
     .option(
       '--nemesis <kinds>',
-      `what to do, and nothing else: all, none, or some of ${Object.keys(nemesisKinds).join(', ')}`,
+      `inject only these faults: all, none, or some of ${Object.keys(nemesisKinds).join(', ')}`,
       nemesisList,
     )
     .option(
       '--workload <name>',
-      `what clients do: ${workloadNames.join(', ')}; split-NAME for register to mixed on a split keyspace; ${OPERATIONS_WORKLOAD} for every kind of data under the operator's commands`,
+      `workload to run: ${workloadNames.join(', ')}; split-NAME runs one of those from register to mixed on a sharded keyspace; ${OPERATIONS_WORKLOAD} for every kind of data under the operator's commands`,
     )
-    .option('--jobs <count>', 'threads (default: one for each core)', wholeNumber(1, 64))
-    .addOption(new Option('--protocol <name>', 'a protocol alone, without a store').choices(protocolNames))
-    .option(
-      '--liars <count>',
-      'with --protocol paxos or pbft: nodes that tell others different things',
-      wholeNumber(0, 9),
+    .option('--jobs <count>', 'threads (default: one per core)', wholeNumber(1, 64))
+    .addOption(
+      new Option('--protocol <name>', 'simulate one protocol, without a store').choices(protocolNames),
     )
+    .option('--liars <count>', 'with --protocol paxos or pbft: number of Byzantine nodes', wholeNumber(0, 9))
     .addOption(
       new Option(
         '--show [fault]',
-        'with --protocol: draw the messages of the seed that shows most, or tell a short run with this fault',
+        'with --protocol: draw the messages of the most instructive seed, or narrate a short run with this fault',
       ).choices(storyFaults),
     )
     .action((_own, command: Command) => {
@@ -100,7 +100,7 @@ function refuseFaultOptions(command: Command): void {
   if (given === undefined) return
   throw new DureError(
     'invalid',
-    `--workload ${OPERATIONS_WORKLOAD} performs three operations per seed and injects no other faults: leave out --${given}`,
+    `--workload ${OPERATIONS_WORKLOAD} performs three operations per seed and injects no other faults: omit --${given}`,
   )
 }
 
@@ -113,17 +113,14 @@ async function simulateAlone(
   const isGiven = (name: string) => command.getOptionValueSource(name) === 'cli'
   const foreign = ['workload', 'seconds', 'jobs'].find(isGiven)
   if (foreign !== undefined) {
-    throw new DureError(
-      'invalid',
-      `--${foreign} is for whole clusters: leave it out, or leave out --protocol`,
-    )
+    throw new DureError('invalid', `--${foreign} applies only to whole clusters: omit it, or omit --protocol`)
   }
   const nodes = isGiven('nodes') ? options.nodes : undefined
   const json = options.json ?? false
   if (typeof options.show === 'string') {
     const unused = ['seeds', 'from', 'liars', 'without', 'nemesis'].find(isGiven)
     if (unused !== undefined) {
-      throw new DureError('invalid', `--show ${options.show} is one short run: leave out --${unused}`)
+      throw new DureError('invalid', `--show ${options.show} is one short run: omit --${unused}`)
     }
     const { showStory } = await import('./show-story.ts')
     return showStory(context, { protocol, fault: options.show, seed: options.seed, nodes, json })
@@ -149,11 +146,11 @@ async function simulate(
 ): Promise<void> {
   const { shell, styles } = context
   const alone = options.show ? 'show' : options.liars === undefined ? undefined : 'liars'
-  if (alone !== undefined)
-    throw new DureError('invalid', `--${alone} is for a protocol: name one with --protocol`)
+  if (alone !== undefined) throw new DureError('invalid', `--${alone} needs --protocol`)
   const isOne = options.seed !== undefined
   const count = isOne ? 1 : options.seeds
-  // Fresh seeds are drawn at random, so that every run looks somewhere else; they are printed, so that it can be repeated.
+  // The first seed is random by default, so that each run explores new cases. It is printed, so that the run can be
+  // repeated.
   const first = options.seed ?? options.from ?? Math.floor(Math.random() * SEED_MAX)
   const without = leftOut(options)
   const scenario = {
@@ -173,7 +170,7 @@ async function simulate(
     onReport: (report) => {
       keeper.add(report)
       const { seeds, failures } = keeper.tally
-      // At once: a long run is worth looking into before it ends.
+      // Print failures immediately, so that they can be investigated while a long run continues.
       if (report.failure !== undefined && failures.length <= FAILURES_SHOWN_MAX)
         say(context, `\n${report.failure}\n`)
       progress.update(() => `${seeds} of ${count} seeds, ${failures.length} failed`)
@@ -193,14 +190,14 @@ const FAILURES_SHOWN_MAX = 3
 const MISSED_SEEDS_MIN = 40
 const SEED_MAX = 999_999_999
 
-/** The workloads themselves are loaded when one is run. */
+/** Validates a workload name. The catalogue is imported only when a workload is requested. */
 async function known(workload: string): Promise<string> {
   if (workload === OPERATIONS_WORKLOAD) return workload
   const { workloadNamed } = await import('../../proof/workloads/catalogue.ts')
   return workloadNamed(workload).name
 }
 
-/** What `--nemesis` names, as `dure test` does. */
+/** Maps the names of `--nemesis`, which are those of `dure test`, to the simulator's fault kinds. */
 const nemesisKinds: Readonly<Record<string, readonly FaultKind[]>> = {
   kill: ['crash', 'wipe'],
   pause: ['pause', 'hang'],
@@ -211,7 +208,7 @@ const nemesisKinds: Readonly<Record<string, readonly FaultKind[]>> = {
   disk: ['disk', 'rot'],
 }
 
-/** For commander: what is done, between commas. */
+/** Commander parser for `--nemesis`. */
 function nemesisList(text: string): FaultKind[] {
   if (text === 'all') return Object.values(nemesisKinds).flat()
   if (text === 'none') return []
@@ -219,32 +216,35 @@ function nemesisList(text: string): FaultKind[] {
     const kinds = nemesisKinds[word.trim()]
     if (kinds !== undefined) return kinds
     throw new InvalidArgumentError(
-      `${JSON.stringify(word)} is no kind of fault. Use all, none, or some of ${Object.keys(nemesisKinds).join(', ')}.`,
+      `${JSON.stringify(word)} is not a kind of fault. Use all, none, or some of ${Object.keys(nemesisKinds).join(', ')}.`,
     )
   })
 }
 
-/** What is not to happen: said so, or not named among what is. Watches and leases are no faults. */
+/**
+ * The disabled faults: those in `--without`, and those not in `--nemesis`. Watches and leases are not faults, so
+ * `--nemesis` does not disable them.
+ */
 function leftOut({ without = [], nemesis }: SimulateOptions): readonly FaultKind[] {
   if (nemesis === undefined) return without
   const faults = Object.values(nemesisKinds).flat()
   return [...new Set([...without, ...faults.filter((kind) => !nemesis.includes(kind))])]
 }
 
-/** For commander: kinds of faults between commas. */
+/** Commander parser for a comma-separated list of fault kinds. */
 function faultList(text: string): FaultKind[] {
   return text.split(',').map((word) => {
     const kind = faultKinds.find((known) => known === word.trim())
     if (kind !== undefined) return kind
     throw new InvalidArgumentError(
-      `${JSON.stringify(word)} is no kind of fault. Use some of ${faultKinds.join(', ')}.`,
+      `${JSON.stringify(word)} is not a kind of fault. Choose from ${faultKinds.join(', ')}.`,
     )
   })
 }
 
 /**
- * Rare paths that one would expect so many seeds of the usual kind to reach. They say how much was tested, not whether it
- * worked, so the exit code does not depend on them. `standing-check.test.ts` is what fails on them.
+ * Rare code paths that this many default seeds should have reached, but did not. They measure coverage rather than
+ * correctness, so they do not affect the exit code. `standing-check.test.ts` fails on them instead.
  */
 function missedPaths(tally: Tally, options: SimulateOptions): readonly string[] {
   const { nodes, seconds, workload } = options
@@ -276,7 +276,7 @@ function render(
   const rows: [string, string][] = [
     ['operations', `${number(tally.operations)}, ${number(tally.acknowledged)} answered`],
     ['crashes, pauses', `${number(tally.faults.crashes)}, ${number(tally.faults.pauses)}`],
-    ['cuts, clogged links', `${number(tally.faults.partitions)}, ${number(tally.faults.clogs)}`],
+    ['partitions, clogged links', `${number(tally.faults.partitions)}, ${number(tally.faults.clogs)}`],
     ['disk faults, clock jumps', `${number(tally.faults.diskFaults)}, ${number(tally.faults.clockJumps)}`],
     [
       'watches moved, compacted',
@@ -293,8 +293,8 @@ function render(
     ],
   ]
   const columns = [
-    { title: 'WHAT', align: 'left' },
-    { title: 'HOW MUCH', align: 'left' },
+    { title: 'MEASURE', align: 'left' },
+    { title: 'TOTAL', align: 'left' },
   ] as const
   const table = renderTable(
     columns,
@@ -307,7 +307,7 @@ function render(
   ])
   const markColumns = [
     { title: 'RARE PATH', align: 'left' },
-    { title: 'PASSED', align: 'right' },
+    { title: 'HITS', align: 'right' },
   ] as const
   const verdict =
     tally.failures.length === 0

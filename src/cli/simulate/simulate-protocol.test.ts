@@ -26,7 +26,7 @@ test('Paxos agrees, and the price of a value is told', async () => {
 
 test('one liar of four is harmless to PBFT, and two are not', async () => {
   const one = await simulate('--protocol pbft --nodes 4 --liars 1 --seeds 10 --from 1 --show')
-  // The same place, two stories.
+  // The Byzantine node proposes two values for the same log position.
   expect(one.stdout).toMatch(/node 2 ◀ node 1, a liar, .*: propose view=0 place=0 value="value 1"/)
   expect(one.stdout).toMatch(/node 3 ◀ node 1, a liar, .*: propose view=0 place=0 value="value 2"/)
   expect(one.stdout).toContain('\n1 of 4 nodes lied. This protocol stands at most 1.\n')
@@ -50,15 +50,15 @@ test('a seed is drawn the same each time', async () => {
 
 test('options that mean nothing here are refused', async () => {
   const cases = [
-    ['--protocol two-phase --workload bank', '--workload is for whole clusters'],
+    ['--protocol two-phase --workload bank', '--workload applies only to whole clusters'],
     ['--protocol two-phase --nodes 1', 'needs at least 2 nodes, and --nodes is 1'],
     ['--protocol two-phase --seeds 100001', 'at most 100000 seeds'],
-    ['--show', 'name one with --protocol'],
-    ['--liars 1', 'name one with --protocol'],
+    ['--show', 'needs --protocol'],
+    ['--liars 1', 'needs --protocol'],
     ['--protocol two-phase --liars 1', '--liars is for paxos and pbft'],
-    ['--protocol pbft --liars 3', '4 nodes take at most 2 liars'],
+    ['--protocol pbft --liars 3', '4 nodes allow at most 2 liars'],
     ['--protocol raft --show one-lies', 'raft cannot show one-lies: use no-fault, leader-dies'],
-    ['--protocol raft --show leader-dies --seeds 3', 'leave out --seeds'],
+    ['--protocol raft --show leader-dies --seeds 3', 'omit --seeds'],
     ['--protocol pbft --nodes 3 --show leader-dies', 'needs at least 4 nodes'],
   ] as const
   for (const [line, words] of cases) {

@@ -21,9 +21,9 @@ export interface ProtocolRequest extends Omit<AgreementOptions, 'nodes'> {
   readonly protocol: ProtocolName
   readonly firstSeed: number
   readonly seeds: number
-  /** Undefined for as many as the protocol is usually shown with. */
+  /** Undefined means the protocol's usual number of nodes. */
   readonly nodes: number | undefined
-  /** Whether the seed that shows most is drawn. */
+  /** Whether to draw the most instructive seed. */
   readonly isShown: boolean
   readonly json: boolean
 }
@@ -31,7 +31,7 @@ export interface ProtocolRequest extends Omit<AgreementOptions, 'nodes'> {
 interface Protocol {
   readonly nodesUsual: number
   readonly nodesMin: number
-  /** Whether some of its nodes may be made liars. */
+  /** Whether the protocol can be run with Byzantine nodes. */
   readonly canLie?: boolean
   study(options: AgreementOptions): AgreementStudy
 }
@@ -51,10 +51,10 @@ const protocols: Readonly<Record<ProtocolName, Protocol>> = {
 }
 
 const SEEDS_MAX = 100_000
-/** So many seeds take some milliseconds: then an interrupt is heard. */
+/** Seeds to run between yields to the event loop, so that Ctrl-C is handled within milliseconds. */
 const SEEDS_AT_ONCE = 20
 
-/** Runs a protocol alone, without a store, and says in words what came of it. */
+/** Simulates one protocol without a store, and prints the findings. */
 export async function simulateProtocol(context: CommandContext, request: ProtocolRequest): Promise<void> {
   const { protocol: name, firstSeed, seeds, liars, isShown, json } = request
   const { nodesUsual, nodesMin, canLie, study: begin } = protocols[name]
@@ -71,7 +71,7 @@ export async function simulateProtocol(context: CommandContext, request: Protoco
   if (liars > 0 && liars > nodes - 2) {
     throw new DureError(
       'invalid',
-      `two nodes must be honest, or nobody can disagree: ${nodes} nodes take at most ${Math.max(0, nodes - 2)} liars, and --liars is ${liars}`,
+      `at least two nodes must be honest: ${nodes} nodes allow at most ${Math.max(0, nodes - 2)} liars, and --liars is ${liars}`,
     )
   }
   if (seeds > SEEDS_MAX) {
@@ -99,10 +99,10 @@ export async function simulateProtocol(context: CommandContext, request: Protoco
     const statistics = { protocol: name, nodes, liars, first_seed: firstSeed, seeds, ...findings }
     return writeJson(context, statistics)
   }
-  const dashboardState = isShown ? `\nseed ${shown}\n${study.draw(shown)}\n` : ''
+  const drawing = isShown ? `\nseed ${shown}\n${study.draw(shown)}\n` : ''
   await writeData(
     context,
-    `${dashboardState}\n${renderRows(context, report.table)}\n${renderVerdict(context, report.verdict, isWrong)}`,
+    `${drawing}\n${renderRows(context, report.table)}\n${renderVerdict(context, report.verdict, isWrong)}`,
   )
   if (!isShown) {
     const size = `${request.nodes === undefined ? '' : ` --nodes ${nodes}`}${liars === 0 ? '' : ` --liars ${liars}`}`

@@ -4,13 +4,13 @@ import { wrap } from '../output/wrap.ts'
 
 const COLUMNS = 80
 
-/** `all`, or names between commas. */
+/** Resolves `all` or a comma-separated list of workload names. */
 export function findWorkloads(names: string): readonly Workload[] {
   if (names === 'all') return workloads
   return names.split(',').map((name) => workloadNamed(name.trim()))
 }
 
-/** Each with what it does. */
+/** Lists every workload with its description. */
 export function listWorkloads(): string {
   const width = Math.max(...workloads.map(({ name }) => name.length))
   return workloads

@@ -31,7 +31,9 @@ const nothingToBreak: ClusterUnderTest = {
   cut: async () => {},
 }
 
-/** `testService` of `dure/testing`: a run of somebody's own service, recorded as those of `dure test` are. */
+/**
+ * Implements `testService` of `dure/testing`: tests the user's own service, and records the run as `dure test` does.
+ */
 export async function recordServiceTest(test: ServiceTest): Promise<ServiceRun> {
   const seed = test.seed ?? Math.floor(Math.random() * SEED_MAX)
   const startedAt = new Date()
@@ -89,7 +91,7 @@ function planOf({ load, finalReads, prepare, open, check, atLeast = {} }: Servic
   }
 }
 
-/** What a service throws while it cannot be reached yet is no reason to give up. */
+/** Converts errors to `unavailable`, which the runner retries, because the service may not be reachable yet. */
 async function retried(prepare: () => Promise<void>): Promise<void> {
   try {
     await prepare()
@@ -121,7 +123,7 @@ function setupOf(test: ServiceTest, seed: number, startedAt: Date): TestSetup {
   const { workers, ratePerSecond, timeLimitMs, timeoutMs } = optionsOf(test, seed)
   return {
     name: test.name,
-    workload: { name: test.name, description: 'a load of your own' },
+    workload: { name: test.name, description: 'a custom workload' },
     engine: 'a service of your own',
     version,
     startedAt: startedAt.toISOString(),

@@ -6,52 +6,54 @@ import type { LoadWorker } from '../../proof/workloads/run/load.ts'
 import type { WorkloadClient } from '../../proof/workloads/workload.ts'
 
 export interface ServiceTest {
-  /** Of the run: its directory is `store/<name>/<time>`. */
+  /** The name of the run. Its results are stored in `store/<name>/<time>`. */
   readonly name: string
-  /** What clients call; the run limits its rate and its time. */
+  /** Generates the clients' calls. The run limits their rate and duration. */
   readonly load: Generator
-  /** After all is mended: what is there in the end. */
+  /** Calls that read the final state, after all faults are healed. */
   readonly finalReads?: Generator
-  /** Before the load, once, until it no longer throws. */
+  /** Runs before the load, and is retried until it succeeds. */
   readonly prepare?: () => Promise<void>
   /**
-   * The client of one worker. Its `invoke` answers `ok` for what was done and `fail` for what certainly was not; what it
-   * throws is unknown: it may have happened, or may happen yet.
+   * Opens the client of one worker. Its `invoke` returns `ok` if the call took effect, and `fail` if it certainly did
+   * not. A thrown error means unknown: the call may have taken effect, or may still.
    */
   readonly open: (worker: LoadWorker) => WorkloadClient
-  /** The claim: any check of `dure/verify`, or your own. */
+  /** Checks the history: any checker of `dure/verify`, or your own. */
   readonly check: (history: RecordedHistory) => CheckResult
-  /** Acknowledged calls by function; a run with fewer has shown nothing, and is `unknown`. */
+  /**
+   * Minimum number of acknowledged calls per function. A run with fewer proves nothing, so its verdict is `unknown`.
+   */
   readonly atLeast?: Readonly<Record<string, number>>
-  /** Each makes one call at a time; 10 unless said. */
+  /** Number of workers, each making one call at a time (default 10). */
   readonly workers?: number
-  /** Calls of all workers together; 100 unless said. */
+  /** Calls per second across all workers (default 100). */
   readonly ratePerSecond?: number
-  /** Of the load; 10,000 unless said. */
+  /** Duration of the load (default 10,000). */
   readonly timeLimitMs?: number
-  /** Of one call; 5,000 unless said. */
+  /** Timeout of one call (default 5,000). */
   readonly timeoutMs?: number
-  /** Of the load and the faults; drawn unless said. */
+  /** Seed of the load and the faults (random by default). */
   readonly seed?: number
-  /** None unless said. */
+  /** Faults to inject (none by default). */
   readonly faults?: ServiceFaults
-  /** Where runs are recorded; `store` unless said. */
+  /** The directory in which runs are recorded (default `store`). */
   readonly store?: string
-  /** Ends the load; what was done is undone, and what was seen is judged. */
+  /** Stops the load early. Faults are healed, and the history so far is checked. */
   readonly signal?: AbortSignal
 }
 
 export interface ServiceFaults {
   readonly cluster: ClusterUnderTest
-  /** All that the cluster is able to, unless said. */
+  /** By default, every fault that the cluster supports. */
   readonly kinds?: readonly FaultKind[]
-  /** How long a fault lasts, and how long it stays away, about; 2,000 unless said. */
+  /** Approximate duration of each fault, and of the gap between faults (default 2,000). */
   readonly intervalMs?: number
 }
 
 export interface ServiceRun {
   readonly verdict: Verdict
-  /** Why, in a sentence or some. */
+  /** The reason for the verdict, in a few sentences. */
   readonly summary: string
   /** What `dure test` would print. */
   readonly text: string

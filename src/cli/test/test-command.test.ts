@@ -16,9 +16,9 @@ afterAll(() => rmSync(store, { recursive: true }))
 
 describe('dure test', () => {
   test.for([
-    [[], 'what are clients to do? Say --workload'],
+    [[], 'test needs --workload'],
     [['--workload', 'bnak'], 'Did you mean bank?'],
-    [['--workload', 'bank', '--nemesis', 'kil'], 'Use some of kill, pause, partition, packet, member'],
+    [['--workload', 'bank', '--nemesis', 'kil'], 'Choose from kill, pause, partition, packet, member'],
     [['--workload', 'bank', '--nodes', '0'], 'Use a whole number from 1 to 9.'],
     [['--workload', 'bank', '--engine', 'redis'], 'Allowed choices are embedded, etcd'],
     [
@@ -28,7 +28,7 @@ describe('dure test', () => {
     [['--workload', 'bank', '--endpoints', 'x:1', '--nemesis', 'kill'], 'on a cluster that runs already'],
     [['--workload', 'bank', '--name', '../up'], 'Use letters, digits, dots, dashes and spaces'],
     [['--check', 'nothing'], 'no test was recorded in nothing'],
-    [['--check', 'nothing', '--workload', 'bank'], 'leave out --workload'],
+    [['--check', 'nothing', '--workload', 'bank'], 'omit --workload'],
   ] as const)('%j is refused: %s', async ([args, words]) => {
     const ran = await runInProcess([
       'test',
@@ -49,7 +49,7 @@ describe('dure test', () => {
     const { code, stdout } = await runInProcess(['test', '--help'])
     expect(code).toBe(0)
     expect(stdout).toMatch(/^ {2}dure test --workload bank --nodes 5 --time-limit 300/)
-    for (const word of ['list-append', 'packet', '130 interrupted']) expect(stdout).toContain(word)
+    for (const word of ['list-append', 'packet', '130  interrupted']) expect(stdout).toContain(word)
   })
 
   test('--check judges a recorded run, for a person and for a program', async () => {

@@ -11,6 +11,7 @@ import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { Progress } from '../output/progress.ts'
+import { wrap } from '../output/wrap.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { sqlPlanOf } from './sql-plans.ts'
 import { workloadNames } from './workload-names.ts'
@@ -38,91 +39,100 @@ const COLUMNS = 80
 
 export function addTestCommand(program: Command, context: CommandContext): void {
   withExamples(program.command('test'), [
-    ['dure test --workload bank --nodes 5 --time-limit 300', 'five processes, faults on, a verdict'],
-    ['dure test --workload all --time-limit 60', 'every workload, and a table'],
+    ['dure test --workload bank --nodes 5 --time-limit 300', 'five processes, with faults'],
+    ['dure test --workload all --time-limit 60', 'run every workload'],
     ['dure test --workload register --nemesis pause,partition', ''],
-    ['dure test --workload set --nemesis all --seed 4711', 'bad links and changes of members, too'],
-    ['dure test --workload cas-register --engine etcd --nodes 3', 'an etcd of its own, with faults'],
-    ['dure test --workload bank --engine etcd --endpoints 127.0.0.1:2379', 'one that is there'],
-    ['dure test --workload jobs --engine postgres', 'a PostgreSQL of its own, killed and paused'],
-    ['dure test --workload session --engine postgres-replicas', 'replicas are cut off and promoted'],
+    ['dure test --workload set --nemesis all --seed 4711', 'all kinds of fault'],
+    ['dure test --workload cas-register --engine etcd --nodes 3', 'start and test etcd'],
+    ['dure test --workload bank --engine etcd --endpoints 127.0.0.1:2379', 'test a running etcd'],
+    ['dure test --workload jobs --engine postgres', 'start and test PostgreSQL'],
+    ['dure test --workload session --engine postgres-replicas', 'partition and promote replicas'],
     ['dure test --workload bank --certificates ./certificates', 'over TLS'],
     [
       'dure test --workload all --endpoints a.example:7001 --certificates ./certificates',
-      'a cluster that is there',
+      'test a running cluster',
     ],
-    ['dure test --check store/latest', 'the verdict on what was recorded, again'],
+    ['dure test --check store/latest', 'check a recorded run again'],
   ])
-    .description('real processes under load and faults: what clients saw is recorded and judged')
+    .summary('run a Jepsen-style fault test on real processes')
+    .description(
+      'run real processes under load and faults, record what clients observe, and check that history',
+    )
     .configureHelp({ showGlobalOptions: false })
     .addHelpText('after', () => afterHelp)
-    .option('--workload <names>', 'what clients do, see below; several between commas, or all')
-    .option('--check <directory>', 'no new run: judge the one that is recorded here again')
+    .option('--workload <names>', 'comma-separated workloads (listed below), or all')
+    .option('--check <directory>', 'check a recorded run again instead of starting one')
     .addOption(
-      new Option('--engine <name>', 'what is tested: processes of ours, etcd, PostgreSQL, or SQL replicas')
+      new Option('--engine <name>', 'system under test: Dure processes, etcd, PostgreSQL, or SQL replicas')
         .choices(engineNames)
         .default('embedded'),
     )
-    .option(
-      '--endpoints <host:port,...>',
-      'of a cluster that is there; without them one is started',
-      (text) => text.split(',').map((endpoint) => endpoint.trim()),
+    .option('--endpoints <host:port,...>', 'test this running cluster instead of starting one', (text) =>
+      text.split(',').map((endpoint) => endpoint.trim()),
     )
-    .option('--nodes <count>', 'processes that are started', wholeNumber(1, 9), defaults.nodes)
+    .option('--nodes <count>', 'number of nodes to start', wholeNumber(1, 9), defaults.nodes)
     .option(
       '--time-limit <seconds>',
-      'of the load; mending, final reads and the check come on top',
+      'duration of the load, excluding healing, final reads and the check',
       wholeNumber(1, 86_400),
       defaults.timeLimitMs / 1_000,
     )
     .option(
       '--rate <calls>',
-      'a second, of all workers together',
+      'calls per second, across all workers',
       wholeNumber(1, 100_000),
       defaults.ratePerSecond,
     )
-    .option('--concurrency <workers>', 'each makes one call at a time', wholeNumber(1, 500), defaults.workers)
+    .option(
+      '--concurrency <workers>',
+      'number of workers, each making one call at a time',
+      wholeNumber(1, 500),
+      defaults.workers,
+    )
     .option(
       '--nemesis <kinds>',
-      `faults: some of ${faultKinds.join(', ')}; or all, or none (${defaults.faultKinds.join(',')} unless said)`,
+      `comma-separated faults: ${faultKinds.join(', ')}; or all, or none (default: ${defaults.faultKinds.join(',')})`,
       kindsOfFaults,
     )
     .option(
       '--nemesis-interval <seconds>',
-      `how long a fault lasts, and how long it stays away, about; ${defaults.faultIntervalMs / 1_000}, or a fifth of the time`,
+      `approximate duration of each fault and of the gap between faults (default: ${defaults.faultIntervalMs / 1_000}, or a fifth of the time limit if that is shorter)`,
       wholeNumber(1, 3_600),
     )
     .option(
       '--test-count <count>',
-      'runs of each workload, with seeds that follow',
+      'number of runs of each workload, with consecutive seeds',
       wholeNumber(1, 10_000),
       1,
     )
+    .option('--seed <number>', 'seed of the load and the faults (default: random)', wholeNumber(0, SEED_MAX))
     .option(
-      '--seed <number>',
-      'of the load and the faults; a fresh one unless said',
-      wholeNumber(0, SEED_MAX),
+      '--name <name>',
+      'name of the run in the results directory (default: <workload>-<engine>)',
+      plainName,
     )
-    .option('--name <name>', 'of the run in the store; <workload>-<engine> unless said', plainName)
-    .option('--store <directory>', 'where runs are recorded', defaults.store)
-    .option('--timeout-ms <ms>', 'of one call', wholeNumber(1, 600_000), defaults.timeoutMs)
-    .option('--json', 'a line of JSON for each run')
+    .option('--store <directory>', 'directory for test results', defaults.store)
+    .option('--timeout-ms <ms>', 'timeout of one call', wholeNumber(1, 600_000), defaults.timeoutMs)
+    .option('--json', 'print one line of JSON per run')
     .action((_own, command: Command) => test(context, command.optsWithGlobals(), command))
 }
 
 const afterHelp = [
   '',
   'Workloads:',
-  `  ${workloadNames.slice(0, 8).join(', ')},`,
-  `  ${workloadNames.slice(8).join(', ')}`,
-  '  dure test alone says what each of them does',
+  ...wrap(workloadNames.join(', '), COLUMNS - 2).map((line) => `  ${line}`),
+  '  dure test without options describes each of them',
   '',
   'Exit codes:',
-  '  0 valid · 1 invalid · 2 undecided, or too little was done to show anything',
-  '  3 the nodes did not begin · 64 usage · 130 interrupted',
+  '  0    valid',
+  '  1    invalid',
+  '  2    undecided, or too few calls succeeded to prove anything',
+  '  3    the nodes did not start',
+  '  64   usage error',
+  '  130  interrupted',
 ].join('\n')
 
-/** For commander: `kill,partition`, `all` or `none`. */
+/** Commander parser for `kill,partition`, `all` or `none`. */
 function kindsOfFaults(text: string): readonly FaultKind[] {
   if (text === 'none') return []
   if (text === 'all') return faultKinds
@@ -131,16 +141,16 @@ function kindsOfFaults(text: string): readonly FaultKind[] {
     if (kind !== undefined) return kind
     const known = faultKinds.join(', ')
     throw new InvalidArgumentError(
-      `${JSON.stringify(word)} is no kind of fault. Use some of ${known}; or all, or none.`,
+      `${JSON.stringify(word)} is not a kind of fault. Choose from ${known}; or all, or none.`,
     )
   })
 }
 
-/** For commander: a directory of the store, and nothing above it. */
+/** Commander parser for a run name, which must be a single directory name inside the results directory. */
 function plainName(text: string): string {
   if (/^[\w-][\w .-]{0,99}$/.test(text) && text !== 'latest') return text
   throw new InvalidArgumentError(
-    'Use letters, digits, dots, dashes and spaces, and another name than latest.',
+    'Use letters, digits, dots, dashes and spaces. The name "latest" is reserved.',
   )
 }
 
@@ -170,7 +180,7 @@ async function test(context: CommandContext, options: TestOptions, command: Comm
       await recordForDashboard(context, plan, run, options)
     }
   } finally {
-    // Also where one of them did not begin: hours may lie in those before it.
+    // Print the table even if a run failed to start: the earlier runs may have taken hours.
     if (plans.length > 1 && finished.length > 0 && !options.json) {
       const { renderRuns } = await import('./output/render-runs.ts')
       await writeData(context, `\n${renderRuns(finished, styles.stdout)}`)
@@ -185,15 +195,12 @@ async function plansOf(options: TestOptions, command: Command): Promise<readonly
     '../../proof/runs/test-plan.ts'
   )
   if (options.workload === undefined) {
-    throw new DureError(
-      'invalid',
-      `what are clients to do? Say --workload, one of these or all:\n${listWorkloads()}`,
-    )
+    throw new DureError('invalid', `test needs --workload, with one of these or all:\n${listWorkloads()}`)
   }
   if (options.postgres !== undefined) {
     throw new DureError(
       'invalid',
-      'dure test starts a PostgreSQL of its own: say --engine postgres, without an address',
+      'dure test starts its own PostgreSQL: use --engine postgres, without an address',
     )
   }
   const { engine, endpoints, seed = Math.floor(Math.random() * SEED_MAX) } = options
@@ -248,10 +255,7 @@ function describePlan({
 async function checkAgain(context: CommandContext, path: string, command: Command): Promise<void> {
   const said = ['workload', 'seed', 'nemesis'].find((name) => command.getOptionValueSource(name) === 'cli')
   if (said !== undefined)
-    throw new DureError(
-      'invalid',
-      `--check judges what was recorded, and makes no new run: leave out --${said}`,
-    )
+    throw new DureError('invalid', `--check checks a recorded run and starts no new one: omit --${said}`)
   const { recheckRun: checkAgain } = await import('../../proof/runs/recheck-run.ts')
   const { RunDirectory } = await import('../../proof/runs/store/run-directory.ts')
   const run = await checkAgain(new RunDirectory(path), context.shell.interrupted)
@@ -272,7 +276,7 @@ async function printResult(
 
 const verdicts = { valid: 'good', invalid: 'bad', unknown: 'unknown' } as const
 
-/** A cluster that was there before shows on its page what it went through. */
+/** Records the verdict in an existing cluster that was tested, so that its dashboard shows the test. */
 async function recordForDashboard(
   context: CommandContext,
   { engine, endpoints, workload }: TestPlan,
@@ -287,7 +291,7 @@ async function recordForDashboard(
   }
   const { recordVerdict: noteVerdict } = await import('../../server/contents/verdict-rows.ts')
   const cluster = { ...options, connect: [...endpoints] }
-  // The verdict was told: nothing depends on this.
+  // Best effort: the verdict has already been printed.
   await withStore(context, cluster, 'test', (store) => noteVerdict(store, note)).catch(() => undefined)
 }
 
@@ -296,7 +300,7 @@ type LiveHooks = Pick<
   'onPhase' | 'onEvent'
 >
 
-/** On a terminal alone: elsewhere nothing is said before the verdict. */
+/** Shows live progress, but only on a terminal. */
 async function withLiveLine<Result>(
   { shell }: CommandContext,
   plan: TestPlan,
@@ -322,7 +326,7 @@ const codes: Readonly<Record<Verdict, number>> = {
   valid: exitCodes.fine,
 }
 
-/** The worst of them. */
+/** The exit code for the worst verdict. */
 function exitCodeOf(runs: readonly FinishedTest[]): number {
   const verdicts = new Set(runs.map(({ record }) => record.results.verdict))
   const worst = (['invalid', 'unknown', 'valid'] as const).find((verdict) => verdicts.has(verdict))

@@ -17,7 +17,10 @@ beforeAll(() => {
 })
 afterAll(() => rmSync(store, { recursive: true }))
 
-/** A register in memory. One that is wrong answers what nobody has written: a single read tells, however busy the machine is. */
+/**
+ * An in-memory register. The faulty variant returns a value that was never written, so a single read exposes it
+ * however busy the machine is.
+ */
 function register(name: string, isWrong: boolean): ServiceTest {
   let held: number | null = null
   let written = 0
@@ -45,7 +48,7 @@ describe('a test of a service', () => {
     expect(run.text).toContain('right on a service of your own, in ')
     for (const file of ['history.jsonl', 'results.json', 'index.html'])
       expect(existsSync(join(run.directory, file)), file).toBe(true)
-    // Calls and faults in numbers: what was seen is in the history's own file.
+    // The results hold only counts. The history has its own file.
     const results = JSON.parse(readFileSync(join(run.directory, 'results.json'), 'utf8'))
     expect(results).not.toHaveProperty('history')
     expect(results).toMatchObject({ verdict: 'valid', calls: { read: expect.anything() } })

@@ -21,8 +21,8 @@ const testNames: Names<ServiceTest> = {
 const faultNames: Names<ServiceFaults> = { cluster: true, kinds: true, intervalMs: true }
 
 /**
- * Puts load on a service of yours, does faults to it, records what its clients saw and judges it: `dure test` for what is
- * not Dure.
+ * Runs a workload against your own service, injects faults, records what its clients observe and checks that history.
+ * It is `dure test` for systems other than Dure.
  *
  * ```ts
  * import { mix, repeat, testService } from 'dure/testing'
@@ -40,7 +40,7 @@ const faultNames: Names<ServiceFaults> = { cluster: true, kinds: true, intervalM
 export async function testService(test: ServiceTest): Promise<ServiceRun> {
   checkNames('the test of a service', test, testNames)
   if (test.faults !== undefined) checkNames('the faults of a service', test.faults, faultNames)
-  // Loaded when it is asked for: who starts a cluster for a test needs none of it.
+  // Imported lazily, so that other users of `dure/testing` do not load it.
   const { recordServiceTest } = await import('./record-service-test.ts')
   return recordServiceTest(test)
 }

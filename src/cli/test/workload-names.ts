@@ -1,4 +1,7 @@
-/** Names of all workloads, for help alone: the workloads themselves are loaded when one is run. A test holds them together. */
+/**
+ * The names of all workloads, so that the help can list them without importing them. A test keeps this list in step
+ * with the catalogue.
+ */
 export const workloadNames = [
   'register',
   'cas-register',

@@ -14,7 +14,7 @@ const ENVIRONMENT = {
   NODE_COMPILE_CACHE: join(import.meta.dirname, '../../../node_modules/.cache/compiled'),
 }
 
-/** A cluster that a test drives through the command line alone, as a person would: real nodes, real ports, a real disk. */
+/** A cluster that a test drives only through the CLI, as a user would, with real processes, ports and disks. */
 export class TestCluster {
   readonly directory = mkdtempSync(join(tmpdir(), 'dure-cli-'))
   readonly basePort: number
@@ -25,10 +25,10 @@ export class TestCluster {
     this.basePort = basePort
   }
 
-  /** On ports that nobody holds. */
+  /** Chooses ports that are free. */
   static async create(): Promise<TestCluster> {
     for (;;) {
-      // Below the ports that systems hand out by themselves.
+      // Stay below the range of ephemeral ports.
       const basePort = 12_000 + 200 * Math.floor(Math.random() * 90)
       const isFree = await requireFreePorts(addressesOf(layoutOf(5, basePort))).then(
         () => true,
@@ -38,12 +38,12 @@ export class TestCluster {
     }
   }
 
-  /** Everything that `dure up` said so far. */
+  /** Everything that `dure up` has written to stderr so far. */
   get messages(): string {
     return this.#messages
   }
 
-  /** `dure up`, until it tells what to try. Throws what it said when it ends before. */
+  /** Runs `dure up` until it is ready. Throws with its output if it exits first. */
   async up(...args: readonly string[]): Promise<void> {
     const child = spawn(
       process.execPath,
@@ -64,12 +64,12 @@ export class TestCluster {
     })
   }
 
-  /** Any other command, in the process of the test. */
+  /** Runs a command in the test's own process. */
   run(...args: readonly string[]): Promise<Ran> {
     return runInProcess([...args, ...this.#where], { env: { NO_COLOR: '1' }, connect: connectRemote })
   }
 
-  /** Any other command as from a shell, in a process of its own: ten times the work. */
+  /** Runs a command in a child process, as a shell would. About ten times as expensive as `run`. */
   runProcess(...args: readonly string[]): Promise<Ran> {
     return new Promise((resolve) => {
       execFile(
@@ -83,14 +83,14 @@ export class TestCluster {
     })
   }
 
-  /** What a command says in JSON, read as any shape: the assertions say which. */
-  // biome-ignore lint/suspicious/noExplicitAny: what a test expects of it is the check.
+  /** Runs a command with `--json`, and returns the parsed output. */
+  // biome-ignore lint/suspicious/noExplicitAny: the assertions check its shape.
   async json(...args: readonly string[]): Promise<any> {
     const { stdout } = await this.run(...args, '--json')
     return JSON.parse(stdout)
   }
 
-  /** Sends `dure up` a signal; its exit code once all nodes ended. */
+  /** Signals `dure up`, and resolves to its exit code once all nodes have exited. */
   stop(signal: NodeJS.Signals = 'SIGINT'): Promise<number | null> {
     const child = this.#up
     if (child === undefined || child.exitCode !== null) return Promise.resolve(child?.exitCode ?? null)

@@ -10,7 +10,7 @@ export interface Ran {
   readonly stderr: string
 }
 
-/** A command line in this process: as fast as the command itself. `store` is what it finds at any address, unless `connect` is given. */
+/** Runs a command line in this process. Any address resolves to `store`, unless `connect` is given. */
 export async function runInProcess(
   args: readonly string[],
   {

@@ -14,6 +14,6 @@ export async function forgetGroup(
   const wasThere = await withTopics(context, options, 'topic forget', ({ dure }) =>
     dure.topic(topic).forget(group, { timeoutMs }),
   )
-  say(context, wasThere ? `${group} is forgotten` : `nobody called ${group} reads ${topic}`)
+  say(context, wasThere ? `removed the consumer group ${group}` : `${topic} has no consumer group ${group}`)
   if (!wasThere) context.exitCode = exitCodes.no
 }

@@ -24,7 +24,7 @@ const memberColumns: readonly Column[] = [
   { title: 'SHARE', align: 'left' },
 ]
 
-/** `dure topic list`: what is kept, who reads it, and how far each group is behind; or the members of the groups of one topic. */
+/** `dure topic list`: every topic with the lag of its consumer groups, or the group members of one topic. */
 export async function listTopics(
   context: CommandContext,
   only: string | undefined,
@@ -43,7 +43,7 @@ export async function listTopics(
   const { stdout } = context.styles
   if (only === undefined) return writeData(context, renderTable(columns, topics.flatMap(rowsOf), stdout))
   const members = topics[0]!.groups.flatMap(membersOf)
-  if (members.length === 0) return say(context, `nobody reads ${only}`)
+  if (members.length === 0) return say(context, `${only} has no consumer groups`)
   await writeData(context, renderTable(memberColumns, members, stdout))
 }
 
@@ -63,7 +63,7 @@ async function read(
 
 function rowsOf({ name, events, groups }: TopicSummary): Cell[][] {
   const own = [{ text: name }, { text: formatCount(events) }]
-  if (groups.length === 0) return [[...own, { text: 'nobody reads it', tone: 'quiet' }, ...blank(4)]]
+  if (groups.length === 0) return [[...own, { text: 'no consumers', tone: 'quiet' }, ...blank(4)]]
   return groups.map((group, i) => [...(i === 0 ? own : blank(2)), ...cellsOf(group)])
 }
 

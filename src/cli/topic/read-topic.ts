@@ -13,7 +13,7 @@ export interface ReadTopicOptions extends GlobalOptions {
   readonly limit?: number
 }
 
-/** `dure topic read`: events as they were published. No group changes. */
+/** `dure topic read`: prints events as they were published, without moving any consumer group's offset. */
 export async function readTopic(
   context: CommandContext,
   topic: string,
@@ -34,7 +34,7 @@ export async function readTopic(
         if (++count >= limit) return
       }
     }
-    if (count === 0 && !options.json) say(context, `no events in ${topic} from there on`)
+    if (count === 0 && !options.json) say(context, `no events in ${topic} after that position`)
   })
 }
 

@@ -17,7 +17,7 @@ test('topics are listed and read, and what a group gave up is shown and given to
   })
   await orders.publish({ orderId: 'o-17' })
   await orders.publish({ orderId: 'o-18' })
-  expect((await run('topic', 'list')).stdout).toMatch(/^TOPIC .*\norders +2 +nobody reads it *\n$/)
+  expect((await run('topic', 'list')).stdout).toMatch(/^TOPIC .*\norders +2 +no consumers *\n$/)
   const payment = await orders.subscribe('payment', () => Promise.reject(new Error('no such card')), {
     onError: () => 'dead-letter',
   })
@@ -57,9 +57,9 @@ test('topics are listed and read, and what a group gave up is shown and given to
   const forget = () => run('topic', 'forget', 'orders', 'payment')
   expect((await forget()).stderr).toContain('stop the processes that subscribe to it first')
   await second[Symbol.asyncDispose]()
-  expect((await forget()).stderr).toContain('payment is forgotten')
+  expect((await forget()).stderr).toContain('removed the consumer group payment')
   expect((await forget()).code).toBe(1)
-  expect((await run('topic', 'list')).stdout).toMatch(/\norders +2 +nobody reads it *\n$/)
+  expect((await run('topic', 'list')).stdout).toMatch(/\norders +2 +no consumers *\n$/)
 })
 
 test('events are removed for good, as far as every group has done them', async () => {
@@ -79,7 +79,7 @@ test('events are removed for good, as far as every group has done them', async (
   await visits.publish('d')
   await visits.publish('e')
   expect((await trim('--older-than', '0s')).stderr).toBe(
-    '2 events removed\nads has not done the last 2 events, which stay for it\n',
+    '2 events removed\nads has not processed the last 2 events, which are retained for it\n',
   )
   await dure.close()
 })
@@ -97,7 +97,7 @@ test('projections are listed, with the version that readers see', async () => {
   await sold.upTo((await sales.publish('tea')).cursor)
   await running[Symbol.asyncDispose]()
   await sales.publish('rice')
-  expect((await run('projection', 'list')).stdout).toMatch(/^PROJECTION .*\nsold +3 +read +sales +1\n$/)
+  expect((await run('projection', 'list')).stdout).toMatch(/^PROJECTION .*\nsold +3 +live +sales +1\n$/)
   expect(JSON.parse((await run('projection', 'list', '--json')).stdout)).toEqual({
     ...{ name: 'sold', version: 3, isLive: true, topic: 'sales', behind: 1 },
   })

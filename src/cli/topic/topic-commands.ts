@@ -1,4 +1,4 @@
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { ACTIVE_MEMBERS_MAX } from '../../blocks/topic/inspect.ts'
 import type { CommandContext } from '../command-context.ts'
 import { withExamples } from '../output/examples.ts'
@@ -13,59 +13,50 @@ import { trimTopic } from './trim-topic.ts'
 
 export function addTopicCommands(program: Command, context: CommandContext): void {
   const topic = withExamples(program.command('topic'), [
-    ['dure topic list', 'which events there are, and how far each group is behind'],
-    ['dure topic list orders', 'which processes read it in groups, and their shares of the keys'],
-    ['dure topic read orders --from start --follow', 'all events, and those that come; Ctrl-C ends it'],
-    [
-      'dure topic read orders --json --limit 10',
-      'one JSON object per line, with the cursor to go on after it',
-    ],
-    ['dure topic asyncapi --title Shop > asyncapi.json', 'what events there are, for the tools of AsyncAPI'],
-    ['dure topic trim orders --older-than 30d', 'remove old events that all groups have done'],
-    ['dure topic forget orders payment', 'the group payment is not needed any more'],
-    [
-      'dure topic run orders payment --processes 1-8 -- node payment.js',
-      'more of them while events wait for the group, fewer when none does',
-    ],
-  ]).description('topics of events: list, read, describe, trim, forget, run')
+    ['dure topic list', 'topics, consumer groups and their lag'],
+    ['dure topic list orders', 'the members of its consumer groups'],
+    ['dure topic read orders --from start --follow', 'print all events, then new ones until Ctrl-C'],
+    ['dure topic read orders --json --limit 10', 'one JSON object per line, each with its cursor'],
+    ['dure topic asyncapi --title Shop > asyncapi.json', 'export an AsyncAPI document'],
+    ['dure topic trim orders --older-than 30d', 'delete old events that all groups have processed'],
+    ['dure topic forget orders payment', 'delete the consumer group "payment"'],
+    ['dure topic run orders payment --processes 1-8 -- node payment.js', 'scale consumers with the lag'],
+  ]).description('inspect, read and trim topics and consumer groups')
   topic
     .command('list [topic]')
-    .description(
-      'events that are kept, who reads them, and how far each group is behind; of one topic the members',
-    )
+    .description('list topics with the lag of their consumer groups, or the group members of one topic')
     .action((only, _own, command) => listTopics(context, only, command.optsWithGlobals()))
   topic
     .command('read <topic>')
-    .description('print events; no group changes')
-    .option('--from <place>', 'start, now, or the cursor of an event to go on after', 'start')
-    .option('--follow', 'go on with the events that come')
-    .option('--limit <events>', 'end after so many', wholeNumber(1, 1_000_000_000))
+    .description('print events, without affecting any consumer group')
+    .option('--from <place>', 'start, now, or the cursor of the event to resume after', 'start')
+    .option('--follow', 'keep printing new events')
+    .option('--limit <events>', 'stop after this many events', wholeNumber(1, 1_000_000_000))
     .action((name, _own, command) => readTopic(context, name, command.optsWithGlobals()))
   topic
     .command('asyncapi [topics...]')
-    .description('print a document of AsyncAPI 3: topics, what their events look like, and who reads them')
-    .option('--title <text>', 'of the document', 'Events')
-    .option('--api-version <text>', 'of the document', '1.0.0')
+    .description('print an AsyncAPI 3 document with the topics, their event schemas and their consumers')
+    .option('--title <text>', 'title of the document', 'Events')
+    .option('--api-version <text>', 'version of the document', '1.0.0')
     .action((topics, _own, command) => printAsyncApi(context, topics, command.optsWithGlobals()))
   topic
     .command('trim <topic>')
-    .description('remove events for good, as far as every group has done them')
-    .option('--older-than <duration>', 'those that were published longer ago: 12h, 30d', duration)
-    .option('--up-to <cursor>', 'those up to the event with this cursor, and that one')
+    .description('permanently delete events that every consumer group has processed')
+    .option('--older-than <duration>', 'delete events older than this, such as 12h or 30d', duration)
+    .option('--up-to <cursor>', 'delete events up to and including this cursor')
     .action((name, _own, command) => trimTopic(context, name, command.optsWithGlobals()))
   topic
     .command('forget <topic> <group>')
-    .description('remove a group that is not needed any more; events are kept for it otherwise')
+    .description('delete a consumer group, so that events are no longer retained for it')
     .action((name, group, _own, command) => forgetGroup(context, name, group, command.optsWithGlobals()))
   topic
     .command('run <topic> <group> <program...>')
-    .description(
-      'run a program that reads in a group: more processes while events wait, fewer when none does',
+    .description('run a consumer program, and scale the number of processes with the lag of its group')
+    .addOption(
+      new Option('--processes <least-most>', 'minimum and maximum number of processes')
+        .argParser(fromTo(ACTIVE_MEMBERS_MAX))
+        .default({ least: 1, most: 4 }, '1-4'),
     )
-    .option('--processes <least-most>', 'how many at a time', fromTo(ACTIVE_MEMBERS_MAX), {
-      least: 1,
-      most: 4,
-    })
     .action((name, group, words, _own, command) =>
       runGroupMembers(context, { topic: name, group }, words, command.optsWithGlobals()),
     )

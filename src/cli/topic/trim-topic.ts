@@ -9,21 +9,22 @@ interface TrimTopicOptions extends GlobalOptions {
   readonly upTo?: string
 }
 
-/** `dure topic trim`: says for whom events are kept that it would have removed otherwise. */
+/** `dure topic trim`: deletes events, and names the consumer groups for which events are retained. */
 export async function trimTopic(
   context: CommandContext,
   name: string,
   { olderThan, upTo, ...options }: TrimTopicOptions,
 ): Promise<void> {
   if (olderThan === undefined && upTo === undefined)
-    refuseArgument('asked to remove events without saying which', 'give --older-than or --up-to')
+    refuseArgument('topic trim needs a limit', 'give --older-than or --up-to')
   const { removed, groups } = await withTopics(context, options, 'topic trim', async ({ dure }) => {
     const topic = dure.topic(name)
     return { removed: await topic.trim({ olderThanMs: olderThan, upTo }), groups: await topic.groups() }
   })
   say(context, removed === 0 ? 'no event was removed' : `${events(removed)} removed`)
   for (const { name: group, events: behind } of groups) {
-    if (behind > 0) say(context, `${group} has not done the last ${events(behind)}, which stay for it`)
+    if (behind > 0)
+      say(context, `${group} has not processed the last ${events(behind)}, which are retained for it`)
   }
 }
 

@@ -9,12 +9,12 @@ import type { GlobalOptions } from '../options.ts'
 
 interface Topics {
   readonly store: KeyValueStore
-  /** Of the events: the store, or the Kafka that the options name. */
+  /** The event log: the store itself, or Kafka if `--kafka` is given. */
   readonly log: EventLog
   readonly dure: Dure
 }
 
-/** Runs with the store, and with what has the events of its topics. */
+/** Calls `run` with the store and the event log of its topics. */
 export function withTopics<Result>(
   context: CommandContext,
   options: GlobalOptions,
@@ -41,7 +41,7 @@ export function withTopics<Result>(
   })
 }
 
-/** Their events are in the store, also where topics are in Kafka. */
+/** The names of the event stores, whose events stay in the store even if topics are in Kafka. */
 async function readableEventStores(store: KeyValueStore, call: CallOptions): Promise<ReadonlySet<string>> {
   const names = new Set<string>()
   try {

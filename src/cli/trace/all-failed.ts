@@ -1,10 +1,10 @@
 import type { TraceSummary, TracesJson } from '../../server/traces/traces-json.ts'
 import type { NodeHttp } from '../cluster/node-http.ts'
 
-/** The most traces that a node tells in one answer. */
+/** The maximum number of traces in one response. */
 const PAGE = 1_000
 
-/** A node's traces with an error, page by page: a long outage must not hide those before it. */
+/** Fetches all failed traces of a node, page by page, so that a long outage does not hide earlier ones. */
 export async function allFailed(node: NodeHttp): Promise<TracesJson> {
   const traces: TraceSummary[] = []
   for (let toMs = Number.POSITIVE_INFINITY; ; ) {
@@ -12,7 +12,7 @@ export async function allFailed(node: NodeHttp): Promise<TracesJson> {
     const page = await node.traces({ only: 'errors', limit: String(PAGE), ...range })
     traces.push(...page.traces)
     if (page.traces.length < PAGE || toMs <= 0) return { ...page, traces }
-    // Pages overlap by a millisecond, in which several traces may have begun.
+    // Pages overlap by a millisecond, because several traces may have started within it.
     toMs = Math.min(Math.ceil(page.traces.at(-1)!.started_ms), toMs - 1)
   }
 }

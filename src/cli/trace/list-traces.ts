@@ -12,7 +12,7 @@ import { queryNodes } from './query-nodes.ts'
 
 const LIMIT = 20
 const OUTAGES_LIMIT = 50
-/** Enough to tell the traces of a node apart. */
+/** Number of id digits shown: enough to distinguish the traces of a node. */
 const ID_SHOWN = 12
 
 interface ListOptions extends GlobalOptions {
@@ -42,7 +42,7 @@ export async function listTraces(context: CommandContext, options: ListOptions):
   const titles = ['TRACE', ...(errors ? ['TIMES', 'FIRST'] : []), 'AGO', 'TOOK']
   const columns = [
     ...titles.map((title) => ({ title, align: title === 'TRACE' ? ('left' as const) : ('right' as const) })),
-    ...['SERVICE', 'REQUEST', 'WHAT MATTERS'].map((title) => ({ title, align: 'left' as const })),
+    ...['SERVICE', 'REQUEST', 'FINDING'].map((title) => ({ title, align: 'left' as const })),
   ]
   const rows = (errors ? alike(traces) : traces.map((trace) => [trace]))
     .slice(0, LIMIT)
@@ -61,7 +61,8 @@ export async function listTraces(context: CommandContext, options: ListOptions):
     })
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
   if (errors) await showOutages(context, outagesIn(traces))
-  if (dropped_spans > 0) say(context, `${formatCount(dropped_spans)} spans have made room for newer ones`)
+  if (dropped_spans > 0)
+    say(context, `${formatCount(dropped_spans)} spans were dropped to make room for newer ones`)
 }
 
 async function showOutages(context: CommandContext, outages: readonly Outage[]): Promise<void> {
@@ -84,7 +85,7 @@ async function showOutages(context: CommandContext, outages: readonly Outage[]):
   if (rows.length < outages.length) say(context, `the last ${rows.length} of ${outages.length} outages`)
 }
 
-/** With its day, unless that is today. */
+/** Formats a time, with the date unless it is today. */
 function timeOf(moment: Date): string {
   const [day, time] = [moment.toDateString(), moment.toTimeString().slice(0, 8)]
   return day === new Date().toDateString() ? time : `${day.slice(4, 10)} ${time}`
@@ -92,14 +93,14 @@ function timeOf(moment: Date): string {
 
 const ago = (ms: number): string => formatDuration(Math.max(0, Date.now() - ms))
 
-/** What failed in the same way: one outage is one line, however many requests it met. */
+/** Groups traces that failed in the same way, so that an outage is one line however many requests it affected. */
 const alike = (traces: readonly TraceSummary[]): (readonly TraceSummary[])[] => [
   ...groupBy(traces, ({ service, name, finding }) =>
     JSON.stringify([service, name, kindOf(finding)]),
   ).values(),
 ]
 
-/** An error often names what it is about, such as `o-17`. A status is a kind of its own. */
+/** Masks words with digits, such as the id `o-17`, so that similar errors group together. HTTP statuses are kept. */
 const kindOf = (finding: string): string =>
   finding.replaceAll(/(status )?([\w-]+)/g, (found, status, word: string) =>
     status === undefined && /\d/.test(word) ? '#' : found,

@@ -2,19 +2,19 @@ import type { FailureJson, TraceSummary } from '../../server/traces/traces-json.
 
 /** A service without a failure for this long has recovered. */
 const QUIET_MS = 5_000
-/** The service answered, and the request was wrong. */
+/** A client error (4xx other than 429) does not indicate an outage. */
 const WRONG_REQUEST = /^status 4(?!29)\d\d$/
 
-/** A time in which one failure after another began at the same service. */
+/** A period of consecutive failures that originated in the same service. */
 export interface Outage {
-  /** The trace of the first failure, which tells the cause better than those that follow. */
+  /** The trace of the first failure, which usually shows the cause best. */
   readonly traceId: string
   readonly first: FailureJson
   untilMs: number
   failures: number
 }
 
-/** The oldest first. A failure that stands alone is no outage. */
+/** Finds outages, oldest first. A single failure does not count as one. */
 export function outagesIn(traces: readonly Pick<TraceSummary, 'trace_id' | 'failure'>[]): readonly Outage[] {
   const failed = traces
     .flatMap(({ trace_id, failure }) => (failure === undefined ? [] : [{ traceId: trace_id, failure }]))

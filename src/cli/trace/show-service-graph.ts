@@ -18,7 +18,7 @@ export async function showServiceGraph(context: CommandContext, options: GlobalO
     return
   }
   if (calls.length === 0) return say(context, 'no service has called another one in a trace')
-  const columns = ['FROM', 'TO', 'CALLS', 'FAILED', 'HALF WITHIN', '99 % WITHIN'].map((title, at) => ({
+  const columns = ['FROM', 'TO', 'CALLS', 'FAILED', 'P50', 'P99'].map((title, at) => ({
     title,
     align: at > 1 ? ('right' as const) : ('left' as const),
   }))
@@ -26,7 +26,10 @@ export async function showServiceGraph(context: CommandContext, options: GlobalO
   await showOrigins(context, options)
 }
 
-/** One error fails every call above it, so the table does not say where it began. The kept traces do. */
+/**
+ * Shows where errors originated, from the retained traces. The table cannot, because one error fails every call above
+ * it.
+ */
 async function showOrigins(context: CommandContext, options: GlobalOptions): Promise<void> {
   const responses = await queryNodes(options, 'service graph', allFailed)
   const { traces } = mergedTraces(responses, { limit: Number.POSITIVE_INFINITY })
@@ -34,7 +37,8 @@ async function showOrigins(context: CommandContext, options: GlobalOptions): Pro
   const origins = [...groupBy(failures, ({ service }) => service)]
     .sort(([, left], [, right]) => right.length - left.length)
     .map(([service, { length }]) => `${printable(service)} (${formatCount(length)})`)
-  if (origins.length > 0) await writeData(context, `\nerrors of kept traces began at ${origins.join(', ')}\n`)
+  if (origins.length > 0)
+    await writeData(context, `\nerrors in retained traces originated in ${origins.join(', ')}\n`)
 }
 
 const rowOf = (call: ServiceGraphJson['calls'][number]): Cell[] => [

@@ -7,21 +7,24 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { queryNodes } from './query-nodes.ts'
 
-/** `dure trace show`: what matters in a sentence, then each part below the one that it belongs to. */
+/** `dure trace show`: prints the finding in one sentence, then the tree of spans. */
 export async function showTrace(context: CommandContext, id: string, options: GlobalOptions): Promise<void> {
   if (!/^[\da-f]{1,32}$/i.test(id)) {
-    throw new DureError('invalid', `${JSON.stringify(id)} is no id of a trace: take one of dure trace list`)
+    throw new DureError('invalid', `${JSON.stringify(id)} is not a trace id: use one from dure trace list`)
   }
   const responses = await queryNodes(options, 'trace show', (node) => node.trace(id))
-  // Services that send to different nodes leave a part on each.
+  // Services that send to different nodes leave part of the trace on each. Show the largest part.
   const [trace] = responses
     .flatMap((response) => response ?? [])
     .sort((left, right) => right.spans - left.spans)
   if (trace === undefined) {
-    throw new DureError('invalid', `no node has the trace ${id}, or not any more: see dure trace list`)
+    throw new DureError(
+      'invalid',
+      `no node has the trace ${id}, which may have been evicted: see dure trace list`,
+    )
   }
   if (options.json) return writeJson(context, trace)
-  const columns = ['SERVICE', 'PART', 'AFTER', 'TOOK', ''].map((title) => ({
+  const columns = ['SERVICE', 'SPAN', 'AFTER', 'TOOK', ''].map((title) => ({
     title,
     align: title === 'AFTER' || title === 'TOOK' ? ('right' as const) : ('left' as const),
   }))
@@ -38,5 +41,5 @@ export async function showTrace(context: CommandContext, id: string, options: Gl
   await writeData(context, `${finding}\n\n${renderTable(columns, rows, context.styles.stdout)}`)
 }
 
-/** Where clocks differ, a part may seem to begin before the request. */
+/** With clock skew, a span may appear to start before the request. */
 const moment = (afterMs: number): string => `${afterMs < 0 ? '-' : ''}${formatDuration(Math.abs(afterMs))}`

@@ -43,7 +43,7 @@ const send = (body: unknown, type = 'application/json') =>
 test('what programs send is listed, shown with what matters above it, and counted', async () => {
   expect((await run('trace', 'list')).stderr).toContain('OTEL_EXPORTER_OTLP_ENDPOINT')
   const stock = exported('stock', '2', '1', {
-    // Text of users must not command a terminal.
+    // User-supplied text must not control the terminal.
     name: 'GET /items/*\u001b[2J',
     attributes: [{ key: 'error.type', value: text('500') }],
     status: { code: 2 },
@@ -60,7 +60,7 @@ test('what programs send is listed, shown with what matters above it, and counte
   expect(shown.stdout).toMatch(/\norders +POST \/orders .*\nstock + {2}GET \/items/)
   expect(shown.stdout).not.toContain('\u001b')
   expect((await run('service', 'graph')).stdout).toMatch(
-    /\norders +stock +1 +1 .*\n\nerrors .* began at stock \(1\)\n$/,
+    /\norders +stock +1 +1 .*\n\nerrors .* originated in stock \(1\)\n$/,
   )
 })
 
@@ -101,7 +101,7 @@ test('what cannot be read, or is not there, is refused with what to do', async (
     code: 64,
     stderr: expect.stringContaining('dure trace list'),
   })
-  expect((await run('trace', 'show', '../status')).stderr).toContain('is no id of a trace')
+  expect((await run('trace', 'show', '../status')).stderr).toContain('is not a trace id')
   const other = await send({}, 'text/plain')
   expect([other.status, await other.text()]).toEqual([400, expect.stringContaining('application/x-protobuf')])
   expect((await send({ resourceSpans: 7 })).status).toBe(400)

@@ -9,7 +9,9 @@ import { withMembers } from '../with-members.ts'
 const WAIT_MS_MAX = 2_000
 const POLL_MS = 20
 
-/** What shows that a node has applied a change: it has reached the entry, or it accepts the caller's new token. */
+/**
+ * How to detect that a node has applied a change: it has reached the log entry, or it accepts the caller's new token.
+ */
 export type Evidence = { readonly version: Version } | { readonly token: string }
 
 /** Waits until every member has applied a change of a user, and warns about those that have not. */
@@ -49,6 +51,6 @@ export async function confirmOnNodes(
 
 export function warnUnconfirmed(context: CommandContext, who: string): void {
   const meaning =
-    'A node that is cut off goes by the old roles and tokens until it catches up: stop it if that matters'
+    'A disconnected node keeps using the old roles and tokens until it catches up: stop it if that matters'
   say(context, `${context.styles.stderr('warn', 'not confirmed')} by ${who}. ${meaning}`)
 }

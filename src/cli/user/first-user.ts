@@ -7,7 +7,7 @@ import { newToken, printUser } from './manage-users.ts'
 
 const roles = ['administrator']
 
-/** Prints a token, and writes the file by which the nodes of a new cluster know it. */
+/** Prints a token, and writes the file with which the nodes of a new cluster recognize it. */
 export async function writeFirstUser(
   context: CommandContext,
   name: string,
@@ -38,5 +38,5 @@ export async function startWithFirstUser(
   await using store = await connectRemote({ addresses })
   if (await addFirstUser(store, { name, fingerprint }))
     await printUser(context, { name, roles, token }, options)
-  else say(context, 'The first user was added before: dure user list shows all')
+  else say(context, 'The first user already exists: see dure user list')
 }

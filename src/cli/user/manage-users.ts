@@ -23,7 +23,7 @@ import { printable } from '../output/style.ts'
 import { renderTable } from '../output/table.ts'
 import { confirmOnNodes, warnUnconfirmed } from './confirm-on-nodes.ts'
 
-/** Limits are of each node, and 0 is for none. */
+/** Limits apply per node, and 0 means unlimited. */
 export interface UserOptions {
   readonly role: readonly string[]
   readonly perSecond?: number
@@ -43,7 +43,7 @@ function wanted(given: UserOptions, before?: User): Pick<User, 'roles' | keyof U
   }
 }
 
-/** Adds a user and prints its token, which is kept nowhere. */
+/** Adds a user and prints its token, which is not stored. */
 export function addUser(
   context: CommandContext,
   name: string,
@@ -52,18 +52,18 @@ export function addUser(
 ): Promise<void> {
   return change(context, name, options, (found) => {
     if (found !== undefined) {
-      const advice = `dure user change ${name} gives it other roles, dure user renew ${name} another token`
-      throw new DureError('invalid', `there is a user ${name}: ${advice}`)
+      const advice = `use dure user change ${name} to change its roles, or dure user renew ${name} for a new token`
+      throw new DureError('invalid', `the user ${name} already exists: ${advice}`)
     }
     return withToken(name, { createdMs: Date.now(), ...wanted(given) })
   })
 }
 
-/** From now on the old token is good for nothing. */
+/** Issues a new token and revokes the old one. */
 export const renewToken = (context: CommandContext, name: string, options: GlobalOptions): Promise<void> =>
   change(context, name, options, (found) => withToken(name, existing(name, found)))
 
-/** What is not given stays as it is. */
+/** Changes only the roles or limits that are given. */
 export const changeUser = (
   context: CommandContext,
   name: string,
@@ -82,7 +82,7 @@ export const removeUser = (context: CommandContext, name: string, options: Globa
       if (!result.committed || !result.existed[0]) throw unknown(name)
       return result
     })
-    say(context, `${context.styles.stderr('good', 'removed')}  ${name}: its connections end now`)
+    say(context, `${context.styles.stderr('good', 'removed')}  ${name}: its connections are being closed`)
   })
 
 export const listUsers = (context: CommandContext, options: GlobalOptions): Promise<void> =>
@@ -120,7 +120,7 @@ interface Changed {
   readonly token?: string
 }
 
-/** Throws `invalid` for a name that no user can have. */
+/** Throws `invalid` if the user name is not valid. */
 export function newToken(name: string): { readonly token: string; readonly fingerprint: string } {
   checkResourceName('user', name)
   const token = tokenOf(name, randomBytes(32).toString('base64url'))
@@ -151,7 +151,7 @@ function change(
   })
 }
 
-/** Returns once the change counts on all nodes, or after a warning. */
+/** Returns once all nodes have applied the change, or after printing a warning. */
 async function writeUser(
   context: CommandContext,
   store: KeyValueStore,
@@ -161,7 +161,8 @@ async function writeUser(
 ): Promise<void> {
   const isCaller = userOfToken(context.shell.env.DURE_USER_TOKEN ?? '') === name
   const written = await write().catch((error: unknown) => {
-    // A user that changes itself is disconnected before the answer, and its retry is refused. It must still see its new token.
+    // A user that changes itself is disconnected before the response, and its retry is refused. It must still see its
+    // new token.
     const isShutOut = error instanceof DureError && error.code === 'forbidden' && error.outcome === 'unknown'
     if (!isShutOut || !isCaller) throw error
     return undefined
@@ -183,7 +184,7 @@ export async function printUser(
   if (token === undefined) return
   say(
     context,
-    `This token is shown once. Programs give it to open({ connect, token }), people set DURE_USER_TOKEN:`,
+    'This token is shown only once. Pass it to open({ connect, token }), or set DURE_USER_TOKEN for the CLI:',
   )
   await writeData(context, `${token}\n`)
 }
@@ -196,4 +197,4 @@ function existing(name: string, found: User | undefined): User {
 }
 
 const unknown = (name: string): DureError =>
-  new DureError('invalid', `there is no user ${name}: dure user list shows all`)
+  new DureError('invalid', `there is no user ${name}: see dure user list`)

@@ -12,14 +12,14 @@ export interface AuditOptions extends GlobalOptions {
   readonly limit: number
 }
 
-/** `dure audit`: the last notes in the order in which they were written, then those to come. */
+/** `dure audit`: prints the latest audit records, oldest first, and with `--follow` new ones as they arrive. */
 export const showAudit = (context: CommandContext, options: AuditOptions): Promise<void> =>
   withStore(context, options, 'audit', async (store) => {
     const { timeoutMs, follow = false } = options
     const from = follow ? await store.cursor({ timeoutMs }) : undefined
     const last = await lastRecords(store, options)
     for (const note of last) await printRecord(context, note, options)
-    if (last.length === 0) say(context, 'nothing was refused, and nobody changed the cluster or its users')
+    if (last.length === 0) say(context, 'the audit log has no matching records')
     if (from === undefined) return
     await using changes = store.watch(prefixRange(utf8(AUDIT)), { from, signal: context.shell.interrupted })
     for await (const change of changes) {

@@ -11,66 +11,75 @@ import { showAudit } from './show-audit.ts'
 export function addUserCommands(program: Command, context: CommandContext): void {
   const user = withExamples(program.command('user'), [
     ['dure user add billing --role "writer:accounts/*" --role "reader:config/*"', 'prints its token, once'],
-    ['dure user change billing --role "reader:accounts/*"', 'counts at once, on all nodes'],
-    ['dure user change billing --per-second 500 --bytes-per-second 1000000', 'limits at each node'],
-    ['dure user renew billing', 'another token; the old one is good for nothing'],
+    ['dure user change billing --role "reader:accounts/*"', 'takes effect immediately'],
+    ['dure user change billing --per-second 500 --bytes-per-second 1000000', 'rate limits, per node'],
+    ['dure user renew billing', 'rotate the token'],
     ['dure user list', ''],
-  ]).description('who may do what: add, change, renew, remove, list')
+  ]).description('manage users, tokens and rate limits')
   const withRoles = (command: Command): Command =>
     command
-      .option('--role <role>', 'what it may do; several times for more (dure role list)', gather, [])
+      .option('--role <role>', 'role to grant; may be repeated (see dure role list)', gather, [])
       .option(
         '--per-second <requests>',
-        'how often it may ask each node; 0 for any',
+        'request rate limit per node; 0 means unlimited',
         wholeNumber(0, 1_000_000),
       )
       .option(
         '--bytes-per-second <bytes>',
-        'keys and values, read and written at each node; 0 for any',
+        'limit on bytes of keys and values read and written per node; 0 means unlimited',
         wholeNumber(0, 999_999_999),
       )
-      .option('--watches <number>', 'open at each node; 0 for any', wholeNumber(0, 1_000_000))
-      .option('--connections <number>', 'to each node; 0 for any', wholeNumber(0, 1_000_000))
+      .option(
+        '--watches <number>',
+        'maximum open watches per node; 0 means unlimited',
+        wholeNumber(0, 1_000_000),
+      )
+      .option(
+        '--connections <number>',
+        'maximum connections per node; 0 means unlimited',
+        wholeNumber(0, 1_000_000),
+      )
   withRoles(user.command('add <name>'))
     .description('add a user, and print its token')
     .action((name, own: UserOptions, command) => addUser(context, name, own, command.optsWithGlobals()))
   withRoles(user.command('change <name>'))
-    .description('give a user other roles, or other limits')
+    .description('change the roles or limits of a user')
     .action((name, own: UserOptions, command) => changeUser(context, name, own, command.optsWithGlobals()))
   user
     .command('first <name>')
     .description(
-      'before a cluster starts: print the token of an administrator, and write a file for --first-user',
+      'create the first administrator before a cluster starts: print its token, and write a file for --first-user',
     )
-    .option('--out <file>', 'where to write it', 'first-user.json')
+    .option('--out <file>', 'output file', 'first-user.json')
     .action((name, own, command) => writeFirstUser(context, name, own.out, command.optsWithGlobals()))
   user
     .command('renew <name>')
-    .description('print another token; the old one ends now')
+    .description('print a new token, and revoke the old one immediately')
     .action((name, _own, command) => renewToken(context, name, command.optsWithGlobals()))
   user
     .command('remove <name>')
-    .description('shut a user out, now')
+    .description('delete a user, and close its connections')
     .action((name, _own, command) => removeUser(context, name, command.optsWithGlobals()))
   user
     .command('list')
-    .description('all users and their roles')
+    .description('list users with their roles and limits')
     .action((_own, command) => listUsers(context, command.optsWithGlobals()))
 
   withExamples(program.command('audit'), [
-    ['dure audit --follow', 'who did what to the cluster, and what was refused, as it happens'],
+    ['dure audit --follow', 'stream administrative changes and refused requests'],
     ['dure audit --refused --limit 10', ''],
   ])
-    .description('what was refused, and who changed users, members and keyspaces, in the last 30 days')
-    .option('--follow', 'go on as more happens')
-    .option('--refused', 'only what was refused')
-    .option('--limit <number>', 'how many of the past', wholeNumber(1, 100_000), 100)
+    .summary('show the audit log')
+    .description('show refused requests and changes to users, members and keyspaces from the last 30 days')
+    .option('--follow', 'keep printing new records')
+    .option('--refused', 'show only refused requests')
+    .option('--limit <number>', 'number of past records', wholeNumber(1, 100_000), 100)
     .action((_own, command) => showAudit(context, command.optsWithGlobals()))
 
-  withExamples(program.command('role'), [['dure role list', 'what a user can be given']])
-    .description('what there is to give to a user')
+  withExamples(program.command('role'), [['dure role list', 'every role, and what it allows']])
+    .description('list the roles that users can have')
     .command('list')
-    .description('all roles')
+    .description('list all roles and what they allow')
     .action((_own, command) => listRoles(context, command.optsWithGlobals()))
 }
 

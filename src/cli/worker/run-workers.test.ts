@@ -48,7 +48,7 @@ test.each([
     const { code, stderr } = await ended
     expect([code, stderr]).toEqual([
       130,
-      expect.stringContaining(`${name}: 2 processes, because work waits for`),
+      expect.stringContaining(`${name}: 2 processes, because work has waited for`),
     ])
     await dure.close()
     rmSync(directory, { recursive: true })
@@ -59,7 +59,7 @@ test('a program that is not there is refused before any process begins', async (
   const store = () => new ReferenceStore(new ReferenceModel())
   const words = ['queue', 'run', 'mails', '--', '/nowhere/mails']
   const { code, stderr } = await runInProcess(['--connect', '127.0.0.1:7001', ...words], { store })
-  expect(stderr).toMatch(/^error {2}asked to run \/nowhere\/mails, and there is no such file/)
+  expect(stderr).toMatch(/^error {2}cannot run \/nowhere\/mails, because there is no such file/)
   expect(code).toBe(64)
 })
 

@@ -11,9 +11,9 @@ import { pause } from '../service/pause.ts'
 import { withTopics } from '../topic/with-topics.ts'
 
 const POLL_MS = 1_000
-/** One more process begins while jobs wait for longer than this, and has so long to show that it helps. */
+/** Scale up when jobs wait longer than this. A new process gets the same time to take effect. */
 const WAIT_MS_MAX = 2_000
-/** One ends when nothing has waited for so long. */
+/** Scale down when nothing has waited for this long. */
 const CALM_MS = 30_000
 const RESTART_MS = 1_000
 
@@ -21,7 +21,7 @@ export interface RunWorkersOptions extends GlobalOptions {
   readonly processes: { readonly least: number; readonly most: number }
 }
 
-/** How many processes there should be. Times are since the last change of their number, and since a job last waited. */
+/** The target number of processes. `calmMs` is the time since a job last waited. */
 export function processesWanted(
   running: number,
   { least, most }: RunWorkersOptions['processes'],
@@ -35,13 +35,13 @@ export function processesWanted(
 /** What the processes work on. */
 interface Work {
   readonly name: string
-  /** That each process is given in its environment. */
+  /** Environment variables for each process. */
   readonly given: Readonly<Record<string, string>>
-  /** For how long the oldest one has waited. Undefined when nothing waits. */
+  /** How long the oldest job or event has waited. Undefined if none is waiting. */
   readonly load: () => Promise<number | undefined>
 }
 
-/** `dure queue run`: as many processes of a program as its queue needs, until this command is interrupted. */
+/** `dure queue run`: scales the processes of a program with the backlog of its queue, until this command is interrupted. */
 export function runQueueWorkers(
   context: CommandContext,
   name: string,
@@ -59,7 +59,7 @@ export function runQueueWorkers(
   })
 }
 
-/** `dure topic run`: the same for a group of readers. */
+/** `dure topic run`: scales the processes of a program with the lag of its consumer group. */
 export function runGroupMembers(
   context: CommandContext,
   { topic, group }: { readonly topic: string; readonly group: string },
@@ -70,7 +70,7 @@ export function runGroupMembers(
   return withTopics(context, options, 'topic run', ({ dure }) => {
     const events = dure.topic(topic)
     const load = async () => {
-      // Until a process has begun the group there is none, and nothing waits for it.
+      // The group does not exist, and so has no lag, until a process has subscribed.
       const found = (await events.groups()).find(({ name }) => name === group)
       return found?.oldestAtMs === undefined ? undefined : Math.max(0, Date.now() - found.oldestAtMs)
     }
@@ -85,13 +85,13 @@ async function runWorkers(
   argv: readonly string[],
   processes: RunWorkersOptions['processes'],
 ): Promise<void> {
-  // One that is not there is an error now, and not of each process.
+  // Report a missing program once, before any process starts.
   requireProgram(argv[0]!)
   const { interrupted } = context.shell
   const over = new AbortController()
   const ending = AbortSignal.any([interrupted, over.signal])
   const running: AbortController[] = []
-  /** With those that are ending. */
+  /** Includes the processes that are shutting down. */
   const all = new Set<Promise<void>>()
   let changedMs = performance.now()
   let waitedMs = changedMs
@@ -103,7 +103,7 @@ async function runWorkers(
       all.add(ended)
       void ended.then(() => all.delete(ended))
     }
-    // What it has begun it may end.
+    // The process gets SIGTERM, so it can finish its current work.
     while (running.length > wanted) running.pop()!.abort()
     changedMs = performance.now()
     const count = `${wanted} ${wanted === 1 ? 'process' : 'processes'}`
@@ -123,11 +123,12 @@ async function runWorkers(
         sinceChangeMs: nowMs - changedMs,
         calmMs: nowMs - waitedMs,
       })
-      if (wanted > running.length) change(wanted, `, because work waits for ${formatDuration(oldestWaitMs)}`)
-      else if (wanted < running.length) change(wanted, ', because nothing waits')
+      if (wanted > running.length)
+        change(wanted, `, because work has waited for ${formatDuration(oldestWaitMs)}`)
+      else if (wanted < running.length) change(wanted, ', because nothing is waiting')
     }
   } finally {
-    // They end with the command, also when the store refuses to say what waits.
+    // Stop the processes however the command ends, including when the store refuses a poll.
     over.abort()
     await Promise.all(all)
   }
@@ -144,7 +145,7 @@ async function keepRunning(
   while (!signal.aborted) {
     const ending = await runProgram(argv, given, [signal]).then(
       (code) => `a process of ${name} ended with ${code}`,
-      // Its file may be away while a new release is put there.
+      // The program file may be missing briefly during a deployment.
       (error: Error) => error.message,
     )
     if (signal.aborted) return

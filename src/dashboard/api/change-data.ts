@@ -9,10 +9,13 @@ import type { DataAction } from './dashboard-state.ts'
 
 const TIMEOUT_MS = 5_000
 
-/** Where nodes answer over HTTP. */
+/** The HTTP addresses of the nodes. */
 type NodeAddresses = readonly { readonly node: number; readonly http: string }[]
 
-/** Does what `dure put`, `dure queue` and `dure dead-letter` do. Resolves to what a person should know besides. */
+/**
+ * Performs the action of `dure put`, `dure queue` or `dure dead-letter`. Resolves to a note for the user, if there is
+ * one.
+ */
 export async function changeData(
   store: KeyValueStore,
   nodes: NodeAddresses,
@@ -32,10 +35,10 @@ export async function changeData(
       : deadLetter.discard(options))
     if (isDone) return undefined
   }
-  return 'it was no dead letter any more'
+  return 'it is no longer a dead letter'
 }
 
-/** One node is waited for less long: it may be one that cannot. */
+/** A write through one chosen node has a shorter timeout, because that node may be in a minority. */
 const ONE_NODE_TIMEOUT_MS = 2_000
 
 async function put(
@@ -46,7 +49,7 @@ async function put(
   if (by === undefined)
     return (await store.put(encodeKey('default', key), utf8(value), { timeoutMs: TIMEOUT_MS })).version
   const address = nodes.find(({ node }) => node === by)
-  if (address === undefined) throw new DureError('invalid', `there is no node ${by}: look at the page again`)
+  if (address === undefined) throw new DureError('invalid', `there is no node ${by}: reload the page`)
   const path = `/v1/keys/${encodeURIComponent(key)}?timeout_ms=${ONE_NODE_TIMEOUT_MS}`
   const response = await fetch(`http://${address.http}${path}`, {
     method: 'PUT',

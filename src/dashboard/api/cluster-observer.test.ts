@@ -5,7 +5,7 @@ import { packList } from '../../server/timeline/list-history.ts'
 import type { TimelineJson } from '../../server/timeline/timeline-json.ts'
 import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
 
-/** By path: `/status`, `/v1/timeline`. What is not there is 404, and `undefined` ends the connection. */
+/** Responses by path. A missing path is 404, and `undefined` closes the connection. */
 let answers: Record<string, object | undefined>
 let server: Server
 let address: string

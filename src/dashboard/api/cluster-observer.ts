@@ -28,36 +28,36 @@ export interface ObservedNode {
   readonly node: number
   /** `host:port` */
   readonly http: string
-  /** What its supervisor says, where there is one. */
+  /** The process state according to its supervisor, if there is one. */
   readonly process?: { readonly life: ProcessState; readonly ending: string | undefined } | undefined
-  /** What another member hears of it: its HTTP may be for its own machine alone. */
+  /** Its state as another member infers it, for when its HTTP port is reachable only from its own machine. */
   readonly heard?: Pick<StateChange, 'state' | 'term' | 'leader_id'> | undefined
-  /** The node of this process, which is asked without HTTP. */
+  /** Set for the node of this process, which is queried directly instead of over HTTP. */
   readonly self?: Pick<ServedNode, 'status' | 'timeline'> | undefined
 }
 
 export interface ObserverOptions {
-  /** Members, as they are now. */
+  /** Returns the current members. */
   readonly nodes: () => readonly ObservedNode[]
   readonly commands: DashboardState['commands']
   readonly tls?: TlsSource | undefined
-  /** The shortest time between two rounds. */
+  /** Minimum time between two polling rounds. */
   readonly roundMs?: number
 }
 
-/** While somebody looks. */
+/** The polling interval while a dashboard is open. */
 const ROUND_MS_MIN = 500
 const RESPONSE_TIMEOUT_MS = 1_000
-/** A node that answers later is told of next time: the others are not held back. */
+/** A slower response is reported in the next round, so that it does not delay the other nodes. */
 const PATIENCE_MS = 250
 const SHARED_MS = 2_000
-/** A node that is busy for a moment is not silent yet. */
+/** A node counts as silent only after this long, so that a brief stall is not reported. */
 const SILENT_AFTER_MS = 1_500
-/** So much of a difference may be the way of the answer. */
+/** Clock differences below this are ignored, because they may be network latency. */
 const CLOCKS_AGREE_MS = 100
 const KEPT = { seconds: 15 * 60, blocks: 180, states: 1_000, lives: 1_000 } as const
 
-/** With the round in which it was learned. */
+/** A fact, with the polling round in which it was learned. */
 interface Learned<Fact> {
   readonly round: number
   readonly fact: Fact
@@ -71,32 +71,36 @@ interface Memory {
   readonly blocks: RingBuffer<Learned<BlockStatistics>>
   readonly lists: ListHistory
   status: NodeStatus | undefined
-  /** By the node's own clock: the next question is for what came later. */
+  /** The next request asks for data after this time, which is by the node's own clock. */
   askedToMs: number
   answeredAtMs: number
   feed: TimelineFeed | undefined
 }
 
 /**
- * Gathers the timelines of all nodes. What it has learned of a node stays when the node dies. It asks only when it is asked itself.
- * While pages are open, however many, each node sends its news in one stream; a node whose stream has ended or is silent is asked.
+ * Gathers the timelines of all nodes, and keeps what it has learned of a node after the node dies. It polls only on
+ * demand. While any number of dashboards are open, each node sends its updates over one stream. A node whose stream
+ * has ended or is silent is polled instead.
  */
 export class ClusterObserver {
   readonly #options: ObserverOptions
   readonly #nodes = new Map<number, Memory>()
   readonly #beganMs = nowMs()
   readonly #cache = new ResponseCache(SHARED_MS)
-  /** Counts the answers of nodes. Pages that know the same have the same round, and so they can share what comes next. */
+  /**
+   * Incremented for each response of a node. Dashboards with the same data have the same round, so they can share the
+   * next update.
+   */
   #round = 0
   #polledAtMs = Number.NEGATIVE_INFINITY
-  /** Nodes that have not answered yet. */
+  /** Requests that are in flight, by node. */
   readonly #inFlight = new Map<number, Promise<void>>()
 
   constructor(options: ObserverOptions) {
     this.#options = options
   }
 
-  /** What was learned after a round; everything after round 0. */
+  /** Returns what was learned after the round `after`. 0 returns everything. */
   async readState(after: number): Promise<DashboardState> {
     await this.observe()
     const statuses = [...this.#nodes.values()].flatMap(({ status }) => status ?? [])
@@ -112,7 +116,7 @@ export class ClusterObserver {
     }
   }
 
-  /** The news of each round, for as long as the caller takes them. All callers see the same rounds. */
+  /** Yields the update of each round for as long as the caller consumes them. All callers see the same rounds. */
   async *streamStates(after: number): AsyncGenerator<DashboardState> {
     while (true) {
       const update = await this.readState(after)
@@ -125,12 +129,15 @@ export class ClusterObserver {
     }
   }
 
-  /** Until the next round may begin. */
+  /** The time until the next round may start. */
   #pauseMs(): number {
     return this.#polledAtMs + (this.#options.roundMs ?? ROUND_MS_MIN) - performance.now()
   }
 
-  /** A round that nobody waits for. It is left out while pages cause rounds, so that it does not keep the nodes' streams open after them. */
+  /**
+   * A background round. It is skipped while dashboards trigger rounds, so that it does not keep the nodes' streams
+   * open after they close.
+   */
   async observeUnwatched(): Promise<void> {
     if (!this.#isWatched()) await this.observe()
   }
@@ -139,7 +146,7 @@ export class ClusterObserver {
     return performance.now() - this.#polledAtMs < UNWATCHED_MS
   }
 
-  /** A list of blocks as it was last read before a moment, by the node that led then. */
+  /** A list of blocks as the leader of that time last read it before `atMs`. */
   async listAt(kind: KeptKind, atMs = nowMs(), name?: string): Promise<PastList<KeptKind> | undefined> {
     await this.observe()
     const readAtMs = ({ lists }: Memory): number => lists.readAtMs(atMs) ?? 0
@@ -147,7 +154,10 @@ export class ClusterObserver {
     return leader?.lists.at(kind, atMs, name)
   }
 
-  /** Asks all nodes, unless that was done a moment ago. Waits for those that are slow only while nothing is known of them. */
+  /**
+   * Polls all nodes, unless a round has just run. It waits for a slow node only if nothing is known about that node
+   * yet.
+   */
   async observe(): Promise<void> {
     if (this.#pauseMs() <= 0) this.#poll()
     if (this.#inFlight.size === 0) return
@@ -156,14 +166,14 @@ export class ClusterObserver {
     const responses = (asked: typeof all): Promise<unknown> => Promise.all(asked.map(([, answer]) => answer))
     const { promise: isLate, resolve } = withResolvers<void>()
     const patience = setTimeout(resolve, PATIENCE_MS).unref()
-    // A timer that is left running would wake an idle node once more in each round.
+    // Clear the timer, which would otherwise wake an idle node once more in each round.
     await Promise.race([responses(all), isLate]).finally(() => clearTimeout(patience))
     await responses(unknown)
   }
 
   /**
-   * What the nodes that run answer to a question; nothing of those that do not answer, or answer that they have nothing. Pages that ask the
-   * same within two seconds share an answer.
+   * Sends a GET request to all running nodes, and returns the successful responses. Identical requests within two
+   * seconds share a result.
    */
   requestAll<Result>(path: string): Promise<readonly Result[]> {
     return this.#cache.get(path, () => this.#requestRunning(path) as Promise<readonly Result[]>)
@@ -175,7 +185,7 @@ export class ClusterObserver {
     return responses.filter((response) => response !== undefined)
   }
 
-  /** Which version of a key each node has itself; null where there is none, and no entry of a node that does not answer. */
+  /** The version of a key on each replica: null if the key is missing there. Nodes that do not respond are omitted. */
   async copies(keyspace: string, key: string): Promise<readonly KeyReplica[]> {
     const query = new URLSearchParams({ keyspace, consistency: 'eventual' })
     const path = `/v1/keys/${encodeURIComponent(key)}?${query}`
@@ -191,7 +201,10 @@ export class ClusterObserver {
     return found.flat()
   }
 
-  /** The nodes that run. Where members have the same address on loopback, it leads to the node of this process alone. */
+  /**
+   * The running nodes. Members that have the same loopback address as this node are skipped, because that address
+   * would reach this node.
+   */
   #reachable(): ObservedNode[] {
     const nodes = this.#options.nodes()
     const own = nodes.find(({ self }) => self !== undefined)
@@ -220,7 +233,7 @@ export class ClusterObserver {
     const { process } = node
     const mayAnswer = process === undefined || process.life === 'running'
     const fed = memory.feed?.take() ?? []
-    // Also what a node said just before it died.
+    // This includes what a node sent just before it died.
     for (const response of fed) learn(memory, response, ++this.#round)
     const isFed = memory.feed?.state === 'open' && nowMs() - memory.answeredAtMs <= SILENT_AFTER_MS
     if (mayAnswer && isFed && isWatched) return
@@ -229,11 +242,11 @@ export class ClusterObserver {
     const response = read === 'stalled' ? undefined : read
     const round = ++this.#round
     if (response !== undefined) learn(memory, response, round)
-    // A node that was away may be back with a newer version.
+    // A node that was down may come back with a newer version, which supports streaming.
     if (response?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
     if (isWatched && response?.timeline !== undefined && node.self === undefined)
       memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)
-    // A paused node keeps its connections, so what others hear of it means nothing.
+    // A paused node keeps its connections open, so what other members infer about it is misleading.
     const byOthers = read === 'stalled' ? undefined : node.heard
     // A node of an older version has no timeline.
     const heard =
@@ -244,7 +257,7 @@ export class ClusterObserver {
     const life = mayAnswer ? (isSilent ? 'silent' : 'running') : process.life
     const last = memory.lives.last?.fact
     if (life === last?.life || (life === 'running' && !isHeard)) return
-    // What a node remembers of itself is from when it ran.
+    // A node's own timeline proves that it was running since its first entry.
     const begun = life === 'running' && last === undefined ? memory.states.first?.fact.at_ms : undefined
     const at_ms = (life === 'silent' ? this.#silentSinceMs(node.node, memory) : begun) ?? nowMs()
     const { ending } = process ?? {}
@@ -254,7 +267,10 @@ export class ClusterObserver {
     })
   }
 
-  /** Perhaps nobody has looked for hours. The node of this process remembers when it lost the connection. */
+  /**
+   * When a node went silent. The last poll may be hours old, so this also uses the time at which the local node lost
+   * its connection.
+   */
   #silentSinceMs(node: number, { answeredAtMs, lives }: Memory): number | undefined {
     const own = this.#options.nodes().find(({ self }) => self !== undefined)
     const states = own && this.#nodes.get(own.node)?.states
@@ -275,7 +291,7 @@ export class ClusterObserver {
       const atMs = nowMs()
       // A node of an older version needs a second request.
       const status = timeline?.status ?? (await this.#get<NodeStatus>(node, '/status'))
-      // An address on loopback is another node on each machine.
+      // A loopback address reaches a different node on each machine, so check the id.
       if (status?.node_id !== node.node) return undefined
       const isOurs = [timeline?.states, timeline?.seconds, timeline?.blocks].every(Array.isArray)
       return { status, timeline: isOurs ? timeline : undefined, atMs }
@@ -311,7 +327,7 @@ function learn(memory: Memory, { status, timeline, atMs }: FeedResponse, round: 
   memory.answeredAtMs = atMs
   memory.status = status
   if (timeline === undefined) return
-  // The clocks of two machines differ, and what is compared on one axis has to be by one of them.
+  // Convert timestamps to our clock, because clocks differ and all nodes are drawn on one time axis.
   const difference = timeline.now_ms - atMs
   const ahead = Math.abs(difference) < CLOCKS_AGREE_MS ? 0 : difference
   const byOurClock = <Fact extends { readonly at_ms: number }>(fact: Fact): Learned<Fact> => ({

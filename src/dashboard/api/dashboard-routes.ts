@@ -13,7 +13,7 @@ import type { ClusterObserver } from './cluster-observer.ts'
 import { pageHtml, pagePolicy } from './page-html.ts'
 import { traceViewRoutes } from './trace-view-routes.ts'
 
-/** Of the page itself: it comes soon, whatever the nodes do. */
+/** How long the HTML response waits for the initial state, so that it is fast whatever the nodes do. */
 const RESPONSE_MS_MAX = 400
 const PATH = '/v1/dashboard'
 const LIST_PATH = '/v1/dashboard/list'
@@ -22,22 +22,22 @@ const COPIES_PATH = '/v1/dashboard/copies'
 export const dashboardQuery = z.strictObject({
   after: z
     .string()
-    .regex(/^\d{1,16}$/, 'use the round of an earlier answer')
+    .regex(/^\d{1,16}$/, 'use the round of an earlier response')
     .transform(Number)
-    .refine(Number.isSafeInteger, 'use the round of an earlier answer')
+    .refine(Number.isSafeInteger, 'use the round of an earlier response')
     .default(0)
     .meta({
       type: 'integer',
       minimum: 0,
       maximum: Number.MAX_SAFE_INTEGER,
-      description: 'The round of an earlier answer: only what is newer is told.',
+      description: 'The round of an earlier response. Only newer data is returned.',
     }),
 })
 
 export const listQuery = z.strictObject({
   kind: z.enum(keptKinds, `use one of ${keptKinds.join(', ')}`),
   name: contentsQuery.shape.name,
-  at: moment('The moment, in milliseconds since 1970. By default it is now.'),
+  at: moment('The time, in Unix milliseconds. By default, now.'),
 })
 
 export const copiesQuery = z.strictObject({
@@ -45,7 +45,7 @@ export const copiesQuery = z.strictObject({
   key: z.string().min(1, 'is empty').meta({ description: 'The key.' }),
 })
 
-/** `/` is the page, `/v1/dashboard` what it shows. With a token the page may change something. */
+/** Serves the dashboard at `/` and its data at `/v1/dashboard`. With a token, the dashboard may make changes. */
 export function dashboardRoutes(
   observer: ClusterObserver,
   options: StreamEnds & { readonly token?: string },
@@ -56,7 +56,7 @@ export function dashboardRoutes(
     c.header('content-security-policy', pagePolicy)
     c.header('x-content-type-options', 'nosniff')
     c.header('referrer-policy', 'no-referrer')
-    // Without an answer in time the page asks by itself.
+    // If the state is not ready in time, the page fetches it itself.
     const dashboardState = await Promise.race([
       observer.readState(0),
       delay(RESPONSE_MS_MAX, undefined, { ref: false }),

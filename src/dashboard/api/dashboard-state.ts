@@ -2,61 +2,63 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { BlockStatistics, SecondStatistics, StateChange } from '../../server/timeline/timeline-json.ts'
 
-/** `silent`: nobody stopped it, and it does not answer. */
+/** `silent` means that the node does not respond, although it was not stopped. */
 export type ProcessState = 'starting' | 'running' | 'paused' | 'dead' | 'silent'
 
 export interface ProcessStateChange {
   readonly at_ms: number
   readonly life: ProcessState
-  /** How it ended, and what it said last. */
+  /** How the process ended, or its last error message. */
   readonly ending?: string
 }
 
-/** What is new of one node. Its times are by the clock of the server that shows them. */
+/** The new data of one node. Its timestamps are by the clock of the dashboard's server. */
 export interface NodeUpdate {
   readonly node: number
-  /** Where it answers over HTTP. */
+  /** Its HTTP address. */
   readonly http: string
   readonly lives: readonly ProcessStateChange[]
   readonly states: readonly StateChange[]
   readonly seconds: readonly SecondStatistics[]
   readonly blocks: readonly BlockStatistics[]
-  /** As it last answered. */
+  /** From its last response. */
   readonly status: Pick<NodeStatus, 'log_bytes' | 'version' | 'last_index' | 'partitions'> | null
 }
 
-/** The answer of `GET /v1/dashboard`. */
+/** The response of `GET /v1/dashboard`. */
 export interface DashboardState {
   readonly now_ms: number
-  /** When this server began to look: rounds of another one mean nothing. */
+  /** When this server started observing. Round numbers are meaningful only for the same `began_ms`. */
   readonly began_ms: number
-  /** Asked with `?after=`, only what came later is told. */
+  /** Pass it as `?after=` to get only newer data. */
   readonly round: number
   readonly cluster_id: string
-  /** Members by the newest status; those without a vote are not counted for a majority. */
+  /** The voting members according to the newest status. Learners do not count towards a majority. */
   readonly voters: readonly number[]
-  /** What commands in a terminal begin with, and how they find this cluster; null where the page can only look. */
+  /**
+   * The program name and the options with which terminal commands reach this cluster. Null for a read-only dashboard.
+   */
   readonly commands: { readonly program: string; readonly where: string } | null
   readonly nodes: readonly NodeUpdate[]
-  /** Only from `dure dashboard`, for a store that has no nodes of ours. */
+  /** Set only by `dure dashboard`, for a store that has no Dure nodes. */
   readonly store?: StoreState
 }
 
 export interface StoreState {
-  /** `PostgreSQL`. */
+  /** For example `PostgreSQL`. */
   readonly engine: string
   readonly durability: Guarantees['durability']
-  /** Why a strong read has just failed. */
+  /** The error of the latest health probe, which is a strong read. */
   readonly problem?: string
 }
 
-/** What `GET /v1/dashboard/copies` tells of one node. */
+/** One node's entry in the response of `GET /v1/dashboard/copies`. */
 export interface KeyReplica {
   readonly node: number
   readonly version: number | null
 }
 
-/** What the buttons of the page do: the body of `POST /v1/dashboard/actions`. */
+/** The action of a dashboard button: the body of `POST /v1/dashboard/actions`. */
 export type Action = ClusterAction | DataAction
 
 export type DataAction =
@@ -65,7 +67,7 @@ export type DataAction =
       readonly of: string
       readonly id: string
     }
-  /** In the keyspace `default`; `by` is the node that is asked, and no other. */
+  /** Writes to the keyspace `default`. With `by`, the request goes only to that node. */
   | {
       readonly command: 'put'
       readonly key: string

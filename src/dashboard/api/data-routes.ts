@@ -7,10 +7,10 @@ import { keyRoutes } from '../../server/http/key-routes.ts'
 import { toProblem } from '../../server/http/problem.ts'
 import { rangeRoute } from '../../server/http/range-route.ts'
 
-/** As a client of a cluster has it. */
+/** A store as a cluster client provides it. */
 export type DataStore = KeyValueStore & { readonly manualLeases: ServedLeases }
 
-/** The routes of a node that serve data, on a connection to the whole cluster: they go on when any node dies. */
+/** A node's data routes, backed by a connection to the whole cluster, so that they keep working when any node dies. */
 export class DataRoutes {
   readonly #connect: () => Promise<DataStore>
   #store: Promise<DataStore> | undefined

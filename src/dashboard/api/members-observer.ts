@@ -1,10 +1,13 @@
 import type { RouteDependencies, ServedNode } from '../../server/http/environment.ts'
 import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
 
-/** The node pays for each round itself, and its page has no buttons that wait for an effect. */
+/**
+ * Slower than the default, because the node itself bears the cost and its read-only dashboard has no actions to
+ * confirm.
+ */
 const ROUND_MS = 1_000
 
-/** For the page that a node serves: it shows the members that the node knows, and changes nothing. */
+/** The observer for the read-only dashboard that a node serves. It shows the members that the node knows. */
 export const membersObserver = ({ node, peerTls }: RouteDependencies): ClusterObserver =>
   new ClusterObserver({ commands: null, nodes: () => observedBy(node), tls: peerTls, roundMs: ROUND_MS })
 

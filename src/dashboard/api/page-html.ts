@@ -10,7 +10,10 @@ import { outageOf } from '../ui/view/partitions.ts'
 import { storeCondition } from '../ui/view/store-condition.ts'
 import type { DashboardState } from './dashboard-state.ts'
 
-/** Nothing is loaded from elsewhere, and no script runs but this one, whatever a key or a value holds. */
+/**
+ * The Content Security Policy: nothing is loaded from other origins, and only this script runs, whatever a key or
+ * value contains.
+ */
 export const pagePolicy = [
   "default-src 'none'",
   `script-src 'sha256-${createHash('sha256').update(pageScript).digest('base64')}'`,
@@ -25,8 +28,8 @@ export const pagePolicy = [
 const ICON = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 16 16"><circle cx="8" cy="8" r="6.5" fill="none" stroke="#0b7261" stroke-width="1.5"/><circle cx="8" cy="8" r="3" fill="#0b7261"/></svg>`
 
 /**
- * `token` lets the page change something; it is base64url, and empty where nothing may be changed. With a picture the answer stands in
- * the page before any script runs.
+ * Renders the dashboard's HTML. `token` (base64url) lets the page make changes, and is empty for a read-only
+ * dashboard. With `state`, the headline is visible before any script runs.
  */
 export const pageHtml = (token: string, language: Language, state?: DashboardState) => html`<!doctype html>
 <html lang="${language}"><head><meta charset="utf-8">
@@ -42,13 +45,16 @@ ${script('type="module"', pageScript)}</body>
 </html>
 `
 
-/** On its own: for the end of a script within a tagged template, the build asks for a package that users do not have. */
+/**
+ * A separate function, because a closing script tag inside a tagged template makes the build require a package that
+ * users do not have.
+ */
 const script = (attributes: string, content: string) => raw(`<script ${attributes}>${content}</script>`)
 
-/** JSON that cannot end the element that it stands in. */
+/** Escapes JSON so that it cannot close the element that contains it. */
 const asData = (value: unknown): string => JSON.stringify(value).replaceAll('<', '\\u003c')
 
-/** As `page/headline.tsx` shows it a moment later. */
+/** Renders the headline on the server, as `page/headline.tsx` does in the browser. */
 function initialHeadline(dashboardState: DashboardState, messages: Messages) {
   const histories = applyState([], dashboardState)
   const { now_ms, voters, cluster_id } = dashboardState

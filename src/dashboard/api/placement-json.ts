@@ -1,7 +1,7 @@
-/** What `GET /v1/dashboard/placement` answers of a keyspace without a leader, as far as it is shown. */
+/** The fields that the dashboard uses from `GET /v1/dashboard/placement` for a leaderless keyspace. */
 export interface Shares {
   readonly nodes: readonly { readonly node: number; readonly keys: number }[]
-  /** Nodes that do not answer. */
+  /** Nodes that did not respond. */
   readonly away: readonly number[]
 }
 
@@ -10,15 +10,15 @@ export interface KeyPlacement {
   readonly slot: number
   readonly nodes: readonly {
     readonly node: number
-    /** Whether the node should have the key; others hold it until they have handed it over. */
+    /** Whether the node is a replica of the key. Other nodes hold it only until they have handed it off. */
     readonly keeps: boolean
     readonly state: 'value' | 'deleted' | 'none' | 'away'
-    /** 0 without a copy. */
+    /** 0 if the node does not have the key. */
     readonly version: number
   }[]
 }
 
-/** Of one that is split. */
+/** The placement of a split keyspace. */
 export interface Partitions {
   readonly partitions: readonly {
     readonly partition: number
@@ -26,14 +26,14 @@ export interface Partitions {
     readonly nodes: readonly number[]
     readonly movesTo?: readonly number[]
     readonly splitsInto?: readonly number[]
-    /** Why Dure moves it, or moved it last. */
+    /** The reason for its current or last move. */
     readonly reason?: string
-    /** Left out when its leader did not answer. */
+    /** Absent if its leader did not respond. */
     readonly size?: { readonly keys: number }
   }[]
 }
 
-/** Of one with a primary. */
+/** The placement of a primary-backup keyspace. */
 export interface PrimaryReplicas {
   readonly copies: readonly { readonly node: number; readonly state: string; readonly behind: number }[]
 }

@@ -13,17 +13,17 @@ export const placementQuery = z.strictObject({
   keyspace: writeQuery.shape.keyspace,
   ask: z
     .enum(['where', 'distribution'], 'use where or distribution')
-    .meta({ description: 'As `dure keyspace where` and `dure keyspace distribution` tell.' }),
-  key: z.string().default('').meta({ description: 'For `where`.' }),
+    .meta({ description: 'Selects the output of `dure keyspace where` or `dure keyspace distribution`.' }),
+  key: z.string().default('').meta({ description: 'The key to locate, for `where`.' }),
 })
 
 export type KeyspaceRequester = MembersClient['keyspace']
 
 const TIMEOUT_MS = 10_000
-/** To know how much each node has, it counts its keys: the more there are, the less often they are counted. */
+/** Cache TTLs. A distribution counts all keys, so the more keys there are, the longer it is cached. */
 const [SHARED_MS, SHARED_MS_MAX] = [2_000, 10 * 60_000]
 
-/** Which nodes keep what of a keyspace that was made with settings. */
+/** Serves the replica placement of keyspaces that were created with settings. */
 export function placementRoutes(keyspace: KeyspaceRequester): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
   const responses = new ResponseCache(SHARED_MS, SHARED_MS_MAX)

@@ -5,7 +5,10 @@ import { respondForbidden } from '../../server/http/error-responses.ts'
 
 const TOKEN_HEADER = 'x-dure-token'
 
-/** Only the page that this server gave out may change something; `refuseCrossSiteRequests` has compared its origin. */
+/**
+ * CSRF protection: only the page that this server rendered may make changes. `refuseCrossSiteRequests` has already
+ * checked the origin.
+ */
 export function requirePageToken(token: string): MiddlewareHandler<NodeEnv> {
   const expected = Buffer.from(token)
   return async (c, next) => {
@@ -15,7 +18,7 @@ export function requirePageToken(token: string): MiddlewareHandler<NodeEnv> {
     if (isOurs && c.req.header('origin') !== undefined) return next()
     return respondForbidden(
       c,
-      'only the page of this server may change something here: load it again, or ask a node from a program',
+      'only the dashboard of this server may make changes here: reload it, or use the HTTP API of a node',
     )
   }
 }

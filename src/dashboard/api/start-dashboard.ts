@@ -22,13 +22,13 @@ import { requirePageToken } from './require-page-token.ts'
 import { type PlayStory, storyRoutes } from './story-routes.ts'
 
 export interface DashboardOptions extends ObserverOptions {
-  /** Another free one is taken when this is in use. */
+  /** If it is in use, a free port is chosen. */
   readonly port: number
-  /** Does what a button says. Resolves to what a person should know besides. */
+  /** Performs a button's action. Resolves to a note for the user, if there is one. */
   readonly act: (action: ClusterAction) => Promise<string | undefined>
-  /** Called once somebody opens the page or asks for data, and again after it has failed. */
+  /** Called when the dashboard is first opened or data is first requested, and again after a failure. */
   readonly connect: () => Promise<DataStore>
-  /** Asked which node keeps what of a keyspace. */
+  /** Queries the replica placement of a keyspace. */
   readonly keyspace: KeyspaceRequester
   readonly playStory: PlayStory
 }
@@ -39,7 +39,7 @@ export interface RunningDashboard {
 }
 
 const HOST = '127.0.0.1'
-/** What was learned of a node outlives it, so it is asked now and then when nobody looks. */
+/** Nodes are polled even while no dashboard is open, so that their history survives their death. */
 const IDLE_ROUND_MS = 5_000
 
 const nodeAction = z.strictObject({
@@ -64,7 +64,7 @@ const actionBody = z.discriminatedUnion('command', [
   }),
 ]) satisfies z.ZodType<Action>
 
-/** Serves the page of a local cluster, on loopback, with its buttons. It goes on when nodes die. */
+/** Serves the interactive dashboard of a local cluster on loopback. It keeps running when nodes die. */
 export async function startDashboard(
   options: DashboardOptions,
   observer = new ClusterObserver(options),
@@ -78,7 +78,8 @@ export async function startDashboard(
     c.header('cache-control', 'no-store')
     await next()
   })
-  // Loading the client and connecting takes a third of a second. The browser needs as long before it asks for data.
+  // Connect early: loading the client and connecting takes about 300 ms, as long as the browser needs before it
+  // requests data.
   application.get('/', (c, next) => {
     c.env.outgoing.once('finish', () => void data.routes().catch(() => undefined))
     return next()
@@ -97,7 +98,7 @@ export async function startDashboard(
   for (const path of ['/v1/keys/*', '/v1/range', '/v1/contents']) {
     application.all(path, async (c) => (await data.routes()).fetch(c.req.raw, c.env))
   }
-  application.notFound((c) => respondNotFound(c, `nothing is served at ${c.req.path}: the page is at /`))
+  application.notFound((c) => respondNotFound(c, `nothing is served at ${c.req.path}: the dashboard is at /`))
   application.onError((error, c) => {
     const { status, problem, headers } = toProblem(error)
     return c.json(problem, status as ContentfulStatusCode, headers)
@@ -121,7 +122,7 @@ function listen(server: Server, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const failed = (cause: Error): void =>
       reject(
-        new DureError('unavailable', `the page cannot be served on port ${port}: ${cause.message}`, {
+        new DureError('unavailable', `the dashboard cannot be served on port ${port}: ${cause.message}`, {
           cause,
         }),
       )

@@ -13,17 +13,17 @@ const SHARED_MS = 1_000
 interface StoreDashboardOptions extends Pick<DashboardState, 'commands'> {
   readonly store: KeyValueStore
   readonly engine: string
-  /** Without user and password. */
+  /** Without credentials. */
   readonly address: string
   readonly port: number
   readonly playStory: PlayStory
 }
 
-/** Serves the page for a store on PostgreSQL or etcd: whether it answers, and what is in it. */
+/** Serves the dashboard for a store on PostgreSQL or etcd: its health and its contents. */
 export function startStoreDashboard(options: StoreDashboardOptions): Promise<RunningDashboard> {
   const { store, engine, port, commands, playStory } = options
   const refuse = (): never => {
-    throw new DureError('unsupported', `this needs nodes of Dure, and the store is on ${engine}`)
+    throw new DureError('unsupported', `this needs a Dure cluster, but the store is on ${engine}`)
   }
   const manualLeases = { grant: refuse, keepAlive: refuse, release: refuse, named: refuse }
   const connect = async () => Object.assign(store, { manualLeases })

@@ -17,7 +17,10 @@ type StoryQuery = z.infer<typeof storyQuery>
 /** Runs one simulation. The caller provides it, so that the dashboard does not depend on the simulator. */
 export type PlayStory = (query: StoryQuery) => Promise<Story>
 
-/** Simulated runs for the tour. There are a few dozen, always the same, so each is played once, and one at a time. */
+/**
+ * Serves simulated runs for the tour. There are a few dozen and they are deterministic, so each is simulated once,
+ * one at a time, and cached.
+ */
 export function storyRoutes(play: PlayStory): Hono<NodeEnv> {
   const played = new Map<string, Promise<Story>>()
   let last: Promise<unknown> = Promise.resolve()

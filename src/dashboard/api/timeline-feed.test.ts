@@ -54,7 +54,7 @@ afterEach(() => {
 const enter = (term: number): void =>
   timeline.observer.stepped!(groupId(0), { role: 'follower', term } as unknown as Raft)
 
-/** Two rounds in a row show that somebody looks. */
+/** Two consecutive rounds make the observer assume that a dashboard is open. */
 async function watch() {
   const observer = new ClusterObserver({ commands: null, nodes: () => [{ node: 1, http }], roundMs: 0 })
   const look = async () => (await observer.readState(0)).nodes[0]!

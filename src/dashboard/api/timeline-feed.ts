@@ -6,22 +6,25 @@ import { EventSplitter } from '../ui/view/event-splitter.ts'
 
 export interface FeedResponse {
   readonly status: NodeStatus
-  /** Nodes of older versions have none. */
+  /** Undefined for nodes of older versions. */
   readonly timeline: TimelineJson | undefined
   /** When it arrived, by our clock. */
   readonly atMs: number
 }
 
-/** Rounds that are further apart are those of a server at which nobody looks. */
+/** If rounds are further apart than this, no dashboard is open. */
 export const UNWATCHED_MS = 3_000
 
-/** The timeline of one node as a stream, which costs the node far less than a request for each round. It ends when nobody takes from it. */
+/**
+ * Streams the timeline of one node, which costs the node far less than a request per round. It closes itself when
+ * `take` is no longer called.
+ */
 export class TimelineFeed {
   readonly #request: ClientRequest
   readonly #nowMs: () => number
   #arrived: FeedResponse[] = []
   #takenAtMs: number
-  /** `refused`: the node answered with something else, as those of older versions do. */
+  /** `refused` means that the node did not respond with a stream, as older versions do not. */
   state: 'open' | 'ended' | 'refused' = 'open'
 
   constructor(node: Pick<NodeRequest, 'node' | 'http' | 'tls'>, fromMs: number, nowMs: () => number) {
@@ -51,7 +54,7 @@ export class TimelineFeed {
     this.#request.end()
   }
 
-  /** What has arrived since the last call, also after the end. */
+  /** Returns what has arrived since the last call, even if the stream has ended. */
   take(): FeedResponse[] {
     this.#takenAtMs = this.#nowMs()
     const arrived = this.#arrived

@@ -11,7 +11,7 @@ const TRACES = '/v1/dashboard/traces'
 const TRACE = '/v1/dashboard/traces/:id'
 const GRAPH = '/v1/dashboard/service-graph'
 
-/** Traces and the graph of services for the page: what all nodes have, as each tells of its own. */
+/** Serves traces and the service graph for the dashboard, merged from all nodes. */
 export function traceViewRoutes(observer: ClusterObserver): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
   routes.get(TRACES, async (c) => {
@@ -24,7 +24,9 @@ export function traceViewRoutes(observer: ClusterObserver): Hono<NodeEnv> {
     const [trace] = (await observer.requestAll<TraceJson>(`/v1/traces/${encodeURIComponent(id)}`)).toSorted(
       (left, right) => right.spans - left.spans,
     )
-    return trace === undefined ? respondNotFound(c, 'no node has this trace, or not any more') : c.json(trace)
+    return trace === undefined
+      ? respondNotFound(c, 'no node has this trace; it may have been evicted')
+      : c.json(trace)
   })
   routes.get(GRAPH, async (c) => {
     parse(graphQuery, c.req.query(), 'the query')

@@ -6,8 +6,8 @@ const TIMEOUT_MS = 5_000
 const POST = `fetch(...JSON.parse(require('fs').readFileSync(0, 'utf8'))).then(() => process.exit())`
 
 /**
- * Tells a webhook why this node stops, with one try. Another process sends it while this one blocks: a node with wrong rows or a broken disk must not
- * answer one more request.
+ * Makes one attempt to report to the webhook why this node is stopping. A child process sends the request while this
+ * one blocks, because a node with corrupt data or a broken disk must not serve another request.
  */
 export function sendFatalAlert(url: URL, trouble: Trouble): void {
   const input = JSON.stringify(requestOf(url, [{ ...trouble, count: 1 }]))

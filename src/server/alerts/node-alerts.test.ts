@@ -8,7 +8,7 @@ const leading = { state: 'leader', leader_id: 1, unreachable: [], copies_differ:
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }))
 afterEach(() => void vi.useRealTimers())
 
-/** Answers a function that gives what a node tells in so many seconds of a status. */
+/** Returns a function that collects the alerts that a node sends when a status lasts for a number of seconds. */
 function nodeOn({ store }: Dure) {
   let status: Omit<WatchedStatus, 'applied_index'> = leading
   let nowMs = 0
@@ -33,11 +33,11 @@ test('a lost majority and copies that differ are told once, and so is their end;
     expect(await toldIn(60, alone)).toEqual(['no leader is known'])
     expect(await toldIn(60, { unreachable: [3] })).toEqual([
       'there is a leader again',
-      'node 3 is out of reach',
+      'node 3 is unreachable',
     ])
     expect(await toldIn(5, { copies_differ: true })).toEqual([
       'node 3 is no longer missing',
-      'copies differ, and no majority says which is right',
+      'replicas have diverged, and no majority agrees',
     ])
   }))
 
@@ -95,7 +95,7 @@ test('after a slow count the next one waits, and other alerts do not', () =>
     const toldIn = nodeOn(dure)
     await toldIn(5)
     range.mockClear()
-    expect(await toldIn(25, { unreachable: [3] })).toEqual(['node 3 is out of reach'])
+    expect(await toldIn(25, { unreachable: [3] })).toEqual(['node 3 is unreachable'])
     expect(range).not.toHaveBeenCalled()
     await toldIn(5)
     expect(range).toHaveBeenCalled()

@@ -5,12 +5,12 @@ import { topicMetrics } from '../metrics/topic-metrics.ts'
 import { readQueueStatistics } from '../timeline/queue-statistics.ts'
 
 const POLL_MS = 5_000
-/** An election or a restart is over sooner. */
+/** A condition must last this long before it is reported, which excludes elections and restarts. */
 const DURATION_MS_MIN = 15_000
-/** After a count of dead letters, the next one waits this many times as long as it took. */
+/** After counting dead letters, wait this many times as long as the count took. */
 const PAUSE_FACTOR = 100
 const PAUSE_MS_MAX = 60_000
-/** A count whose reads fail finds nothing. So it is repeated after this time, even if the log has not moved. */
+/** A count whose reads fail finds nothing, so it is repeated after this time even if the log has not advanced. */
 const RECOUNT_MS = 300_000
 
 export type WatchedStatus = Pick<
@@ -33,15 +33,15 @@ interface Condition {
   readonly afterMs: number
 }
 
-/** Tells an administrator what is wrong with the cluster: once when it has lasted, and once when it is over. */
+/** Alerts on cluster problems: once when a problem has persisted, and once when it is resolved. */
 export class NodeAlerts {
   readonly #status: () => WatchedStatus
   readonly #store: KeyValueStore
   readonly #notify: (update: string) => void
   readonly #conditions = new Map<string, Condition & { readonly sinceMs: number; isTold: boolean }>()
-  /** The dead letters of each queue and group at the last look. */
+  /** The dead-letter count of each queue and consumer group at the last poll. */
   #deadLetters: ReadonlyMap<string, number> = new Map()
-  /** Where the log stood at that look, when that was, and when the next one may begin. */
+  /** The applied index and the time of that poll, and the earliest time of the next one. */
   #counted = { index: -1, atMs: 0, restsUntilMs: 0 }
   #timer: NodeJS.Timeout | undefined
   #isClosed = false
@@ -113,7 +113,7 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
   const add = (begun: string, ended: string, afterMs: number) => found.set(begun, { begun, ended, afterMs })
   if (status.leader_id === null) {
     add(
-      'no leader is known: a majority of the nodes is down or out of reach',
+      'no leader is known: a majority of the nodes is down or unreachable',
       'there is a leader again',
       DURATION_MS_MIN,
     )
@@ -122,11 +122,11 @@ function conditionsOf(status: WatchedStatus): ReadonlyMap<string, Condition> {
     add('partitions have lost their majority', 'all partitions have a leader again', DURATION_MS_MIN)
   }
   if (status.copies_differ) {
-    add('copies differ, and no majority says which is right: back up each node', 'the copies agree again', 0)
+    add('replicas have diverged, and no majority agrees: back up each node', 'the replicas agree again', 0)
   }
-  // Every node sees the same member missing. The leader speaks for all.
+  // Every node sees the same member missing, so only the leader reports it.
   const afterMs = status.state === 'leader' ? DURATION_MS_MIN : Number.POSITIVE_INFINITY
   for (const node of status.unreachable)
-    add(`node ${node} is out of reach`, `node ${node} is no longer missing`, afterMs)
+    add(`node ${node} is unreachable`, `node ${node} is no longer missing`, afterMs)
   return found
 }

@@ -5,14 +5,19 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { Log } from '../log/log.ts'
 
 const WRITE_AFTER_MS = 500
-/** Refusals of a minute that are noted one by one: whoever tries everything, with tokens made up or not, must not fill the store. */
+/**
+ * Maximum refusals per minute that are recorded individually, so that a flood of bad requests cannot fill the store.
+ */
 const REFUSALS_MAX = 200
 const MINUTE_MS = 60_000
-/** Of what was asked, which may name a long key. */
+/** Maximum length of the recorded request, which may contain a long key. */
 const CHARACTERS_MAX = 300
 const RETENTION_MS = 30 * 24 * 60 * 60_000
 
-/** Writes down who did what to the cluster, and what was refused: in the store, so that all nodes have it, and in the log of the node. */
+/**
+ * Records administrative actions and refused requests, both in the store, where all nodes have them, and in this
+ * node's log.
+ */
 export class AuditLog {
   readonly #runtime: Pick<Runtime, 'clock' | 'timer'>
   readonly #store: KeyValueStore
@@ -71,7 +76,7 @@ export class AuditLog {
         ],
       })
     } catch (error) {
-      // The log of the node has them.
+      // The records are still in the node's log.
       this.#log.warn('audit-not-stored', { notes: notes.length, error })
     }
     this.#isWriting = false

@@ -6,18 +6,18 @@ import type { PrimarySettings } from '../../ports/key-value/primary-settings.ts'
 import type { SplitSettings } from '../../ports/key-value/split-settings.ts'
 import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 
-/** What a test or a fault on purpose came to, for people who look at the cluster that it struck. */
+/** The result of a test or an injected fault, for the dashboard of the affected cluster. */
 export interface VerdictRecord {
   readonly fromMs: number
   readonly toMs: number
-  /** `bank`, or `order killed`. */
+  /** For example `bank`, or `order killed`. */
   readonly what: string
   readonly verdict: 'good' | 'bad' | 'unknown'
 }
 
-/** What people are shown of a store, by kind. Times are in milliseconds since 1970. */
+/** The items that `/v1/contents` returns, by kind. Times are Unix milliseconds. */
 export interface Contents {
-  /** The keys of one with settings are not in the log of the cluster. */
+  /** A keyspace with settings stores its keys outside the cluster's main log. */
   readonly keyspaces: { readonly name: string; readonly hasSettings?: true }
   readonly locks: LockContents
   readonly elections: LockContents
@@ -26,12 +26,12 @@ export interface Contents {
     readonly waiting: number
     readonly delayed: number
     readonly running: number
-    /** Dead letters. */
+    /** Number of dead letters. */
     readonly failed: number
-    /** When the oldest one that waits could have begun. */
+    /** When the oldest waiting job became ready to run. */
     readonly oldestAtMs?: number
     readonly isPaused: boolean
-    /** More were there than one look counts. */
+    /** True if the counts are lower bounds, because the scan reached its row limit. */
     readonly isPart: boolean
   }
   readonly topics: {
@@ -54,19 +54,19 @@ export interface Contents {
     readonly last?: { readonly begunAt: number; readonly durationMs: number; readonly error?: string }
   }
   readonly sagas: {
-    /** With its id: `trip/o-17`. */
+    /** The saga's name and id, such as `trip/o-17`. */
     readonly name: string
     readonly state: string
     readonly startedAtMs: number
     readonly endedAtMs?: number
-    /** When it goes on by itself. */
+    /** When it will next resume on a timer. */
     readonly dueAtMs?: number
     readonly waitsFor: readonly string[]
     readonly error?: string
     /** The id of the trace that its steps belong to. */
     readonly trace?: string
   }
-  /** Keyspaces that are kept in a way of their own. */
+  /** Keyspaces that were created with replication or sharding settings. */
   readonly placements: {
     readonly name: string
     readonly settings: KeyspaceSettings | PrimarySettings | SplitSettings
@@ -74,23 +74,23 @@ export interface Contents {
   readonly services: {
     readonly name: string
     readonly processes: readonly { readonly url: string; readonly by: string; readonly since: number }[]
-    /** Where callers send nothing, or try again whether they can. */
+    /** The callers' circuit breakers that are open or half-open. */
     readonly breakers: readonly {
-      /** A guard has neither a URL nor a route. */
+      /** The breaker of a standalone resilience policy has neither a URL nor a route. */
       readonly url: string | undefined
       readonly route: string | undefined
       readonly state: BreakerState
-      /** The process that calls. */
+      /** The calling process. */
       readonly by: string
     }[]
   }
   readonly databases: { readonly name: string; readonly servers: readonly DatabaseServer[] }
-  /** Of tests and faults on purpose, the newest first. */
+  /** Results of tests and injected faults, newest first. */
   readonly verdicts: VerdictRecord & { readonly name: string }
   readonly users: RedactedUser & { readonly name: string }
-  /** The newest first. */
+  /** Audit records, newest first. */
   readonly audit: AuditRecord & { readonly name: string }
-  /** Of the saga that is asked for, in the order in which they were begun. */
+  /** The steps of the requested saga, in the order in which they started. */
   readonly steps: {
     readonly name: string
     readonly state: string
@@ -98,13 +98,13 @@ export interface Contents {
     readonly endedAtMs?: number
     readonly failures: number
     readonly error?: string
-    /** When it is tried again, or goes on. */
+    /** When the step will be retried or resumed. */
     readonly dueAtMs?: number
   }
-  /** Of the queue, or the group of readers, that is asked for. */
+  /** The dead letters of the requested queue or consumer group. */
   readonly letters: {
     readonly name: string
-    /** By which people know it. */
+    /** The key to display. */
     readonly key: string
     readonly attempts: number
     readonly error: string
@@ -123,6 +123,6 @@ export type ContentsKind = keyof Contents
 
 export interface ContentsPage<Kind extends ContentsKind> {
   readonly items: readonly Contents[Kind][]
-  /** There are more, after the last of these. */
+  /** Whether more items follow the last one. */
   readonly hasMore: boolean
 }

@@ -15,26 +15,29 @@ import { readAudit, readPlacements, readServices, readUsers, readVerdicts } from
 
 export interface ContentsQuery<Kind extends ContentsKind> {
   readonly kind: Kind
-  /** Of letters: the queue or the group that has them. Of steps: the saga with its id. */
+  /** For `letters`, the queue or consumer group. For `steps`, the saga's name and id. */
   readonly name?: string | undefined
-  /** What comes after the thing with this name. */
+  /** Returns the items after the one with this name. */
   readonly after?: string | undefined
-  /** Leaves out the notes of the audit that are later than this. */
+  /** Excludes audit records that are later than this time. */
   readonly to?: number | undefined
   readonly limit?: number
 }
 
 const PAGE_SIZE = 100
-/** Of one queue or group, and of the places of all locks: a look is repeated while somebody watches. */
+/**
+ * Row limits for one queue or consumer group, and for all lock waiters. They are low because an open dashboard
+ * repeats the scan.
+ */
 const ROWS_MAX = 500
 const LOCK_ROWS_MAX = 5_000
-/** A page of short queues needs no more rows than this. The node reads all of them, also those that are not taken. */
+/** Enough rows for a page of short queues. The node reads a whole page, including rows that are not used. */
 const QUEUE_PAGE_ROWS = 128
 const DATA_CHARACTERS_MAX = 2_000
-/** Also a node without a leader shows what it has. */
+/** Eventual reads, so that a node without a leader still shows its data. */
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
 
-/** A thing whose name is known; the rest is read when it is shown. */
+/** An item whose name is known. The rest is loaded only if it is on the requested page. */
 interface LazyItem<Item> {
   readonly name: string
   readonly load: () => Item | Promise<Item>
@@ -48,7 +51,7 @@ type Readers = {
   ) => AsyncIterable<LazyItem<Contents[Kind]>>
 }
 
-/** What is in a store, for people: a hundred things of one kind, in the order of their names. */
+/** Reads one page (100 items by default) of one kind of content, ordered by name. */
 export async function readContents<Kind extends ContentsKind>(
   store: KeyValueStore,
   { kind, name = '', after, to, limit = PAGE_SIZE }: ContentsQuery<Kind>,
@@ -67,16 +70,16 @@ export async function readContents<Kind extends ContentsKind>(
   return { items: await Promise.all(page.map(({ load }) => load())), hasMore }
 }
 
-/** Their readers pass by what comes before `after`; the others begin with the first thing. */
+/** Kinds whose reader seeks directly to `after`. Other readers start at the first item. */
 const seekingKinds: ReadonlySet<ContentsKind> = new Set(['queues'])
 
 const readers: Readers = {
   async *keyspaces(store) {
-    // The keys of keyspaces with settings are kept apart from the others.
+    // Keyspaces with settings store their keys separately, so the key scan below would miss them.
     const made = new Set<string>()
     for await (const { name } of readPlacements(store, READING)) made.add(name)
     for await (const name of listNames(store, '', READING)) {
-      // Rows of blocks begin with a sign that no keyspace's name has.
+      // The keys of blocks start with a character that no keyspace name has.
       if (/^[a-z]/.test(name) && !made.has(name)) yield { name, load: () => ({ name }) }
     }
     for (const name of made) yield { name, load: () => ({ name, hasSettings: true }) }
@@ -84,7 +87,7 @@ const readers: Readers = {
   locks: (store) => locks(store, 'lock'),
   elections: (store) => locks(store, 'election'),
   async *queues(store, _of, { after }) {
-    // A time stays the same while nothing happens, and an age does not.
+    // Report a timestamp rather than an age, so that the response stays the same while nothing happens.
     const nowMs = nodeTime.clock.wallMs()
     const runtime = { ...nodeTime, clock: { ...nodeTime.clock, wallMs: () => nowMs } }
     const options = { ...READING, limit: ROWS_MAX, after, pageSize: QUEUE_PAGE_ROWS }
@@ -128,7 +131,7 @@ const readers: Readers = {
     for (const step of saga?.steps ?? []) yield { name: step.name, load: () => step }
   },
   async *letters(store, of) {
-    // Such names are those of sagas.
+    // A name with a slash identifies a saga.
     if (of === '' || of.includes('/')) return
     for await (const { id: name, attempts, error, failedAtMs, data, ...letter } of findDeadLetters(
       store,
@@ -146,7 +149,7 @@ const readers: Readers = {
   },
 }
 
-/** Of things that are read with their names. */
+/** Adapts items that are read together with their names. */
 async function* alreadyLoaded<Item extends { readonly name: string }>(
   items: AsyncIterable<Item>,
 ): AsyncGenerator<LazyItem<Item>> {

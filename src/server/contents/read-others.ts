@@ -8,7 +8,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Contents } from './contents-json.ts'
 import { readVerdict, VERDICTS } from './verdict-rows.ts'
 
-/** Newest first: a page of the audit is what happened last. */
+/** Yields the newest records first. */
 export async function* readAudit(
   store: KeyValueStore,
   options: ReadOptions,

@@ -4,12 +4,15 @@ import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-s
 import type { VerdictRecord } from './contents-json.ts'
 
 export const VERDICTS = '+verdict\0'
-/** Longer than nodes remember their own past. */
+/** Longer than the history that a node's timeline keeps. */
 const RETENTION_MS = 60 * 60_000
 const TIMEOUT_MS = 2_000
 const TIME_DIGITS = 15
 
-/** In the order of their beginnings. Nothing fails when the store does not take it: the verdict itself was told already. */
+/**
+ * Stores a verdict under a key that sorts by start time. Store errors are ignored, because the verdict has already
+ * been printed.
+ */
 export async function recordVerdict(store: KeyValueStore, note: VerdictRecord): Promise<void> {
   const at = String(note.fromMs).padStart(TIME_DIGITS, '0')
   const key = utf8(`${VERDICTS}${at}\0${randomBytes(6).toString('hex')}`)

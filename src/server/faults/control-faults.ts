@@ -3,7 +3,7 @@ import { type Endpoint, endpoint } from '../../runtime/network.ts'
 import type { FaultInjector } from '../../runtime/node/fault-injector.ts'
 import type { FaultControl } from './fault-control.ts'
 
-/** Steers the faults of a node's network and of its disk. */
+/** Controls fault injection for a node's network and disk. */
 export function controlFaults(gate: FaultInjector, disk: DiskStall): FaultControl {
   return {
     get blocked() {

@@ -1,22 +1,22 @@
 import type { PeerDisturbance } from '../../runtime/node/fault-injector.ts'
 
-/** Breaks a node on purpose: what `/v1/faults` steers. */
+/** Fault injection for a node, as controlled by `/v1/faults`. */
 export interface FaultControl {
-  /** Members that this node neither hears nor reaches. */
+  /** Members with which traffic is blocked in both directions. */
   readonly blocked: readonly number[]
-  /** Members that this node does not hear, and still reaches. */
+  /** Members whose incoming messages are dropped. */
   readonly deafTo: readonly number[]
-  /** Members that this node does not reach, and still hears. */
+  /** Members to which outgoing messages are dropped. */
   readonly muteTo: readonly number[]
-  /** What happens to messages to members. */
+  /** Disturbances applied to messages to other members. */
   readonly peers: PeerDisturbance
-  /** How much later each message leaves, to clients too. */
+  /** Delay added to every outgoing message, including those to clients. */
   readonly delayMs: number
-  /** How long each sync of the log's disk is held back. */
+  /** Delay added to each sync of the log's disk. */
   readonly diskStallMs: number
-  /** Cuts exactly these off; the cuts of earlier calls are lifted. */
+  /** Blocks exactly these nodes, replacing the previous list. */
   block(nodeIds: readonly number[]): void
-  /** Exactly these, like all below: what earlier calls said is over. */
+  /** Like `block`, this and the following methods replace their previous setting. */
   deafen(nodeIds: readonly number[]): void
   mute(nodeIds: readonly number[]): void
   disturbPeers(disturbance: PeerDisturbance): void

@@ -3,7 +3,7 @@ import { unsyncedDisk } from '../../runtime/faults/unsynced-disk.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { FaultDisk } from '../process/node-arguments.ts'
 
-/** The runtime with a disk that can be made to stall, and that forgets what was not synced when `kind` says so. */
+/** Wraps a runtime with a disk that can be stalled, and that loses unsynced writes if `kind` is `unsynced`. */
 export function onFaultyDisk(runtime: Runtime, stall: DiskStall, kind: FaultDisk | undefined): Runtime {
   const below = kind === 'unsynced' ? unsyncedDisk(runtime.disk) : runtime.disk
   return {

@@ -23,7 +23,7 @@ import { timelineRoute } from './timeline-route.ts'
 import { traceRoutes } from './trace-routes.ts'
 import { watchRoute } from './watch-route.ts'
 
-/** All routes of a node, as one function of a request. */
+/** Creates the Hono application with all routes of a node. */
 export function createApplication(
   dependencies: RouteDependencies,
   metrics = new HttpMetrics(),
@@ -35,9 +35,9 @@ export function createApplication(
   application.use(async (c, next) => {
     const beganMs = performance.now()
     metrics.begin()
-    // A cache may keep an answer, and asks each time whether it is still right.
+    // Caches may store a response, but must revalidate it on every use.
     if (c.req.method === 'GET' || c.req.method === 'HEAD') c.header('cache-control', 'no-cache')
-    // Errors became answers by the time this returns.
+    // By the time this returns, `onError` has converted any error to a response.
     await next()
     const tookMs = performance.now() - beganMs
     const route = routeOf(c.req.path)
@@ -53,7 +53,7 @@ export function createApplication(
   application.use(refuseCrossSiteRequests(dependencies.hostNames))
   if (refusal !== undefined) application.use(requireRole(refusal))
   application.use((c, next) => {
-    // What a user asks of the store is noted there, with what became of it.
+    // A user's store requests are audited by the store itself, together with their outcome.
     const isNotedThere = refusal !== undefined && isForUsers(c.req.path)
     if (isAdminRequest(c.req.method, c.req.path) && !isNotedThere)
       dependencies.noted?.(`${c.req.method} ${c.req.path}`)
@@ -95,9 +95,9 @@ export function createApplication(
   return application
 }
 
-/** What clients ask the cluster, and not about it. */
+/** Routes that read or write data, as opposed to monitoring the cluster. */
 const isDataRoute = (route: string): boolean => /^\/v1\/(keys|range|leases)/.test(route)
 
-/** What changes the cluster, or takes all that is in it. */
+/** Requests that change the cluster or export all its data. */
 const isAdminRequest = (method: string, path: string): boolean =>
   path === '/v1/backup' || (method !== 'GET' && method !== 'HEAD' && /^\/v1\/(members|faults)/.test(path))

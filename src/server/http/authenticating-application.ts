@@ -14,8 +14,8 @@ interface UserRoutes extends Pick<UserDependencies, 'isKnown' | 'refusalToConnec
 }
 
 /**
- * The routes for those who may do everything, and once more for each user who may not: they stand on a store that refuses what its user
- * may not do, so no route has to ask.
+ * Dispatches each request to a set of routes for its caller: one set for callers with full access, and one per
+ * restricted user. A user's routes use a store that enforces the user's roles, so no route has to check them.
  */
 export class AuthenticatingApplication {
   readonly #served: RouteDependencies
@@ -23,7 +23,10 @@ export class AuthenticatingApplication {
   readonly #metrics = new HttpMetrics()
   readonly #forAll: Hono<NodeEnv>
   readonly #users = new Map<string, UserRoutes>()
-  /** Reading a certificate takes longer than most requests, and a connection never changes its own. */
+  /**
+   * Cached per connection, because parsing a certificate takes longer than most requests and a connection's
+   * certificate never changes.
+   */
   readonly #withoutToken = new WeakMap<Socket, ReturnType<typeof identifyCaller>>()
 
   constructor(dependencies: RouteDependencies, serveUser: AuthenticateUser) {
@@ -58,13 +61,13 @@ export class AuthenticatingApplication {
     return Response.json(problem, { status, headers: { ...headers, connection: 'close' } })
   }
 
-  /** A text says why there are none. */
+  /** Returns a string with the reason if the caller is not a valid user. */
   #routesFor(caller: Caller): UserRoutes | string {
     const { name, fingerprint } = caller
     const found = this.#users.get(name)
     if (found !== undefined && found.fingerprint === fingerprint && found.isKnown()) return found
     const user = this.#serveUser(caller)
-    // Only users that exist are remembered: anybody can make up a token.
+    // Cache only existing users, because anyone can invent a token.
     if (typeof user === 'string') return user
     const dependencies = { ...this.#served, overview: this.#served.store, ...user }
     const routes = createApplication(dependencies, this.#metrics)
@@ -81,11 +84,15 @@ export class AuthenticatingApplication {
 
 const AUTHORIZATION = /^(Bearer|Basic) +(\S+) *$/i
 
-/** Browsers send the token as the password, or as the name. Other passwords and schemes are meant for a proxy. */
+/**
+ * Extracts the token. Browsers send it as the Basic password or user name. Other passwords and schemes are meant for
+ * a proxy.
+ */
 function parseToken(request: Request): string | undefined {
   const [, scheme, shown] = AUTHORIZATION.exec(request.headers.get('authorization') ?? '') ?? []
   if (scheme?.toLowerCase() !== 'basic') return shown
-  // A token that was copied badly must be refused: on loopback, a request without a token may do everything.
+  // Match loosely, so that a damaged token is refused rather than ignored: on loopback, a request without a token has
+  // full access.
   return Buffer.from(shown!, 'base64')
     .toString()
     .split(':')
@@ -96,7 +103,7 @@ function parseToken(request: Request): string | undefined {
 const isOpenedInBrowser = ({ method, headers }: Request): boolean =>
   method === 'GET' && headers.get('sec-fetch-dest') === 'document'
 
-/** After a 403 a browser keeps sending the same token, and the person cannot give a better one. */
+/** Turns a 403 into a 401, because after a 403 a browser keeps sending the same token and never prompts for another. */
 async function withAuthChallenge(request: Request, answer: Response | Promise<Response>): Promise<Response> {
   const response = await answer
   return response.status === 403 ? refuse(request, ((await response.json()) as Problem).message) : response
@@ -104,7 +111,7 @@ async function withAuthChallenge(request: Request, answer: Response | Promise<Re
 
 function refuse(request: Request, message: string): Response {
   const problem: Problem = { code: 'forbidden', outcome: 'failed', message, retryable: false }
-  // `Basic` makes a browser ask the person for a password.
+  // `Basic` makes a browser prompt for a password.
   const scheme = request.headers.get('accept')?.includes('text/html') ? 'Basic' : 'Bearer'
   return Response.json(problem, { status: 401, headers: { 'www-authenticate': `${scheme} realm="dure"` } })
 }

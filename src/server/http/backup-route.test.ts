@@ -20,7 +20,7 @@ const membership = {
   autoLeave: false,
 }
 
-/** So many chunks of one row each; an error instead of the last when there is one. */
+/** Yields chunks of one row each. If an error is given, it replaces the last chunk. */
 class ScriptedSource implements BackupSource {
   readonly header = {
     clusterId: 'c',

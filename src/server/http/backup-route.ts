@@ -13,8 +13,9 @@ const TIMEOUT_MS = 5_000
 const defaultRateFloor: BackupRateFloor = { graceMs: 60_000, bytesPerSecondMin: 256 << 10 }
 
 /**
- * `/v1/backup`: everything that was acknowledged before the request, as one file (`cluster/storage/snapshot/backup-format.ts`). The
- * node reads no further ahead than the connection takes it. A backup that could not be read to its end has no trailer.
+ * `/v1/backup`: streams everything that was acknowledged before the request as one file
+ * (`cluster/storage/snapshot/backup-format.ts`), with backpressure from the connection. An incomplete stream has no
+ * trailer.
  */
 export function backupRoute({
   node,
@@ -24,7 +25,7 @@ export function backupRoute({
   const routes = new Hono<NodeEnv>()
 
   routes.get(PATH, async (c) => {
-    // Without a body there would be nobody to read, or to close, the snapshot.
+    // A HEAD response has no body, so nothing would read or close the snapshot.
     if (c.req.method === 'HEAD') return respondMethodNotAllowed(c, 'GET')
     const { timeout_ms: timeoutMs = TIMEOUT_MS, allow_incomplete } = parse(
       backupQuery,
@@ -50,7 +51,7 @@ export function backupRoute({
   return routes
 }
 
-/** Takes a chunk when one is wanted and no sooner; lets the snapshot go however it ends. */
+/** Reads each chunk on demand, and releases the snapshot however the stream ends. */
 function toReadableStream(
   source: BackupSource,
   pace: BackupRateFloor,
@@ -74,10 +75,7 @@ function toReadableStream(
     const allowedMs = pace.graceMs + (sentBytes / pace.bytesPerSecondMin) * 1_000
     timer = setTimeout(
       () => {
-        const error = new DureError(
-          'timeout',
-          `the backup was read too slowly: ${sentBytes} bytes were taken`,
-        )
+        const error = new DureError('timeout', `the backup was read too slowly: ${sentBytes} bytes were sent`)
         end(error)
         controller.error(error)
       },
@@ -114,7 +112,7 @@ function toReadableStream(
             resolve()
           })
         }),
-      cancel: () => end(new DureError('aborted', 'whoever read the backup went away')),
+      cancel: () => end(new DureError('aborted', 'the client disconnected during the backup')),
     },
     { highWaterMark: 0 },
   )

@@ -29,32 +29,35 @@ const kinds = [
   'steps',
   'letters',
 ] as const
-/** `mails`, or `trip/o-17`. */
+/** Matches names such as `mails` or `trip/o-17`. */
 const NAME = /^[a-z][a-z0-9-]{0,62}(\/.{1,200})?$/s
 
 export const contentsQuery = z.strictObject({
   kind: z.enum(kinds, `use one of ${kinds.join(', ')}`) satisfies z.ZodType<ContentsKind>,
   name: z
     .string()
-    .regex(NAME, 'use the name of a queue or of a group of readers, or that of a saga with its id')
+    .regex(NAME, 'use the name of a queue or consumer group, or the name and id of a saga')
     .optional()
     .meta({
       description:
-        'Of letters: the queue or the group of readers that has them. Of steps: the saga with its id, as in `trip/o-17`.',
+        'For `letters`, the queue or consumer group. For `steps`, the name and id of the saga, such as `trip/o-17`.',
     }),
-  after: z.string().optional().meta({ description: 'The name of the last one that is known.' }),
-  to: moment('For the audit: only notes up to this moment, in milliseconds since 1970.'),
+  after: z.string().optional().meta({ description: 'Returns the items after the one with this name.' }),
+  to: moment('For `audit`: only records up to this time, in Unix milliseconds.'),
 })
 
-/** Who sees how nodes are sees what is in them, and not who may do what: that is asked of the store of the user. */
+/**
+ * Kinds that are read with the user's own permissions. The viewer role shows a store's contents, but not its users or
+ * audit log.
+ */
 const ownKinds: readonly ContentsKind[] = ['users', 'audit']
 
-/** Less than a page waits between two looks. */
+/** Shorter than the dashboard's polling interval. */
 const SHARED_MS = 2_000
 
 /**
- * `/v1/contents`: what is in the store besides keys, for people. However many pages look, it is read once for all, and sent to those that
- * do not have it yet.
+ * `/v1/contents`: the state of the blocks in the store, for the dashboard. Concurrent viewers share one read, and an
+ * ETag avoids resending an unchanged response.
  */
 export function contentsRoute({
   store,
@@ -67,7 +70,7 @@ export function contentsRoute({
   const responses = new ResponseCache(SHARED_MS)
   routes.get(PATH, async (c) => {
     const query = parse(contentsQuery, c.req.query(), 'the query')
-    // Whoever has just changed something asks for what is there now.
+    // A client that has just changed something bypasses the cache.
     const isFresh = c.req.header('cache-control') === 'no-cache'
     c.header('cache-control', 'no-cache')
     const askedAtMs = performance.now()
@@ -77,7 +80,7 @@ export function contentsRoute({
     }
     const { body, tag, readAtMs } = await responses.get(JSON.stringify(query), read, { isFresh })
     c.header('etag', tag)
-    // A page stops asking once it has an answer from after the last write.
+    // The dashboard stops polling once it has a response that is newer than the last write.
     c.header('age', String(Math.ceil((askedAtMs - readAtMs) / 1_000)))
     if (c.req.header('if-none-match')?.includes(tag)) return c.body(null, 304)
     return c.body(body, 200, { 'content-type': 'application/json' })

@@ -35,7 +35,7 @@ beforeEach(async () => {
 
 afterEach(() => server.close({ timeoutMs: 0 }))
 
-/** As it is written: `{port}` in a header is that of the server. */
+/** Sends the headers verbatim, with `{port}` replaced by the server's port. */
 function ask(method: string, path: string, headers: Record<string, string>) {
   const { port } = server
   const filled = Object.fromEntries(
@@ -101,7 +101,7 @@ test.for<Record<string, string>>([
   { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate' },
 ])('a page elsewhere changes nothing: %j', async (headers) => {
   for (const path of ['/v1/members/2/promote?force=true', '/v1/leases/1/keep-alive']) {
-    expect(await ask('POST', path, headers)).toEqual(refused('page'))
+    expect(await ask('POST', path, headers)).toEqual(refused('other origins|another site'))
   }
   expect(promoted).toEqual([])
 })
@@ -122,7 +122,7 @@ test.for([
 test('a page of the node itself may ask for everything', async () => {
   const own = { host: 'localhost:{port}', origin: 'http://localhost:{port}', 'sec-fetch-site': 'same-origin' }
   expect(await ask('POST', '/v1/members/2/promote', own)).toMatchObject({ status: 200 })
-  // Behind a server that speaks TLS and passes the name on.
+  // Behind a TLS-terminating proxy that forwards the Host header.
   const proxied = { host: 'db.internal', origin: 'https://db.internal' }
   expect(await ask('POST', '/v1/members/3/promote', proxied)).toMatchObject({ status: 200 })
   expect(promoted).toEqual([2, 3])

@@ -4,16 +4,17 @@ import type { NodeEnv } from './environment.ts'
 import { respondForbidden } from './error-responses.ts'
 
 /**
- * Refuses what pages of other sites ask through the browser of somebody who reaches this node. Nothing else stands between
- * such a page and a node that has no passwords; a person who follows a link, and whatever is no browser, is served.
+ * Refuses requests that other websites make through the browser of a user who can reach this node. On a node without
+ * authentication, this is the only protection against them. Following a link is allowed, and so are clients that are
+ * not browsers.
  *
  * ```ts
- * application.use(refuseForeignPages(['db.internal']))
+ * application.use(refuseCrossSiteRequests(['db.internal']))
  * ```
  *
- * A page can point its own name at 127.0.0.1 (DNS rebinding), and is then of one origin with the node: only `Host` tells,
- * which is that name. Addresses need no list, because nobody points an address elsewhere. Without that trick a page sends
- * its `Origin`, and browsers say with `Sec-Fetch-Site` where a request comes from (Fetch Metadata Request Headers, W3C).
+ * With DNS rebinding, a site points its own name at 127.0.0.1 and shares an origin with the node. Only `Host`, which
+ * carries that name, reveals this. IP addresses need no allowlist, because they cannot be rebound. Other cross-site
+ * requests are recognized by `Origin` and `Sec-Fetch-Site` (Fetch Metadata Request Headers, W3C).
  */
 export function refuseCrossSiteRequests(hostNames: readonly string[]): MiddlewareHandler<NodeEnv> {
   const ours = new Set(hostNames)
@@ -24,35 +25,35 @@ export function refuseCrossSiteRequests(hostNames: readonly string[]): Middlewar
 }
 
 function refusalReason(c: Context<NodeEnv>, ours: ReadonlySet<string>): string | undefined {
-  // Health checks in HTTP/1.0 have none; every browser sends it.
+  // HTTP/1.0 health checks send no Host header, but every browser does.
   const host = c.req.header('host')?.toLowerCase()
   if (host !== undefined && !isOurs(nameOf(host), ours)) {
     const name = JSON.stringify(nameOf(host))
-    return `the request is for the host ${name}, which is no name of this node: use its IP address, or start it with --http-allowed-hosts`
+    return `the request is for the host ${name}, which is not a name of this node: use its IP address, or start it with --http-allowed-hosts`
   }
   const origin = c.req.header('origin')
   if (origin !== undefined && authorityOf(origin) !== host) {
-    return `the request comes from a page of ${JSON.stringify(origin)}, and pages of other origins are not served: ask from a program, or through a server of that page`
+    return `the request comes from a page of ${JSON.stringify(origin)}, and pages of other origins are not served: send the request from a server instead`
   }
   const site = c.req.header('sec-fetch-site')
   if (site !== undefined && site !== 'same-origin' && site !== 'none' && !followsLink(c)) {
-    return `the request comes from a page elsewhere (Sec-Fetch-Site ${JSON.stringify(site)}), which may only link to this node: ask from a program`
+    return `the request comes from another site (Sec-Fetch-Site ${JSON.stringify(site)}), which may only link to this node: send the request from a server instead`
   }
   return undefined
 }
 
-/** Only shown to the person: the page does not see what comes. */
+/** A navigation is safe: the user sees the response, but the linking page does not. */
 const followsLink = (c: Context<NodeEnv>): boolean =>
   (c.req.method === 'GET' || c.req.method === 'HEAD') && c.req.header('sec-fetch-mode') === 'navigate'
 
-/** Without port, brackets, and the dot that may end a name. */
+/** Strips the port, IPv6 brackets and a trailing dot. */
 const nameOf = (host: string): string =>
   host
     .replace(/:\d*$/, '')
     .replace(/^\[(.*)\]$/, '$1')
     .replace(/\.$/, '')
 
-/** `localhost` and all below it are this machine in every browser (RFC 6761, 6.3). */
+/** Every browser resolves `localhost` and its subdomains to this machine (RFC 6761, 6.3). */
 const isOurs = (name: string, ours: ReadonlySet<string>): boolean =>
   isIP(name) !== 0 || name === 'localhost' || name.endsWith('.localhost') || ours.has(name)
 

@@ -17,11 +17,14 @@ import type { TimelineRange } from '../timeline/timeline.ts'
 import type { TimelineJson } from '../timeline/timeline-json.ts'
 import type { TraceIntake } from '../traces/trace-intake.ts'
 
-/** How slow a reader may be: pages that an open snapshot still shows cannot be used again, and the table grows. */
+/**
+ * The minimum speed at which a client must read a backup. An open snapshot prevents the reuse of pages, so the table
+ * grows meanwhile.
+ */
 export interface BackupRateFloor {
-  /** Given to every reader. */
+  /** The time that every reader gets. */
   readonly graceMs: number
-  /** And so much more for what was sent. */
+  /** The reader gets one more second for each this many bytes sent. */
   readonly bytesPerSecondMin: number
 }
 
@@ -31,7 +34,7 @@ export interface ServedNode {
   metrics(): readonly Metric[]
   openBackup(timeoutMs: number, options?: BackupOptions): Promise<BackupSource>
   timeline(range: TimelineRange): TimelineJson
-  /** Resolves when the timeline has news. Without it, the timeline is not served as a stream. */
+  /** Resolves when the timeline changes. Without it, the timeline is not served as a stream. */
   timelineChanged?(): Promise<void>
 }
 
@@ -40,53 +43,56 @@ export type ServedLeases = Pick<ManualLeases, 'grant' | 'keepAlive' | 'release' 
 
 export type ServedMembers = Pick<MembersClient, 'add' | 'keyspace' | 'promote' | 'remove'>
 
-/** What the routes of a user stand on who may not do everything. */
+/** The dependencies of the routes of a restricted user. */
 export interface UserDependencies extends Pick<RouteDependencies, 'store' | 'leases' | 'members'> {
-  /** False once the user is removed, or has another token. */
+  /** False once the user is removed or its token is renewed. */
   isKnown(): boolean
-  /** Why a user may not see how nodes are, or take a backup; undefined for one who may. */
+  /**
+   * The error if the user may not perform a cluster operation, such as monitoring or backup. Undefined if it is
+   * allowed.
+   */
   refusal(operation: ClusterOperation): DureError | undefined
-  /** Why a connection is one too many; undefined when the user may have it. Asked with each request. */
+  /** The error if this connection exceeds the user's limit, otherwise undefined. Checked on every request. */
   refusalToConnect(connection: Socket): DureError | undefined
-  /** Hears what the user changes about the cluster. */
+  /** Records an administrative action of the user in the audit log. */
   noted(what: string): void
 }
 
-/** Answers why a caller is no user at all, or with what its routes stand on. */
+/** Returns the dependencies for a caller's routes, or the reason why the caller is not a valid user. */
 export type AuthenticateUser = (caller: Caller) => string | UserDependencies
 
-/** What the routes stand on. */
+/** The dependencies of the routes. */
 export interface RouteDependencies {
   readonly node: ServedNode
   readonly store: KeyValueStore
   readonly leases: ServedLeases
   readonly members: ServedMembers
-  /** What figures and contents are read from, where `store` is that of a user: whoever sees how nodes are sees those of all. */
+  /** An unrestricted store for metrics and contents, if `store` is a user's: the viewer role covers all data. */
   readonly overview?: KeyValueStore
   /** Undefined on a node that was not started with `--allow-faults`. */
   readonly faults: FaultControl | undefined
-  /** Hears what is changed about the cluster. */
+  /** Records an administrative action in the audit log. */
   readonly noted?: (what: string) => void
-  /** Why whatever is not asked of the store is refused; left out where nothing is. */
+  /** Authorizes the operations that do not go through the store. Absent if all are allowed. */
   readonly refusal?: (operation: ClusterOperation) => DureError | undefined
-  /** False once the user is removed, or has another token; left out for those who may do everything. */
+  /** False once the user is removed or its token is renewed. Absent for callers with full access. */
   readonly isKnown?: () => boolean
-  /** Of all users: a trace goes through programs of several. */
+  /** Shared by all users, because one trace can span the applications of several. */
   readonly traces: TraceIntake
   readonly log: Log
-  /** The certificate with which this node asks other members. */
+  /** The certificate for this node's requests to other members. */
   readonly peerTls?: TlsSource | undefined
-  /** By which requests may ask for this node besides IP addresses and `localhost`; in lower case. */
+  /** Allowed `Host` names besides IP addresses and `localhost`, in lower case. */
   readonly hostNames: readonly string[]
-  /** Hears how long each read and write took. */
+  /** Records the latency of each read and write. */
   readonly recordLatency?: (tookMs: number, isError: boolean) => void
-  /** Fires when the server stops: whatever would go on for long ends. Its reason is for the client. */
+  /** Aborts when the server stops, to end long-running requests. Its reason is sent to the client. */
   readonly stopping: AbortSignal
   /** For tests of slow readers. */
   readonly backupRateFloor?: BackupRateFloor
 }
 
-/** Hono's type for "on Node": the raw request is at hand. */
+/** Hono's environment type on Node, which gives access to the raw request. */
 export interface NodeEnv {
   Bindings: HttpBindings
 }

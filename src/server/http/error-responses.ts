@@ -2,12 +2,12 @@ import type { Context } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import type { Problem } from './problem.ts'
 
-/** Answers that no engine gave: the request itself is not served. All of them certainly changed nothing. */
+/** Responses to requests that are rejected before they reach the store, so their outcome is always `failed`. */
 export const respondNotFound = (c: Context, message: string) => respond(c, 404, 'not-found', message)
 
 export const respondForbidden = (c: Context, message: string) => respond(c, 403, 'forbidden', message)
 
-/** The rest of the body is not wanted: the connection ends with the answer. */
+/** Closes the connection, so that the rest of the body is not read. */
 export function respondTooLarge(c: Context, message: string) {
   c.header('connection', 'close')
   return respond(c, 413, 'too-large', message)
@@ -15,7 +15,7 @@ export function respondTooLarge(c: Context, message: string) {
 
 export function respondMethodNotAllowed(c: Context, allowed: string) {
   c.header('allow', allowed)
-  return respond(c, 405, 'invalid', `${c.req.method} is not understood here: use ${allowed}`)
+  return respond(c, 405, 'invalid', `${c.req.method} is not allowed here: use ${allowed}`)
 }
 
 function respond(c: Context, status: ContentfulStatusCode, code: Problem['code'], message: string) {

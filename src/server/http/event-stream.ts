@@ -3,17 +3,17 @@ import { toProblem } from './problem.ts'
 
 export interface EventStreamOptions {
   readonly event: (change: Change) => string
-  /** Comes once, at the end. */
+  /** Called once, when the stream ends. */
   readonly over: () => void
-  /** What is told of the error that the watch ended with. */
+  /** Maps the error that ended the watch to the one that the client receives. */
   readonly reason: (error: unknown) => unknown
 }
 
-/** Long before anybody on the way takes silence for the end. */
+/** Well below the idle timeouts of proxies. */
 const KEEP_ALIVE_INTERVAL_MS = 15_000
-/** Changes that are there already leave together. */
+/** Changes that are already available are sent together, up to this size. */
 const CHUNK_CHARACTERS_MAX = 64 << 10
-/** A browser waits so long before it asks again. */
+/** How long a browser waits before it reconnects. */
 const RETRY_MS = 1_000
 
 const encoder = new TextEncoder()
@@ -24,12 +24,15 @@ const errorEvent = (error: unknown): string =>
 export const isEventSource = ({ headers }: Request): boolean =>
   headers.get('accept')?.includes('text/event-stream') === true
 
-/** In place of a watch that could not begin: a browser's `EventSource` asks again after this, and never after an answer that is no 200. */
+/**
+ * The body for a watch that could not start. A browser's `EventSource` reconnects after this, but never after a
+ * status other than 200.
+ */
 export const retryEvent = (error: unknown): string => `retry: ${RETRY_MS}\n\n${errorEvent(error)}`
 
 /**
- * A watch as the body of an answer, in the format of server-sent events (HTML standard, section 9.2). Takes a change only when
- * the reader has room for it: a slow one holds its own watch back and nothing else.
+ * Streams a watch as server-sent events (HTML standard, section 9.2). It applies backpressure, so a slow reader
+ * delays only its own watch.
  */
 export class EventStream {
   readonly readable: ReadableStream<Uint8Array>
@@ -62,7 +65,7 @@ export class EventStream {
     controller.close()
   }
 
-  /** Changes, or a sign of life; undefined at the end. */
+  /** Returns changes or a keep-alive comment, and undefined at the end. */
   async #take(): Promise<string | undefined> {
     const first = await this.#nextOrKeepAlive()
     if (first === undefined) return `: alive\n${this.#cursorEvent()}\n`
@@ -76,7 +79,7 @@ export class EventStream {
     return text
   }
 
-  /** Undefined when nothing came for a while; then the same one is still awaited. */
+  /** Returns undefined if the keep-alive interval passes first. The next call then awaits the same pending change. */
   async #nextOrKeepAlive(): Promise<IteratorResult<Change, unknown> | undefined> {
     this.#next ??= this.#changes.next()
     let timer: NodeJS.Timeout | undefined
@@ -110,13 +113,15 @@ export class EventStream {
     try {
       return await next
     } catch {
-      // Told in the next chunk.
+      // The next chunk reports the error.
       this.#next = next
       return undefined
     }
   }
 
-  /** Where to go on from: no event of its own, but the client remembers it. */
+  /**
+   * Sends the resume position as an `id` without data, which the client remembers but does not dispatch as an event.
+   */
   #cursorEvent(): string {
     return this.#watch.cursor === undefined ? '' : `id: ${this.#watch.cursor}\n`
   }

@@ -10,8 +10,9 @@ import { toProblem } from './problem.ts'
 const WARN_INTERVAL_MS = 60_000
 
 /**
- * Connections that came when there were as many as may be. Each gets one answer and ends: a refusal, but what the node says of itself is
- * told, so that it is not taken for dead. Where even these are too many, Node hangs up.
+ * Handles connections beyond the limit. Each gets one response and is then closed. API requests are refused, but
+ * status and health routes are served, so that the node is not considered dead. Beyond a second limit, Node drops
+ * connections itself.
  */
 export class ExcessConnections {
   readonly #excess = new WeakSet<Socket>()
@@ -20,7 +21,7 @@ export class ExcessConnections {
 
   constructor(server: Server, { clients, others }: ConnectionLimits, port: 'http' | 'traces', log: Log) {
     server.maxConnections = clients + others
-    // With TLS a request knows the socket that decrypts.
+    // With TLS, requests refer to the TLS socket rather than the TCP socket.
     server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {
       this.#open++
       socket.once('close', () => this.#open--)
@@ -46,8 +47,7 @@ export class ExcessConnections {
 }
 
 function refusal(request: Request): Response {
-  const message =
-    'this node has as many connections as it may: use another node, or close connections that are not needed'
+  const message = 'this node has reached its connection limit: use another node, or close unused connections'
   const error = new DureError('overloaded', message, { retryable: true })
   if (isEventSource(request)) {
     return new Response(retryEvent(error), { headers: { 'content-type': 'text/event-stream' } })

@@ -15,9 +15,11 @@ const nodeNumbers = z.array(z.int().min(1).max(0xffff)).max(1_000)
 const probability = z.number().min(0).max(1)
 
 export const faultsBody = z.strictObject({
-  block: nodeNumbers.optional().meta({ description: 'Members that are neither heard nor reached.' }),
-  deaf_to: nodeNumbers.optional().meta({ description: 'Members that are not heard, and still reached.' }),
-  mute_to: nodeNumbers.optional().meta({ description: 'Members that are not reached, and still heard.' }),
+  block: nodeNumbers
+    .optional()
+    .meta({ description: 'Members with which traffic is blocked in both directions.' }),
+  deaf_to: nodeNumbers.optional().meta({ description: 'Members whose incoming messages are dropped.' }),
+  mute_to: nodeNumbers.optional().meta({ description: 'Members to which outgoing messages are dropped.' }),
   peers: z
     .strictObject({
       loss_probability: probability.optional(),
@@ -26,12 +28,12 @@ export const faultsBody = z.strictObject({
       delay_ms: z.number().min(0).max(60_000).optional(),
     })
     .optional()
-    .meta({ description: 'What happens to each message to a member; none of it when empty.' }),
+    .meta({ description: 'Disturbances applied to each message to a member. An empty object clears them.' }),
   delay_ms: z.number().min(0).max(60_000).optional(),
   disk_stall_ms: z.number().min(0).max(60_000).optional(),
 })
 
-/** `/v1/faults`: cuts this node off from others or slows it down, on nodes that were started with `--allow-faults`. */
+/** `/v1/faults`: injects network and disk faults into a node that was started with `--allow-faults`. */
 export function faultRoutes({ node, faults, log }: RouteDependencies): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
   const describe = (control: FaultControl) => ({
@@ -54,7 +56,7 @@ export function faultRoutes({ node, faults, log }: RouteDependencies): Hono<Node
       faults === undefined
         ? respondForbidden(
             c,
-            'fault controls are off: start the node with --allow-faults, on a cluster that may be broken',
+            'fault injection is off: start the node with --allow-faults, but never in production',
           )
         : handle(c, faults)
 
@@ -67,7 +69,7 @@ export function faultRoutes({ node, faults, log }: RouteDependencies): Hono<Node
     PATH,
     bodyLimit({
       maxSize: 64 << 10,
-      onError: (c) => respondTooLarge(c, 'at most 64 KiB are understood here'),
+      onError: (c) => respondTooLarge(c, 'the body must be at most 64 KiB'),
     }),
     withFaults(async (c, control) => {
       const { block, deaf_to, mute_to, peers, delay_ms, disk_stall_ms } = parse(
@@ -77,10 +79,7 @@ export function faultRoutes({ node, faults, log }: RouteDependencies): Hono<Node
       )
       const self = node.status().node_id
       if ([block, deaf_to, mute_to].some((nodes) => nodes?.includes(self))) {
-        throw new DureError(
-          'invalid',
-          `node ${self} was asked to cut itself off from itself: name other members`,
-        )
+        throw new DureError('invalid', `node ${self} cannot block itself: name other members`)
       }
       if (block !== undefined) control.block(block)
       if (deaf_to !== undefined) control.deafen(deaf_to)

@@ -4,13 +4,13 @@ import { DureError } from '../../foundation/errors.ts'
 import { readBody } from './body.ts'
 import type { NodeEnv } from './environment.ts'
 
-/** The body as JSON, not yet checked; `example` is for who sent something else. */
+/** Parses the body as JSON, without validating it. `example` appears in the error message. */
 export async function readJson(c: Context<NodeEnv>, example: string): Promise<unknown> {
-  // A page in a browser cannot send this type without asking first, and is never answered that it may.
+  // CSRF protection: a browser needs a CORS preflight to send this content type, and the node never grants one.
   if (c.req.header('content-type')?.split(';')[0]?.trim() !== 'application/json') {
     throw new DureError(
       'invalid',
-      'the content type is not application/json: say -H "content-type: application/json"',
+      'the content type is not application/json: add -H "content-type: application/json"',
     )
   }
   const body = documentText(await readBody(c))

@@ -3,7 +3,7 @@ import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { NodeEnv, RouteDependencies } from './environment.ts'
 import { isEventSource } from './event-stream.ts'
 
-/** What ends a stream, besides its reader. */
+/** The conditions that end a stream, besides the reader disconnecting. */
 export type StreamEnds = Partial<Pick<RouteDependencies, 'stopping' | 'isKnown' | 'refusal'>>
 
 export const wantsEvents = (c: Context<NodeEnv>): boolean =>
@@ -12,8 +12,8 @@ export const wantsEvents = (c: Context<NodeEnv>): boolean =>
 const encoder = new TextEncoder()
 
 /**
- * Answers with server-sent events, each of them one line of JSON. It takes the next one only when the reader has room for it.
- * The stream ends when the server stops, and when its user may no longer view the cluster.
+ * Responds with server-sent events, each one line of JSON, with backpressure. The stream ends when the server stops
+ * or its user loses the permission to view the cluster.
  */
 export function jsonEvents(
   c: Context<NodeEnv>,
@@ -34,9 +34,9 @@ export function jsonEvents(
   return c.body(new ReadableStream({ pull }, { highWaterMark: 0 }), 200, {
     'content-type': 'text/event-stream; charset=utf-8',
     'cache-control': 'no-store',
-    // A server that stops need not wait for another request on this connection.
+    // Close the connection after the stream, so that a stopping server need not wait for another request on it.
     connection: 'close',
-    // Proxies that gather answers would hold events back.
+    // Disable proxy buffering, which would delay events.
     'x-accel-buffering': 'no',
   })
 }

@@ -26,7 +26,7 @@ import { writeOnCondition } from './write-condition.ts'
 
 const PREFIX = '/v1/keys/'
 
-/** `/v1/keys/{key}`: one key of a keyspace; its value is bytes, its version the ETag. */
+/** `/v1/keys/{key}`: one key of a keyspace. The body is its raw value, and the ETag is its version. */
 export function keyRoutes({ store, leases }: Pick<RouteDependencies, 'store' | 'leases'>): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
   const versionOf = (key: Uint8Array, timeoutMs: number | undefined) => async (): Promise<Version> =>
@@ -46,7 +46,7 @@ export function keyRoutes({ store, leases }: Pick<RouteDependencies, 'store' | '
     c.header('etag', etag(found.version))
     if (matchesEtag(c.req.header('if-none-match') ?? '', found.version)) return c.body(null, 304)
     c.header('content-type', 'application/octet-stream')
-    // A browser must never guess that a stored value is a page.
+    // A browser must never interpret a stored value as HTML.
     c.header('x-content-type-options', 'nosniff')
     return c.body(found.value as Uint8Array<ArrayBuffer>)
   })
@@ -83,7 +83,7 @@ export function keyRoutes({ store, leases }: Pick<RouteDependencies, 'store' | '
     const idempotencyKey = c.req.header('idempotency-key')
     refuseParts(c)
     if (c.req.header('if-match') !== undefined || c.req.header('if-none-match') !== undefined) {
-      throw new DureError('invalid', 'an append has no condition: leave If-Match and If-None-Match out')
+      throw new DureError('invalid', 'an append cannot be conditional: omit If-Match and If-None-Match')
     }
     const operation: Append = {
       kind: 'append',
@@ -128,6 +128,6 @@ async function readValue(c: Context<NodeEnv>): Promise<Uint8Array> {
 function refuseParts(c: Context<NodeEnv>): void {
   const part = c.req.header('content-range')
   if (part === undefined) return
-  const message = `Content-Range is ${part}: a value is written whole; leave the header out and send all of it`
+  const message = `Content-Range is ${part}: partial writes are not supported; omit the header and send the whole value`
   throw new DureError('invalid', message)
 }

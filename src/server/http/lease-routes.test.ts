@@ -43,7 +43,7 @@ async function ask(method: string, path: string, body?: string, type = 'applicat
   const init = { method, ...(body !== undefined && { body, headers: { 'content-type': type } }) }
   const answer = await application.request(path, init, { incoming: { url: path, complete: true } })
   const { status, headers } = answer
-  // biome-ignore lint/suspicious/noExplicitAny: what a test expects of it is the check.
+  // biome-ignore lint/suspicious/noExplicitAny: the assertions check its shape.
   return { status, headers, json: (await answer.json()) as any }
 }
 

@@ -13,15 +13,15 @@ const PATH = '/v1/leases'
 export const leaseBody = z.strictObject({ ttl_ms: z.int().min(limits.ttlMsMin).max(limits.ttlMsMax) })
 
 /**
- * `/v1/leases`: leases that the HTTP client keeps alive itself, about three times in each `ttl_ms`; the keys of one that it
- * stops keeping alive are gone after that time. A grant whose answer was lost just runs out.
+ * `/v1/leases`: leases that the HTTP client renews itself, about three times per `ttl_ms`. If it stops, the lease's
+ * keys are deleted after that time. A lease whose grant response was lost simply expires.
  */
 export function leaseRoutes({ leases }: RouteDependencies): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
 
   routes.post(
     PATH,
-    bodyLimit({ maxSize: 1 << 10, onError: (c) => respondTooLarge(c, 'at most 1 KiB is understood here') }),
+    bodyLimit({ maxSize: 1 << 10, onError: (c) => respondTooLarge(c, 'the body must be at most 1 KiB') }),
     async (c) => {
       const { timeout_ms: timeoutMs } = parse(callQuery, c.req.query(), 'the query')
       const { ttl_ms } = parse(leaseBody, await readJson(c, '{"ttl_ms": 10000}'), 'the body')
@@ -37,7 +37,7 @@ export function leaseRoutes({ leases }: RouteDependencies): Hono<NodeEnv> {
     if (await leases.keepAlive(id, { ...(timeoutMs && { timeoutMs }) })) return c.json({ id })
     throw new DureError(
       'lease-lost',
-      `the lease ${id} is gone: it expired, was released, or never was; take a new one with POST ${PATH}`,
+      `the lease ${id} is gone: it expired, was released, or never existed; create a new one with POST ${PATH}`,
     )
   })
   routes.all(`${PATH}/:id/keep-alive`, (c) => respondMethodNotAllowed(c, 'POST'))

@@ -6,7 +6,7 @@ import type { RouteDependencies, ServedMembers } from './environment.ts'
 
 let calls: unknown[]
 
-/** Notes what it is asked, and refuses to remove node 3. */
+/** Records its calls, and refuses to remove node 3. */
 const members: ServedMembers = {
   keyspace: () => Promise.reject(new Error('no keyspace is asked for')),
   add: async (...call) => void calls.push(['add', ...call]),

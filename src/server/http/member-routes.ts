@@ -14,10 +14,9 @@ const memberId = z
 export const memberCallQuery = callQuery
 export const memberForcibleQuery = z.strictObject({
   ...callQuery.shape,
-  force: z
-    .enum(['true', 'false'], 'use true or false')
-    .default('false')
-    .meta({ description: 'Even when too few of the remaining voters answer, or a removal could lose data.' }),
+  force: z.enum(['true', 'false'], 'use true or false').default('false').meta({
+    description: 'Proceed even if too few of the remaining voters respond, or a removal could lose data.',
+  }),
 })
 
 export const memberBody = z.strictObject({
@@ -29,8 +28,8 @@ export const memberBody = z.strictObject({
 const EXAMPLE = '{"node_id": 6, "peer_address": "127.0.0.1:7006"}'
 
 /**
- * Who belongs to the cluster: `GET /v1/members`, `POST /v1/members`, `POST /v1/members/{id}/promote`,
- * `DELETE /v1/members/{id}`. Each change is answered once it is in force, and may be repeated.
+ * Cluster membership: `GET /v1/members`, `POST /v1/members`, `POST /v1/members/{id}/promote`, `DELETE
+ * /v1/members/{id}`. Each change is idempotent, and responds once it has taken effect.
  */
 export function memberRoutes({ node, members }: RouteDependencies): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
@@ -47,14 +46,14 @@ export function memberRoutes({ node, members }: RouteDependencies): Hono<NodeEnv
 
   routes.post(
     '/v1/members',
-    bodyLimit({ maxSize: 4 << 10, onError: (c) => respondTooLarge(c, 'at most 4 KiB are understood here') }),
+    bodyLimit({ maxSize: 4 << 10, onError: (c) => respondTooLarge(c, 'the body must be at most 4 KiB') }),
     async (c) => {
       const { timeout_ms } = parse(memberCallQuery, c.req.query(), 'the query')
       const body = parse(memberBody, await readJson(c, EXAMPLE), 'the body')
       const { node_id, peer_address, http_address } = body
       const member = { node: node_id, peerAddress: peer_address, httpAddress: http_address }
       await members.add(member, timeoutOf(timeout_ms))
-      // Adding a member again is no error, and it may have been promoted since.
+      // Adding an existing member is not an error, and it may have been promoted since.
       const role = node.status().members.find((known) => known.node_id === node_id)?.role ?? 'learner'
       return c.json({ node_id, role, peer_address, http_address })
     },

@@ -11,9 +11,9 @@ export interface NodeRequest {
   readonly method?: 'GET' | 'HEAD' | 'POST'
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
-  /** The request fails after so long a silence. */
+  /** The request fails after this long without activity. */
   readonly timeoutMs: number
-  /** The certificate that nodes show each other beyond this machine. */
+  /** The certificate that nodes present to each other on non-loopback connections. */
   readonly tls?: TlsSource | undefined
 }
 
@@ -23,7 +23,7 @@ export interface NodeResponse {
   readonly body: string
 }
 
-/** The port took the connection, and no answer came: so it is with a process that is paused. */
+/** The connection was accepted but no response came, which is typical of a paused process. */
 export class Stalled extends Error {}
 
 /** Sends one request to the HTTP port of a member. */
@@ -41,7 +41,7 @@ export function requestNode(asked: NodeRequest): Promise<NodeResponse> {
   })
 }
 
-/** Begins a request, which the caller ends. Over TLS, the certificate there must name that member. */
+/** Starts a request, which the caller must end. Over TLS, the server's certificate must name that member. */
 export function requestTo({ node, http, path, method, headers, timeoutMs, tls }: NodeRequest): ClientRequest {
   const { hostname, port } = new URL(`http://${http}`)
   const host = hostname.replace(/^\[|\]$/g, '')

@@ -11,10 +11,10 @@ import { traceMetrics } from '../metrics/trace-metrics.ts'
 import { twoPhaseMetrics } from '../metrics/two-phase-metrics.ts'
 import type { NodeEnv, RouteDependencies } from './environment.ts'
 
-/** A node this many entries behind what it knows to be committed still catches up after a start. */
+/** A node that has more committed entries than this left to apply is still catching up, and is not ready. */
 const READY_LAG_MAX = 1_000
 
-/** What a node says of itself: `/status`, `/healthz`, `/readyz`, `/metrics`, `/v1/cluster`. */
+/** Monitoring routes: `/status`, `/healthz`, `/readyz`, `/metrics`, `/v1/cluster`. */
 export function nodeRoutes(
   { node, store, traces }: RouteDependencies,
   httpMetrics: HttpMetrics,
@@ -23,7 +23,7 @@ export function nodeRoutes(
 
   routes.get('/status', (c) => c.json(node.status()))
 
-  /** The process answers; nothing is said about the cluster. */
+  /** Liveness: the process responds. It says nothing about the cluster. */
   routes.get('/healthz', (c) => c.json({ healthy: true }))
 
   routes.get('/readyz', (c) => {

@@ -5,7 +5,7 @@ import { openApiDocument } from './openapi/document.ts'
 
 const PATH = '/v1/openapi.json'
 
-/** `/v1/openapi.json`: this interface, for programs that read about it. Made when it is first asked for. */
+/** `/v1/openapi.json`: the OpenAPI document, generated on the first request. */
 export function openApiRoute({ node }: RouteDependencies): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
   let document: string | undefined

@@ -14,7 +14,7 @@ const wholeNumber = (min: number, max: number) =>
     .transform(Number)
     .refine((value) => value >= min && value <= max, `use a whole number from ${min} to ${max}`)
 
-// What stands in `meta` is for clients: it goes into the OpenAPI document, in which a query has numbers.
+// `meta` goes into the OpenAPI document, which describes numeric query parameters as numbers.
 const numberFrom = (minimum: number, maximum: number, description: string) => ({
   type: 'integer' as const,
   minimum,
@@ -28,11 +28,11 @@ const keyspace = z
   .meta({ pattern: `^${NAME_PATTERN}$`, description: 'The keyspace of the key.' })
 const consistency = z.enum(['strong', 'eventual'], 'use strong or eventual').optional().meta({
   description:
-    'strong: never older than what finished before. eventual: what this node has applied. Left out: strong, or what the keyspace was made for.',
+    'strong: sees every write that completed before the read. eventual: what this node has applied. By default strong, or the level that the keyspace was created for.',
 })
 const timeout_ms = wholeNumber(1, 60_000)
   .optional()
-  .meta(numberFrom(1, 60_000, 'How long the node tries.'))
+  .meta(numberFrom(1, 60_000, 'Timeout of the request in milliseconds.'))
 
 const TTL_EXPECTED = `use a whole number of milliseconds from ${limits.ttlMsMin} to ${limits.ttlMsMax}`
 
@@ -41,13 +41,13 @@ export const backupQuery = z.strictObject({
   timeout_ms,
   allow_incomplete: z.enum(['true', 'false'], 'use true or false').optional().meta({
     description:
-      'true: when replicas are down, take what can be reached and record the rest in the file, instead of answering 503.',
+      'If true and replicas are down, back up what is reachable and record what is missing, instead of responding with 503.',
   }),
 })
 export const writeQuery = z.strictObject({ keyspace, timeout_ms })
 export const putQuery = z.strictObject({
   ...writeQuery.shape,
-  // Its bounds are those of the port.
+  // The bounds are those of the key-value port.
   ttl_ms: z
     .string()
     .regex(/^\d{1,15}$/, TTL_EXPECTED)
@@ -55,37 +55,37 @@ export const putQuery = z.strictObject({
     .refine((value) => value >= limits.ttlMsMin && value <= limits.ttlMsMax, TTL_EXPECTED)
     .optional()
     .meta(
-      numberFrom(limits.ttlMsMin, limits.ttlMsMax, 'The key is gone after so long. Not together with lease.'),
+      numberFrom(limits.ttlMsMin, limits.ttlMsMax, 'Time to live of the key. Cannot be combined with lease.'),
     ),
-  lease: z.string().optional().meta({ description: 'The key is gone when this lease is.' }),
+  lease: z.string().optional().meta({ description: 'The key is deleted when this lease ends.' }),
 })
 export const appendQuery = z.strictObject({
   ...putQuery.shape,
   count: wholeNumber(1, limits.appendCountMax)
     .default(1)
-    .meta(numberFrom(1, limits.appendCountMax, 'How many numbers the value takes.')),
+    .meta(numberFrom(1, limits.appendCountMax, 'How many sequence numbers the value occupies.')),
 })
 export const readQuery = z.strictObject({ keyspace, timeout_ms, consistency })
 export const rangeQuery = z.strictObject({
   ...readQuery.shape,
-  from: z.string().optional().meta({ description: 'The first key.' }),
-  to: z.string().optional().meta({ description: 'The first key that is not meant any more.' }),
+  from: z.string().optional().meta({ description: 'The start of the range, inclusive.' }),
+  to: z.string().optional().meta({ description: 'The end of the range, exclusive.' }),
   prefix: z
     .string()
     .optional()
-    .meta({ description: 'Keys that begin like this. Not together with from or to.' }),
+    .meta({ description: 'Only keys with this prefix. Cannot be combined with from or to.' }),
   limit: wholeNumber(1, 1_000)
     .default(100)
-    .meta(numberFrom(1, 1_000, 'Rows of a page, at most.')),
-  cursor: z.string().optional().meta({ description: '`next` of the page before.' }),
+    .meta(numberFrom(1, 1_000, 'Maximum number of rows in a page.')),
+  cursor: z.string().optional().meta({ description: 'The `next` value of the previous page.' }),
   reverse: z
     .enum(['true', 'false'], 'use true or false')
     .default('false')
     .transform((value) => value === 'true')
-    .meta({ type: 'boolean', description: 'From the last key to the first.' }),
+    .meta({ type: 'boolean', description: 'Return keys in descending order.' }),
 })
 
-/** The query, checked; what would be ignored in silence is an error: an unknown parameter, and one given twice. */
+/** Validates the query. An unknown or repeated parameter is an error, so that nothing is silently ignored. */
 export function parseQuery<Schema extends z.ZodType<{ keyspace: string }>>(
   c: Context<NodeEnv>,
   schema: Schema,
@@ -98,7 +98,7 @@ export function parseQuery<Schema extends z.ZodType<{ keyspace: string }>>(
   return query
 }
 
-/** Checks what came from outside. Errors: `invalid`, with everything that is wrong with it. */
+/** Validates external input. Errors: `invalid`, listing every problem. */
 export function parse<Schema extends z.ZodType>(
   schema: Schema,
   input: unknown,
@@ -111,12 +111,12 @@ export function parse<Schema extends z.ZodType>(
   )
   const isUnknown = result.error.issues.some(({ code }) => code === 'unrecognized_keys')
   const known = isUnknown && schema instanceof z.ZodObject ? Object.keys(schema.shape) : []
-  const advice = known.length > 0 ? `; there are ${known.join(', ')}` : ''
-  throw new DureError('invalid', `${what} is not understood: ${problems.join('; ')}${advice}`)
+  const advice = known.length > 0 ? `; the known names are ${known.join(', ')}` : ''
+  throw new DureError('invalid', `${what} is invalid: ${problems.join('; ')}${advice}`)
 }
 
 /**
- * The key in the path, from the raw request: URL parsers resolve `..` and `.`, and a key may hold them.
+ * Extracts the key from the raw request path, because URL parsers resolve `..` and `.`, which a key may contain.
  */
 export function keyInPath(c: Context<NodeEnv>, prefix: string): string {
   const url = c.env.incoming.url ?? ''
@@ -143,6 +143,6 @@ export function parseEtag(text: string): Version | undefined {
   return Number.isSafeInteger(value) ? versionFromNumber(value) : undefined
 }
 
-/** Whether `*` or a list of ETags, as in `If-Match` and `If-None-Match`, has the version of a key that exists. */
+/** Whether an `If-Match` or `If-None-Match` value (`*` or a list of ETags) matches the version of an existing key. */
 export const matchesEtag = (list: string, version: Version): boolean =>
   list.trim() === '*' || list.split(',').some((tag) => parseEtag(tag.replace(/^\s*W\//, '')) === version)

@@ -1,6 +1,6 @@
 import { DureError, type ErrorCode, type Outcome } from '../../foundation/errors.ts'
 
-/** The body of every answer that is no success. */
+/** The body of every error response. */
 export interface Problem {
   readonly code: ErrorCode | 'internal' | 'not-found' | 'too-large'
   readonly outcome: Outcome
@@ -15,12 +15,12 @@ export interface ProblemResponse {
 }
 
 /**
- * The status that belongs to an error: what certainly did not happen and may be tried again is 503 with `Retry-After`;
- * what may have happened is 504, whatever its code.
+ * Maps an error to a response. A retryable error that was certainly not applied is 503 with `Retry-After`. An error
+ * with an unknown outcome is 504, whatever its code.
  */
 export function toProblem(error: unknown): ProblemResponse {
   if (!(error instanceof DureError)) {
-    const message = 'this is a bug in Dure: the log of the node says where'
+    const message = 'this is a bug in Dure: see the log of the node'
     return {
       status: 500,
       problem: { code: 'internal', outcome: 'unknown', message, retryable: false },

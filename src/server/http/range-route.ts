@@ -9,7 +9,7 @@ import { respondMethodNotAllowed } from './error-responses.ts'
 import { parseQuery, rangeQuery } from './parameters.ts'
 import { asText } from './row-json.ts'
 
-/** A page ends early rather than grow beyond this: a thousand rows of the largest values would be a gigabyte. */
+/** A page ends early at this size, because a thousand of the largest values would be a gigabyte. */
 const PAGE_BYTES_MAX = 4 << 20
 
 interface JsonRow {
@@ -23,8 +23,8 @@ interface JsonRow {
 }
 
 /**
- * `/v1/range`: rows of a keyspace in order. Each page is one snapshot; `next`, given back as `cursor`, continues where the
- * page ended, in a snapshot of its own.
+ * `/v1/range`: the rows of a keyspace in key order. Each page comes from one snapshot. Passing `next` as `cursor`
+ * continues after it, in a new snapshot.
  */
 export function rangeRoute({ store }: Pick<RouteDependencies, 'store'>): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
@@ -38,7 +38,7 @@ export function rangeRoute({ store }: Pick<RouteDependencies, 'store'>): Hono<No
     let next: string | null = null
     if (range.to === undefined || compareBytes(range.from, range.to) < 0) {
       const { signal } = c.req.raw
-      // One more than asked for tells whether there is a next page, and where it begins.
+      // Read one extra row to find out whether there is a next page, and where it starts.
       const options = {
         limit: limit + 1,
         pageSize: limit + 1,
@@ -51,7 +51,7 @@ export function rangeRoute({ store }: Pick<RouteDependencies, 'store'>): Hono<No
       let last: Uint8Array | undefined
       for await (const row of store.range(range, options)) {
         if (rows.length === limit || sizeBytes >= PAGE_BYTES_MAX) {
-          // Backwards the next page ends before the last row of this one.
+          // In reverse order, the next page ends before the last row of this one.
           next = Buffer.from(reverse ? last! : row.key).toString('base64url')
           break
         }
@@ -95,7 +95,7 @@ function rangeOf(query: z.output<typeof rangeQuery>): KeyRange {
   if (!isInside) {
     throw new DureError(
       'invalid',
-      'the cursor belongs to another range: give it back with the same keyspace, from, to, prefix and reverse',
+      'the cursor belongs to another range: pass it with the same keyspace, from, to, prefix and reverse',
     )
   }
   return reverse ? { from: range.from, to: place } : { from: place, to: range.to }

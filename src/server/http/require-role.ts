@@ -8,7 +8,7 @@ type ByMethod = Readonly<Record<string, ClusterOperation>>
 
 const VIEW: ByMethod = { GET: 'view', HEAD: 'view' }
 
-/** What a user must be allowed for each route that does not stand on its store. */
+/** The required permission of each route that does not go through the user's store. */
 const OPERATIONS: Readonly<Record<string, ByMethod>> = {
   '/': VIEW,
   '/metrics': VIEW,
@@ -29,11 +29,14 @@ const OPERATIONS: Readonly<Record<string, ByMethod>> = {
   '/v1/traces/{id}': VIEW,
 }
 
-/** Routes that the user's store guards, and routes that every user may ask. */
+/** Routes that the user's store authorizes itself, and routes that are open to every user. */
 export const isForUsers = (path: string): boolean =>
   /^\/(healthz|readyz|status|v1\/(keys\/.*|range|watch|(leases|members)(\/.*)?|openapi\.json))$/s.test(path)
 
-/** Refuses a user who lacks the role for a route. A route or method that this file does not name does not exist for users. */
+/**
+ * Refuses a user who lacks the role for a route. It denies by default: a route or method that this file does not list
+ * does not exist for users.
+ */
 export function requireRole(refusal: UserDependencies['refusal']): MiddlewareHandler<NodeEnv> {
   return async (c, next) => {
     if (isForUsers(c.req.path)) return next()

@@ -1,6 +1,6 @@
 /**
- * Answers for people who look at the same: what one of them asked for is told to the others for a moment. An answer that took long is
- * told for longer, so that questions never take more than a fiftieth of the time.
+ * Caches responses briefly, so that concurrent viewers share one computation. A slow response is cached for longer,
+ * so that computing it takes at most a fiftieth of the time.
  */
 export class ResponseCache {
   readonly #ttlMs: number
@@ -12,7 +12,7 @@ export class ResponseCache {
     this.#ttlMsMax = holdMsMax
   }
 
-  /** `ask` is called where nobody asked for the same lately, and always when the answer has to be `fresh`. */
+  /** Calls `ask` on a cache miss, and always if `isFresh` is set. */
   get<Result>(
     query: string,
     ask: () => Promise<Result>,
@@ -30,13 +30,13 @@ export class ResponseCache {
       shared.untilMs = nowMs + Math.min(this.#ttlMsMax, Math.max(this.#ttlMs, TTL_FACTOR * (nowMs - beganMs)))
     }
     response.then(hold, () => {
-      // The next one may have more luck.
+      // Do not cache failures.
       if (this.#entries.get(query) === shared) this.#entries.delete(query)
     })
     return response
   }
 }
 
-/** Of the time that an answer took. */
+/** The TTL as a multiple of the time that the response took. */
 const TTL_FACTOR = 50
 const TTL_MS_MAX = 10_000

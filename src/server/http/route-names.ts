@@ -24,7 +24,7 @@ export const PATHS = [
   '/v1/traces',
 ]
 
-/** Few names for many paths. */
+/** Maps a path to its route pattern, which keeps the cardinality of metrics low. */
 export function routeOf(path: string): string {
   if (path.startsWith('/v1/keys/')) return '/v1/keys/{key}'
   if (path.startsWith('/v1/traces/')) return '/v1/traces/{id}'

@@ -1,4 +1,4 @@
-/** A key or a value as JSON shows it: text when it is UTF-8, else base64. */
+/** Encodes a key or value for JSON: as text if it is UTF-8, otherwise as base64. */
 export function asText(bytes: Uint8Array): { readonly text: string; readonly isText: boolean } {
   try {
     return { text: utf8.decode(bytes), isText: true }

@@ -1,4 +1,4 @@
-/** For `node:http`: a client that sends slowly holds a connection for so long and no longer. */
+/** Options for `node:http` that limit how long a slow client can hold a connection. */
 export const slowClientLimits = {
   headersTimeout: 10_000,
   requestTimeout: 30_000,

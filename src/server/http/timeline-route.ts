@@ -7,7 +7,7 @@ import { parse } from './parameters.ts'
 
 const PATH = '/v1/timeline'
 
-const EXPECTED = 'use milliseconds since 1970, as now_ms in the answer'
+const EXPECTED = 'use Unix milliseconds, like now_ms in the response'
 export const moment = (description: string) =>
   z
     .string()
@@ -18,11 +18,14 @@ export const moment = (description: string) =>
     .meta({ type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER, description })
 
 export const timelineQuery = z.strictObject({
-  from: moment('After this moment, in milliseconds since 1970 by the clock of the node.'),
-  to: moment('Up to this moment.'),
+  from: moment('Only data after this time, in Unix milliseconds by the clock of the node.'),
+  to: moment('Only data up to this time.'),
 })
 
-/** `/v1/timeline`: what the node was and did in the last 15 minutes; as a stream, also what it does from now on. */
+/**
+ * `/v1/timeline`: the node's state changes and statistics for the last 15 minutes. As a stream, it continues with new
+ * data.
+ */
 export function timelineRoute(dependencies: RouteDependencies): Hono<NodeEnv> {
   const { node } = dependencies
   const routes = new Hono<NodeEnv>()

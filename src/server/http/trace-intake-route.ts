@@ -17,12 +17,12 @@ const SIZE_MAX = 8 << 20
 const PROTOBUF = 'application/x-protobuf'
 const REJECTED = 'spans without a valid id, name or time are not kept'
 
-/** `POST /v1/traces`: OTLP over HTTP, as protobuf or JSON, as it is or by gzip. */
+/** `POST /v1/traces`: OTLP over HTTP, as protobuf or JSON, optionally compressed with gzip. */
 export function traceIntakeRoute(intake: TraceIntake, nodeId: () => number): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
   const limit = bodyLimit({
     maxSize: SIZE_MAX,
-    onError: (c) => respondTooLarge(c, 'at most 8 MiB are understood here'),
+    onError: (c) => respondTooLarge(c, 'the body must be at most 8 MiB'),
   })
   routes.post(TRACES, limit, async (c) => {
     const owner = c.req.header(OWNER_HEADER)
@@ -49,7 +49,10 @@ async function readSent(c: Context<NodeEnv>): Promise<Uint8Array> {
   const encoding = c.req.header('content-encoding') ?? 'identity'
   if (encoding === 'identity') return body
   if (encoding !== 'gzip')
-    throw new DureError('invalid', `the body is encoded by ${JSON.stringify(encoding)}: use gzip, or nothing`)
+    throw new DureError(
+      'invalid',
+      `unsupported content encoding ${JSON.stringify(encoding)}: use gzip or no encoding`,
+    )
   try {
     return gunzipSync(body, { maxOutputLength: SIZE_MAX })
   } catch (cause) {
@@ -64,7 +67,7 @@ async function readSent(c: Context<NodeEnv>): Promise<Uint8Array> {
 }
 
 function readJson(type: string | undefined, body: Uint8Array): unknown {
-  // A page in a browser cannot send this type without asking first, and is never answered that it may.
+  // CSRF protection: a browser needs a CORS preflight to send this content type, and the node never grants one.
   if (type !== 'application/json') {
     throw new DureError('invalid', `the content type is neither ${PROTOBUF} nor application/json`)
   }

@@ -12,14 +12,17 @@ import { TRACES, traceIntakeRoute } from './trace-intake-route.ts'
 const TRACE = '/v1/traces/:id'
 const GRAPH = '/v1/service-graph'
 const LIMIT = 20
-/** To know what is usual in a list, which is read again and again while somebody looks. */
+/**
+ * Number of spans sampled for the typical durations in a list. It is bounded because an open dashboard polls the
+ * list.
+ */
 const SPANS_SAMPLED = 3_000
 
 export const tracesQuery = z.strictObject({
-  only: z.enum(['errors']).optional().meta({ description: 'Those in which something failed.' }),
+  only: z.enum(['errors']).optional().meta({ description: 'Only traces with an error.' }),
   order: z.enum(['newest', 'slowest', 'worst']).optional().meta({
     description:
-      'What comes first; `newest` by default. `worst`: those in which something failed, then the slowest.',
+      'The sort order (default `newest`). `worst` puts traces with errors first, then the slowest.',
   }),
   limit: z
     .string()
@@ -27,19 +30,19 @@ export const tracesQuery = z.strictObject({
     .transform(Number)
     .refine((limit) => limit >= 1 && limit <= 1_000, 'use a whole number from 1 to 1000')
     .default(LIMIT)
-    .meta({ type: 'integer', minimum: 1, maximum: 1_000, description: 'At most so many.' }),
-  from: moment('Those that began after this moment, in milliseconds since 1970.'),
-  to: moment('Those that began up to this moment.'),
+    .meta({ type: 'integer', minimum: 1, maximum: 1_000, description: 'Maximum number of traces.' }),
+  from: moment('Only traces that started after this time, in Unix milliseconds.'),
+  to: moment('Only traces that started up to this time.'),
 })
 
 export const graphQuery = z.strictObject({
   from: moment(
-    'Calls after this moment, in milliseconds since 1970, to the half minute: of the last 15 minutes.',
+    'Only calls after this time, in Unix milliseconds. The resolution is 30 seconds, and the last 15 minutes are retained.',
   ),
-  to: moment('Calls up to this moment.'),
+  to: moment('Only calls up to this time.'),
 })
 
-/** What programs send by OTLP, and what is found in it. All of it is in the memory of this node. */
+/** Routes that receive spans over OTLP and query them. All traces are held in this node's memory. */
 export function traceRoutes({
   traces: intake,
   node,
@@ -67,7 +70,7 @@ export function traceRoutes({
     const all = intake.collector.traces
     const found = asked === '' ? undefined : all.find(([id]) => id.startsWith(asked))
     if (found === undefined)
-      return respondNotFound(c, `this node has no trace ${JSON.stringify(asked)}, or not any more`)
+      return respondNotFound(c, `this node has no trace ${JSON.stringify(asked)}; it may have been evicted`)
     const [id, trace] = found
     const usual = usualTimes([trace], intake.collector.ordinary)
     return c.json({ ...summaryOf(id, trace, usual), parts: partsOf(trace) })

@@ -168,7 +168,7 @@ test("a browser's EventSource asks again where nobody leads, and others get the 
     throw new DureError('unavailable', 'no leader is known', { retryable: true })
   })
   const reader = await EventReader.open('', { accept: 'text/event-stream' })
-  // Anything but 200 would be the last time that it asks.
+  // After any status other than 200, an EventSource would never reconnect.
   expect(reader.answer.statusCode).toBe(200)
   const [told] = await reader.next(1)
   expect(dataOf(told!)).toMatchObject({ event: 'error', code: 'unavailable', retryable: true })

@@ -22,15 +22,15 @@ export const watchQuery = z.strictObject({
   cursor: z
     .string()
     .optional()
-    .meta({ description: 'Go on after this place: the id of an event. From now when it is left out.' }),
+    .meta({ description: 'Resume after the event with this id. By default, the watch starts now.' }),
 })
 
-/** How long a watch may take to begin; then the answer is an error, as for any request. */
+/** How long a watch may take to start before the request fails. */
 const READY_MS_MAX = 5_000
 
 /**
- * `/v1/watch`: the changes of a keyspace's keys as server-sent events. The id of each is the cursor to go on after it,
- * which a browser's `EventSource` sends back by itself as `Last-Event-ID`.
+ * `/v1/watch`: the changes of a keyspace's keys as server-sent events. The id of each event is the cursor to resume
+ * after it, which a browser's `EventSource` sends back automatically as `Last-Event-ID`.
  */
 export function watchRoute({ store, stopping }: RouteDependencies, metrics: HttpMetrics): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()
@@ -86,7 +86,7 @@ async function begun(open: () => Watch): Promise<Watch> {
   }
 }
 
-/** Fires with the first of both; unlike `AbortSignal.any`, nothing of it stays with the one that lives on. */
+/** Aborts when either signal does. Unlike `AbortSignal.any`, it leaves nothing attached to the longer-lived signal. */
 function combineSignals(left: AbortSignal, right: AbortSignal) {
   const controller = new AbortController()
   const fire = (): void => controller.abort()
@@ -103,16 +103,16 @@ function combineSignals(left: AbortSignal, right: AbortSignal) {
 function setHeaders(c: Context<NodeEnv>): void {
   c.header('content-type', 'text/event-stream; charset=utf-8')
   c.header('cache-control', 'no-store')
-  // Nothing follows it on its connection: so that a server that stops need not wait for more.
+  // Close the connection after the stream, so that a stopping server need not wait for another request on it.
   c.header('connection', 'close')
-  // Proxies that gather answers would hold events back.
+  // Disable proxy buffering, which would delay events.
   c.header('x-accel-buffering', 'no')
 }
 
-/** We closed it ourselves, when its time was up. */
+/** A `closed` error here means that `begun` closed the watch after its timeout. */
 function explained(error: unknown): unknown {
   if (!(error instanceof DureError) || error.code !== 'closed') return error
-  const message = 'nobody said in time where the watch begins: try again, or another node'
+  const message = 'the watch could not be started in time: retry, or use another node'
   return new DureError('unavailable', message, { retryable: true })
 }
 

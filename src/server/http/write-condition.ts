@@ -4,12 +4,12 @@ import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { NodeEnv } from './environment.ts'
 import { matchesEtag, parseEtag } from './parameters.ts'
 
-/** A key that changes between every look at it and every write is left to others. */
+/** Gives up on a key that other clients keep changing between the read and the write. */
 const ATTEMPTS_MAX = 20
 
 /**
- * Writes under `If-Match` and `If-None-Match`. One ETag, or "must not exist", goes with the write. For `If-Match: *` and for several ETags
- * the key is read, and written if it still has the version that was found.
+ * Writes under `If-Match` and `If-None-Match`. A single ETag, or "must not exist", is passed to the store as the
+ * expected version. For `If-Match: *` or several ETags, the key is read first and then written with compare-and-set.
  */
 export async function writeOnCondition<Result>(
   c: Context<NodeEnv>,
@@ -40,7 +40,7 @@ export async function writeOnCondition<Result>(
   }
 }
 
-/** The version that must be there, when there is only one. */
+/** The expected version, if the headers allow exactly one. */
 function onlyVersion(match: string | undefined, noneMatch: string | undefined): Version | undefined {
   if (match !== undefined && noneMatch !== undefined) {
     throw new DureError('invalid', 'If-Match and If-None-Match were both given: use one')
@@ -52,10 +52,13 @@ function onlyVersion(match: string | undefined, noneMatch: string | undefined): 
   if (match === undefined || match.trim() === '*') return undefined
   const versions = match.split(',').map(parseEtag)
   if (!versions.includes(undefined)) return versions.length === 1 ? versions[0] : undefined
-  throw new DureError('invalid', `If-Match is ${match}: give the ETag of an earlier answer, for example "7"`)
+  throw new DureError(
+    'invalid',
+    `If-Match is ${match}: give the ETag of an earlier response, for example "7"`,
+  )
 }
 
 const busy = (): DureError =>
-  new DureError('overloaded', 'others changed the key each time before it could be written: try again', {
+  new DureError('overloaded', 'other clients kept changing the key before it could be written: retry', {
     retryable: true,
   })

@@ -6,8 +6,9 @@ import { DureError } from '../../foundation/errors.ts'
 import { clientCertificatesIn } from '../../runtime/node/tls.ts'
 
 /**
- * How a node authenticates to the cluster `other`: `links/<other>/authority.crt` and `links/<other>/token` under `directory`. They are files
- * and not rows, so that no role, backup or restored copy has them.
+ * The credentials with which a node authenticates to the cluster `other`: `links/<other>/authority.crt` and
+ * `links/<other>/token` under `directory`. They are files rather than rows, so that no role, backup or restored copy
+ * exposes them.
  */
 export class LinkCredentials {
   readonly #path: string
@@ -46,7 +47,7 @@ export class LinkCredentials {
     return { tls, token }
   }
 
-  /** Completes the error of a connection that had no credentials. */
+  /** Advice to append to the error of a connection that had no credentials. */
   get advice(): string | undefined {
     if (existsSync(this.#path)) return undefined
     return `if that cluster has certificates, put its authority.crt and a token into ${this.#path}`

@@ -19,7 +19,7 @@ import { LinkCredentials } from './link-credentials.ts'
 
 interface LinksDependencies {
   readonly store: KeyValueStore
-  /** One node copies for all. When two do for a moment, nothing is wrong. */
+  /** Only the leader replicates. It is harmless if two nodes briefly both do. */
   readonly isLeading: () => boolean
   readonly log: Log
   /** Its subdirectory `links` holds the credentials for secured clusters. */
@@ -27,7 +27,7 @@ interface LinksDependencies {
 }
 
 const POLL_MS = 1_000
-/** How far it is, is noted this often at most. */
+/** Minimum time between two writes of a link's progress. */
 const PROGRESS_INTERVAL_MS = 1_000
 
 /** Writes what blocks log as lines of the node's log. */
@@ -39,7 +39,10 @@ function toLogger(log: Log): Logger {
   return { warn: at('warn'), error: at('error') }
 }
 
-/** Copies the changes of keyspaces to other clusters, while this node leads: as the rows that `dure link create` wrote say. */
+/**
+ * While this node leads, replicates keyspaces to other clusters according to the records that `dure link create`
+ * wrote.
+ */
 export class Links {
   readonly #dependencies: LinksDependencies
   readonly #running = new Map<string, { readonly end: AbortController; readonly ended: Promise<void> }>()
@@ -147,7 +150,7 @@ export class Links {
           progress.note(needsAdvice ? { ...found, problem: `${found.problem}; ${advice}` } : found)
         },
       })
-      // Copying ends by itself only when the store is closed.
+      // `sendChanges` returns without an abort only if the store was closed.
       if (!signal.aborted) throw new DureError('closed', 'the store is closed')
     })
   }

@@ -1,6 +1,6 @@
 import { redactPasswords } from '../../foundation/redact.ts'
 
-/** What happened, in one line of JSON that a person can read and a program can search. */
+/** A structured logger that writes one line of JSON per event. */
 export interface Log {
   debug(event: string, fields?: LogFields): void
   info(event: string, fields?: LogFields): void
@@ -14,11 +14,11 @@ export const logLevels = ['debug', 'info', 'warn', 'error'] as const
 export type LogLevel = (typeof logLevels)[number]
 
 export interface LogOptions {
-  /** What is less is left out; `info` unless said. */
+  /** The minimum level that is logged (default `info`). */
   readonly level?: LogLevel
-  /** On every line, for example the node's id. */
+  /** Fields added to every line, such as the node's id. */
   readonly fields?: LogFields
-  /** Where lines go; stderr unless said. */
+  /** Receives each line. By default it goes to stderr. */
   readonly write?: (line: string) => void
   readonly wallMs?: () => number
 }
@@ -54,7 +54,7 @@ function readable(_name: string, value: unknown): unknown {
   if (typeof value === 'bigint') return value.toString()
   if (!(value instanceof Error)) return value
   const { code, outcome } = value as { code?: unknown; outcome?: unknown }
-  // An error with an outcome was foreseen; of anything else the place matters.
+  // An error with an outcome is expected. Any other is a bug, and needs its stack.
   return {
     code,
     outcome,

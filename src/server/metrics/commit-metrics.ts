@@ -1,11 +1,11 @@
 import { markCounts } from '../../foundation/marks.ts'
 import type { Metric } from './metric.ts'
 
-/** What people look at when transactions are slow: how many lost against another one. */
+/** Counts optimistic-concurrency conflicts, the first thing to check when transactions are slow. */
 export const commitMetrics = (): Metric[] => [
   {
     name: 'dure_comparisons_failed_total',
-    help: 'Commits that this node saw refused, because what they compared had changed: transactions that run again, locks that others have.',
+    help: 'Commits that this node saw rejected because a compared version had changed, such as retried transactions and contended locks.',
     kind: 'counter',
     value: markCounts().get('state-machine/comparison-failed') ?? 0,
   },

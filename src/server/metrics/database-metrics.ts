@@ -2,16 +2,16 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { readDatabases } from '../../sql/replicas/inspect.ts'
 import type { Metric } from './metric.ts'
 
-/** A scrape reads no more reports than this, one for each process and database. */
+/** `limit` bounds the reports that a scrape reads. There is one report per process and database. */
 const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 1_000 } as const
 
 const READS =
-  'Reads that the server has answered for the processes that use it now. Every node tells the same.'
-const BEHIND = 'How long ago the primary was where this replica is.'
+  'Reads that the server has served for the processes that currently use it. Every node reports the same value.'
+const BEHIND = 'Replication lag of the replica.'
 const LEFT_OUT =
-  '1 for a replica that answers no reads: it is away, too far behind, or follows another primary.'
+  '1 if the replica serves no reads, because it is unreachable, too far behind, or follows another primary.'
 
-/** Databases that programs use, as they told the store. Nothing, where this node cannot read yet. */
+/** Metrics of the SQL databases that applications have reported to the store. Empty while this node cannot read. */
 export async function databaseMetrics(store: KeyValueStore): Promise<Metric[]> {
   try {
     const all = (await readDatabases(store, READING)).flatMap(({ name, servers }) =>

@@ -1,6 +1,6 @@
 import type { Metric } from './metric.ts'
 
-/** Requests by method, route and status; few series, because routes are patterns and not paths. */
+/** Request metrics by method, route and status. Routes are patterns rather than paths, so the cardinality is low. */
 export class HttpMetrics {
   readonly #series = new Map<string, Series>()
   #open = 0
@@ -20,7 +20,7 @@ export class HttpMetrics {
     series.seconds += seconds
   }
 
-  /** Its answer goes on after the request was counted. */
+  /** Watches are counted separately, because the response continues after the request has been counted. */
   watchBegan(): void {
     this.#watches++
   }
@@ -39,18 +39,18 @@ export class HttpMetrics {
     })
     const all = [...this.#series.values()]
     return [
-      { name: 'dure_http_open_requests', help: 'Requests being answered.', kind: 'gauge', value: this.#open },
+      { name: 'dure_http_open_requests', help: 'Requests in flight.', kind: 'gauge', value: this.#open },
       {
         name: 'dure_http_watches',
-        help: 'Streams of changes over HTTP that are open.',
+        help: 'Open HTTP watch streams.',
         kind: 'gauge',
         value: this.#watches,
       },
       ...all.map(({ labels, count }) =>
-        counter('dure_http_requests_total', 'Requests answered.', labels, count),
+        counter('dure_http_requests_total', 'Completed requests.', labels, count),
       ),
       ...all.map(({ labels, seconds }) =>
-        counter('dure_http_request_seconds_total', 'Time spent answering, summed.', labels, seconds),
+        counter('dure_http_request_seconds_total', 'Total time spent serving requests.', labels, seconds),
       ),
     ]
   }

@@ -2,16 +2,16 @@ import type { PrimaryReplicaStatistics } from '../../cluster/node/replication/pr
 import type { LeaderlessStatistics } from '../../cluster/node/replication/quorum/leaderless.ts'
 import type { Metric } from './metric.ts'
 
-/** What a node has of the keyspaces that are kept without a leader; nothing where there are none. */
+/** Metrics of this node's replicas of leaderless keyspaces. Empty if there are none. */
 export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessStatistics): Metric[] {
   if (keyspaces.length === 0) return []
-  const moving = 'Whether copies move after a change of the members.'
+  const moving = '1 while replicas are moving after a membership change.'
   return [
     { name: 'dure_keyspace_moving', help: moving, kind: 'gauge', value: isMoving ? 1 : 0 },
     ...(['alive', 'suspect', 'dead'] as const).map(
       (state): Metric => ({
         name: 'dure_gossip_members',
-        help: 'Other members that this node takes to be in a state, by gossip.',
+        help: 'Other members in each state, according to gossip.',
         kind: 'gauge',
         value: members.filter(({ liveness }) => liveness === state).length,
         labels: { state },
@@ -20,21 +20,21 @@ export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessStat
     ...keyspaces.flatMap(({ name: keyspace, keys, bytes, repaired }): Metric[] => [
       {
         name: 'dure_keyspace_keys',
-        help: 'Keys that this node has of a keyspace without a leader, deleted ones included.',
+        help: 'Keys of a leaderless keyspace on this node, including tombstones.',
         kind: 'gauge',
         value: keys,
         labels: { keyspace },
       },
       {
         name: 'dure_keyspace_bytes',
-        help: 'Bytes of these keys and their values.',
+        help: 'Bytes of keys and values of a leaderless keyspace on this node.',
         kind: 'gauge',
         value: bytes,
         labels: { keyspace },
       },
       {
         name: 'dure_keyspace_repaired_total',
-        help: 'Copies that this node found to be older than those of others, here or there, and replaced.',
+        help: 'Stale replicas, on this node or others, that this node found and repaired.',
         kind: 'counter',
         value: repaired,
         labels: { keyspace },
@@ -43,19 +43,19 @@ export function keyspaceMetrics({ keyspaces, isMoving, members }: LeaderlessStat
   ]
 }
 
-/** What a node knows of the keyspaces with a primary that it keeps; nothing where there are none. */
+/** Metrics of the primary-backup keyspaces that this node stores. Empty if there are none. */
 export const primaryMetrics = (found: readonly PrimaryReplicaStatistics[]): Metric[] =>
   found.flatMap(({ name: keyspace, isPrimary, epoch, copies }): Metric[] => [
     {
       name: 'dure_keyspace_primary',
-      help: 'Whether this node is the primary of a keyspace that it keeps.',
+      help: '1 if this node is the primary of the keyspace.',
       kind: 'gauge',
       value: isPrimary ? 1 : 0,
       labels: { keyspace },
     },
     {
       name: 'dure_keyspace_epoch',
-      help: 'Grows by one with each primary of the keyspace, as far as this node has heard.',
+      help: 'The latest epoch that this node knows. It increases by one with each new primary.',
       kind: 'gauge',
       value: epoch,
       labels: { keyspace },
@@ -65,7 +65,7 @@ export const primaryMetrics = (found: readonly PrimaryReplicaStatistics[]): Metr
       .map(
         ({ node, behind }): Metric => ({
           name: 'dure_keyspace_behind_writes',
-          help: 'Writes that a copy does not have yet. Told by the primary.',
+          help: 'Writes that a replica does not have yet. Reported by the primary.',
           kind: 'gauge',
           value: behind,
           labels: { keyspace, copy: `${node}` },

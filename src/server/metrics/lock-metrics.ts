@@ -5,10 +5,10 @@ import type { Metric } from './metric.ts'
 /** The limit applies to locks and to elections separately. */
 const READING = { consistency: 'eventual', timeoutMs: 1_000, limit: 10_000 } as const
 
-const LOCKS = 'Locks that are held, and processes that wait for one. Every node tells the same.'
-const ELECTIONS = 'Processes that lead, and those that would take over. Every node tells the same.'
+const LOCKS = 'Lock holders and waiters. Every node reports the same value.'
+const ELECTIONS = 'Election leaders and standby candidates. Every node reports the same value.'
 
-/** Locks and elections as this node holds them itself. Nothing, where it cannot read yet. */
+/** Metrics of the locks and elections in this node's replica. Empty while the node cannot read. */
 export async function lockMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
   try {
     const [locks, elections] = await Promise.all([
@@ -20,7 +20,7 @@ export async function lockMetrics(store: KeyValueStore, nowMs: number): Promise<
       ...counts('dure_locks', LOCKS, locks),
       {
         name: 'dure_lock_longest_wait_seconds',
-        help: 'How long the process has waited that has waited the longest for a lock.',
+        help: 'The longest time that any current waiter has waited for a lock.',
         kind: 'gauge',
         value: Math.max(0, ...waitingMs) / 1_000,
       },

@@ -1,10 +1,10 @@
-/** One figure of a node at one moment. */
+/** One sample of a metric. */
 export interface Metric {
   /** `dure_` and words joined by `_`, the unit last; a counter ends in `_total`. */
   readonly name: string
-  /** One sentence for the person who reads the graph. */
+  /** One sentence for the `# HELP` line. */
   readonly help: string
-  /** A counter only grows while the process lives. */
+  /** A counter never decreases during the life of the process. */
   readonly kind: 'counter' | 'gauge'
   readonly value: number
   readonly labels?: Readonly<Record<string, string | number>>

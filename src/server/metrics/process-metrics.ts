@@ -1,7 +1,7 @@
 import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Metric } from './metric.ts'
 
-/** The process: memory, processor, and how late the event loop runs. */
+/** Process metrics: memory, CPU and event-loop delay. */
 export class ProcessMetrics {
   readonly #delay: ELDHistogram = monitorEventLoopDelay({ resolution: 10 })
 
@@ -9,7 +9,7 @@ export class ProcessMetrics {
     this.#delay.enable()
   }
 
-  /** The event loop's delay is that since the last call. */
+  /** The event-loop delay covers the time since the previous call. */
   read(): Metric[] {
     const { rss, heapUsed, external } = process.memoryUsage()
     const { user, system } = process.cpuUsage()
@@ -17,13 +17,13 @@ export class ProcessMetrics {
     const metrics: Metric[] = [
       {
         name: 'dure_process_uptime_seconds',
-        help: 'Since the process began.',
+        help: 'Time since the process started.',
         kind: 'gauge',
         value: process.uptime(),
       },
       {
         name: 'dure_process_cpu_seconds_total',
-        help: 'Processor time.',
+        help: 'CPU time, user and system.',
         kind: 'counter',
         value: (user + system) / 1e6,
       },
@@ -39,7 +39,7 @@ export class ProcessMetrics {
       ...[50, 99, 100].map(
         (quantile): Metric => ({
           name: 'dure_event_loop_delay_seconds',
-          help: 'How late timers fire, since the last scrape.',
+          help: 'Event-loop delay since the last scrape.',
           kind: 'gauge',
           value: delaySeconds(quantile),
           labels: { quantile: quantile / 100 },

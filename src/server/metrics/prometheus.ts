@@ -5,8 +5,8 @@ import type { Metric } from './metric.ts'
 export const PROMETHEUS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8'
 
 /**
- * Prometheus' text format. Values arrive ready, so there is nothing for a client library to collect: this is the format's
- * page of rules and no more. Metrics of one name are put together, as the format asks.
+ * Renders the Prometheus text format. The values are already collected, so no client library is needed. Samples with
+ * the same name are grouped, as the format requires.
  */
 export function renderPrometheus(metrics: readonly Metric[]): string {
   const byName = groupBy(metrics, ({ name }) => name)

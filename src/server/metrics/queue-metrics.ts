@@ -3,17 +3,17 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
 
-/** A scrape reads no more of a queue than this, from where the next jobs are. */
+/** Limits what a scrape reads from each queue, starting at its next jobs. */
 const PER_QUEUE = { limit: 1_000, bytesMax: 4 << 20 } as const
-/** And of all queues together. */
+/** Limits the rows that a scrape reads from all queues together. */
 const ROWS_MAX = 10_000
 const QUEUES_MAX = 1_000
 const READING = { consistency: 'eventual', timeoutMs: 1_000 } as const
 
-const BOUND = `Counted up to ${PER_QUEUE.limit} a queue, less when all have more than ${ROWS_MAX}; of the first ${QUEUES_MAX} queues.`
-const JOBS = `Jobs in line and at work. Every node tells the same. ${BOUND}`
-const DEAD_LETTERS = `Jobs that have failed for good. ${BOUND}`
-const OLDEST = 'For how long the oldest job that waits could have begun.'
+const BOUND = `Counted up to ${PER_QUEUE.limit} per queue, or fewer if all queues together exceed ${ROWS_MAX}, for the first ${QUEUES_MAX} queues.`
+const JOBS = `Waiting, delayed and running jobs. Every node reports the same value. ${BOUND}`
+const DEAD_LETTERS = `Dead-lettered jobs. ${BOUND}`
+const OLDEST = 'How long the oldest waiting job has been ready to run.'
 
 /** The queues in this node's replica. Empty while the node cannot read. */
 export function sampleLocalQueues(store: KeyValueStore, rowsMax = ROWS_MAX): Promise<QueueSummary[]> {

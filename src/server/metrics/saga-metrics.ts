@@ -3,16 +3,16 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Metric } from './metric.ts'
 
-/** A scrape reads no more of a line than this, from where the next sagas are. */
+/** Limits what a scrape reads from each saga queue, starting at its next sagas. */
 const PER_QUEUE = { limit: 1_000, bytesMax: 4 << 20 } as const
 const QUEUES_MAX = 100
 const READING = { consistency: 'eventual', timeoutMs: 1_000 } as const
 
-const SAGAS = `Sagas that have not ended: due and not taken up, at work, waiting for a time or a message, and stuck. Every node tells the same. Counted up to ${PER_QUEUE.limit} of each version, for the first ${QUEUES_MAX} lines.`
-const OLDEST = 'For how long the oldest saga that is due waits for a worker.'
+const SAGAS = `Unfinished sagas: due but not claimed, running, waiting for a timer or a message, and stuck. Every node reports the same value. Counted up to ${PER_QUEUE.limit} per version, for the first ${QUEUES_MAX} saga queues.`
+const OLDEST = 'How long the oldest due saga has waited for a worker.'
 const states = ['due', 'running', 'waiting', 'stuck'] as const
 
-/** Sagas as this node holds them itself. Nothing, where it cannot read yet. */
+/** Metrics of the sagas in this node's replica. Empty while the node cannot read. */
 export async function sagaMetrics(store: KeyValueStore): Promise<Metric[]> {
   const limits = { queuesMax: QUEUES_MAX, perQueue: PER_QUEUE }
   const sagas = await countOpenSagas({ store, runtime: nodeTime }, limits, READING).catch(() => [])

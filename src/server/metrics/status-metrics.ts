@@ -6,17 +6,17 @@ function partitionMetrics(partitions: PartitionsStatus | undefined): (readonly [
   const { total, kept, led, without_leader: withoutLeader } = partitions
   return [
     ['dure_partitions', 'Partitions of all keyspaces that are split.', total],
-    ['dure_partitions_kept', 'Partitions that have a copy on this node.', kept.length],
+    ['dure_partitions_kept', 'Partitions with a replica on this node.', kept.length],
     ['dure_partitions_led', 'Partitions that this node leads.', led.length],
     [
       'dure_partitions_without_leader',
-      'Partitions on this node of which it knows no leader: their keys can be neither read nor written.',
+      'Partitions on this node with no known leader. Their keys can be neither read nor written.',
       withoutLeader.length,
     ],
   ]
 }
 
-/** What a node's status says, as figures. */
+/** Converts a node's status to metrics. */
 export function statusMetrics(status: NodeStatus): Metric[] {
   const gauge = (name: string, help: string, value: number, labels?: Metric['labels']): Metric => ({
     name,
@@ -26,7 +26,7 @@ export function statusMetrics(status: NodeStatus): Metric[] {
     ...(labels && { labels }),
   })
   return [
-    gauge('dure_node_info', 'Always 1; who this is, in the labels.', 1, {
+    gauge('dure_node_info', 'Always 1. The labels identify the node.', 1, {
       node: status.node_id,
       cluster: status.cluster_id,
       version: status.version,
@@ -45,20 +45,24 @@ export function statusMetrics(status: NodeStatus): Metric[] {
     gauge('dure_log_bytes', 'Bytes of all log segments.', status.log_bytes),
     gauge('dure_groups', 'Raft groups on this node.', status.groups),
     ...partitionMetrics(status.partitions).map(([name, help, value]) => gauge(name, help, value)),
-    gauge('dure_sessions', 'Client sessions that are remembered.', status.sessions),
-    gauge('dure_leases', 'Leases that were granted and are not over.', status.leases),
+    gauge('dure_sessions', 'Open client sessions.', status.sessions),
+    gauge('dure_leases', 'Active leases.', status.leases),
     gauge(
       'dure_compared_index',
-      'The last entry at which the rows of this node were found to be those of the others.',
+      'The last log index at which the data of this node was verified to match the other replicas.',
       status.compared_index,
     ),
     gauge(
       'dure_copies_differ',
-      '1 when members hold different rows and no majority says which are right.',
+      '1 if the replicas have diverged and no majority agrees on the data.',
       status.copies_differ ? 1 : 0,
     ),
     gauge('dure_protocol_version', 'The protocol version that the cluster uses.', status.protocol_version),
-    gauge('dure_protocol_version_max', 'The newest one that this node knows.', status.protocol_version_max),
+    gauge(
+      'dure_protocol_version_max',
+      'The newest protocol version that this node supports.',
+      status.protocol_version_max,
+    ),
     gauge('dure_members', 'Members of the cluster.', status.cluster_size),
     gauge(
       'dure_unreachable_members',

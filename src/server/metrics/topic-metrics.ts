@@ -3,21 +3,21 @@ import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.t
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Metric } from './metric.ts'
 
-/** A scrape counts no more dead letters of a group, and reads no more of its events. */
+/** Limits the dead letters and the events that a scrape reads for each consumer group. */
 const ROWS_MAX_EACH = 1_000
-/** And of all groups together. */
+/** Limits the rows that a scrape reads for all groups together. */
 const ROWS_MAX = 10_000
 const GROUPS_MAX = 1_000
 const READING = { consistency: 'eventual', timeoutMs: 1_000 } as const
 
-const BOUND = `Of the first ${GROUPS_MAX} groups.`
-const MEMBERS = `Processes that take part in a group. ${BOUND}`
-const SHARE = `The share of the keys that each of them has, of 16. ${BOUND}`
-const LAG = `Events that a group has not done. Every node tells the same. ${BOUND}`
-const AGE = 'Since when the oldest of them waits: it also grows while no member is there.'
-const DEAD_LETTERS = `Events that a group gave up, counted up to ${ROWS_MAX_EACH}, less when all have more than ${ROWS_MAX}.`
+const BOUND = `For the first ${GROUPS_MAX} groups.`
+const MEMBERS = `Processes in a consumer group. ${BOUND}`
+const SHARE = `The share of the keys assigned to each member, out of 16. ${BOUND}`
+const LAG = `Events that a consumer group has not processed. Every node reports the same value. ${BOUND}`
+const AGE = 'Age of the oldest unprocessed event. It also grows while the group has no members.'
+const DEAD_LETTERS = `Events that a consumer group has dead-lettered, counted up to ${ROWS_MAX_EACH}, or fewer if all groups together exceed ${ROWS_MAX}.`
 
-/** Topics and their groups as this node holds them itself. Nothing, where it cannot read yet. */
+/** Metrics of the topics and consumer groups in this node's replica. Empty while the node cannot read. */
 export async function topicMetrics(
   store: KeyValueStore,
   nowMs: number,

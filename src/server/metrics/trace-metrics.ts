@@ -1,12 +1,12 @@
 import type { TraceStatistics } from '../traces/trace-intake.ts'
 import type { Metric } from './metric.ts'
 
-const RECEIVED = 'Spans that this node was given to keep.'
-const DROPPED = 'Spans that had to make room, or were too many of one trace.'
-const EXPORTED = 'Spans that the collector in --traces-to has taken.'
-const LOST = 'Spans that the collector in --traces-to should have, and did not take.'
+const RECEIVED = 'Spans that this node received for storage.'
+const DROPPED = 'Spans that were evicted, or exceeded the limit of their trace.'
+const EXPORTED = 'Spans that the collector in --traces-to accepted.'
+const LOST = 'Spans that could not be exported to the collector in --traces-to.'
 
-/** What became of the spans that programs sent. */
+/** Counts the spans that were received, dropped and exported. */
 export function traceMetrics({
   received,
   dropped,

@@ -4,9 +4,9 @@ import type { Metric } from './metric.ts'
 
 const ROWS_MAX = 1_000
 const READING = { consistency: 'eventual', timeoutMs: 1_000 } as const
-const OLDEST = `Age of the oldest transaction over several databases that the store knows as unfinished, among the first ${ROWS_MAX}. Every node tells the same.`
+const OLDEST = `Age of the oldest unfinished two-phase transaction in the store, among the first ${ROWS_MAX}. Every node reports the same value.`
 
-/** Nothing while no transaction is unfinished, or this node cannot read yet. */
+/** Empty if no transaction is unfinished, or while this node cannot read. */
 export async function twoPhaseMetrics(store: KeyValueStore, nowMs: number): Promise<Metric[]> {
   const oldestAtMs = await oldestPendingAtMs(store, ROWS_MAX, READING).catch(() => undefined)
   if (oldestAtMs === undefined) return []

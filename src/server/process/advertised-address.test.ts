@@ -7,7 +7,7 @@ const of = (address: string, internal = false) => ({
   family: address.includes(':') ? ('IPv6' as const) : ('IPv4' as const),
 })
 
-test.for(['0.0.0.0', '0', '::', '[::]', '0:0:0:0:0:0:0:0'])('%s is no address of one machine', (host) => {
+test.for(['0.0.0.0', '0', '::', '[::]', '0:0:0:0:0:0:0:0'])('%s is not an address of one machine', (host) => {
   expect(isUnspecified(host)).toBe(true)
 })
 

@@ -1,9 +1,9 @@
 import { type NetworkInterfaceInfo, networkInterfaces } from 'node:os'
 
-/** An address to listen on that is nobody's to connect to: all of this machine's. */
+/** Whether a host is a wildcard such as `0.0.0.0`, which can be listened on but not connected to. */
 export const isUnspecified = (host: string): boolean => /^(?:0(?:\.0){0,3}|\[?[0:]*:[0:]*\]?)$/.test(host)
 
-/** `host:port` as others are told it. */
+/** The `host:port` that a node advertises to others. */
 export function advertisedAddress({ host, port }: { readonly host: string; readonly port: number }): string {
   const reported = advertisedHost(host)
   return reported.includes(':') ? `[${reported}]:${port}` : `${reported}:${port}`
@@ -12,8 +12,8 @@ export function advertisedAddress({ host, port }: { readonly host: string; reado
 type Interfaces = NodeJS.Dict<readonly Pick<NetworkInterfaceInfo, 'address' | 'family' | 'internal'>[]>
 
 /**
- * What others are told of a host that a node listens on. In place of all addresses it is this machine's first one that others can
- * reach, as it is now: a container or a machine with DHCP may have another at its next start.
+ * The host to advertise for a listening address. A wildcard becomes this machine's first external address. It is
+ * looked up at each start, because a container or a DHCP host may get a new one.
  */
 export function advertisedHost(host: string, interfaces: Interfaces = networkInterfaces()): string {
   if (!isUnspecified(host)) return host

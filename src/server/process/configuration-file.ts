@@ -5,7 +5,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { similarName } from '../../foundation/similar-name.ts'
 
 /**
- * The arguments of a node with those of the file that `--config` names before them, so that what stands on the command line wins.
+ * Prepends the options from the `--config` file to a node's arguments, so that the command line takes precedence.
  *
  * ```ts
  * // node.json: { "nodeId": 1, "clusterId": "shop", "members": { "1": "10.0.0.1:7001" }, … }
@@ -32,7 +32,7 @@ function readObject(path: string): Readonly<Record<string, unknown>> {
   } catch (cause) {
     return refuse(`cannot read the configuration file: ${(cause as Error).message}`, 'give its path')
   }
-  // Editors on Windows save so, too.
+  // Editors on Windows may save JSON as UTF-16.
   const encoding = bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf-16le' : 'utf-8'
   let found: unknown
   try {
@@ -55,10 +55,10 @@ function flagsOf(
   path: string,
 ): readonly string[] {
   return Object.entries(values).flatMap(([given, value]) => {
-    const name = given.replaceAll(/[A-Z]/g, (deadLetter) => `-${deadLetter.toLowerCase()}`)
+    const name = given.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)
     if (!names.includes(name)) {
       const meant = similarName(name, names)
-      const advice = meant === undefined ? `there are ${names.join(', ')}` : `did you mean "${meant}"?`
+      const advice = meant === undefined ? `the options are ${names.join(', ')}` : `did you mean "${meant}"?`
       refuse(`there is no "${given}" in a configuration (${path})`, advice)
     }
     if (value === true) return [`--${name}`]
@@ -75,7 +75,10 @@ function textOf(name: string, value: unknown, path: string): string {
       .map(([node, address]) => `${node}=${address}`)
       .join(',')
   }
-  return refuse(`"${name}" is ${described(value)} in ${path}`, 'give a text, a number, a list, true or false')
+  return refuse(
+    `"${name}" is ${described(value)} in ${path}`,
+    'give a string, a number, an array, true or false',
+  )
 }
 
 function refuse(found: string, advice: string): never {

@@ -15,14 +15,14 @@ const firstUser = z.object({
   name: z.string().refine(isResourceName),
   fingerprint: z.string().regex(/^[0-9a-f]{64}$/),
 })
-/** What `dure user first` writes. It holds no secret. */
+/** The contents of the file that `dure user first` writes. It holds no secret. */
 export type FirstUser = z.infer<typeof firstUser>
 
-/** This row stays for ever, so a restart does not bring back a first user that was removed. */
+/** A permanent marker, so that a restart does not recreate a first user that was removed. */
 const ADDED = utf8('+first-user\0added')
 const RETRY_MS = 200
 
-/** Errors: `invalid`. It never quotes the file, because somebody may have put a token there. */
+/** Errors: `invalid`. The message never quotes the file, which may contain a token by mistake. */
 export function readFirstUser(path: string): FirstUser {
   try {
     return firstUser.parse(JSON.parse(readFileSync(path, 'utf8')))
@@ -33,7 +33,10 @@ export function readFirstUser(path: string): FirstUser {
   }
 }
 
-/** Adds an administrator, once in the life of a cluster. False when it had a first user before, or has a user of this name. */
+/**
+ * Adds an administrator, at most once in the life of a cluster. Returns false if the cluster already had a first
+ * user, or has a user with this name.
+ */
 export async function addFirstUser(store: KeyValueStore, { name, fingerprint }: FirstUser): Promise<boolean> {
   const key = userKey(name)
   const secret = randomBytes(32).toString('hex')
@@ -47,7 +50,7 @@ export async function addFirstUser(store: KeyValueStore, { name, fingerprint }: 
   return result.committed
 }
 
-/** The same for a node that may start long before a majority does. */
+/** Retries `addFirstUser`, because a node may start long before a majority does. */
 export async function addFirstUserWhenReady(
   store: KeyValueStore,
   user: FirstUser,

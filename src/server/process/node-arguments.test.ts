@@ -41,21 +41,21 @@ test('all that a node needs', () => {
 
 test.for([
   [{ 'node-id': undefined }, '--node-id is missing'],
-  [{ 'node-id': '0' }, '--node-id is no number of a node'],
-  [{ 'node-id': '70000' }, '--node-id is no number of a node'],
+  [{ 'node-id': '0' }, '--node-id is not a node id'],
+  [{ 'node-id': '70000' }, '--node-id is not a node id'],
   [{ 'node-id': '3' }, '--members names 1, 2, and not this node (--node-id 3)'],
-  [{ 'cluster-id': 'a b' }, '--cluster-id is no name'],
+  [{ 'cluster-id': 'a b' }, '--cluster-id is not a valid name'],
   [{ directory: '' }, '--directory is empty'],
   [{ members: '1=127.0.0.1' }, '--members has the address "127.0.0.1"'],
   [{ members: '127.0.0.1:7001' }, '--members has "127.0.0.1:7001"'],
   [{ members: '1=127.0.0.1:7001,1=127.0.0.1:7002' }, '--members names node 1 twice'],
   [{ http: '8080' }, '--http has the address "8080"'],
   [{ http: '127.0.0.1:99999' }, '--http has the address'],
-  [{ 'http-allowed-hosts': 'db.internal:8080' }, '--http-allowed-hosts are no names'],
-  [{ 'http-allowed-hosts': '*' }, '--http-allowed-hosts are no names'],
-  [{ 'log-level': 'loud' }, '--log-level is none of debug, info, warn, error'],
+  [{ 'http-allowed-hosts': 'db.internal:8080' }, '--http-allowed-hosts is not a list of host names'],
+  [{ 'http-allowed-hosts': '*' }, '--http-allowed-hosts is not a list of host names'],
+  [{ 'log-level': 'loud' }, '--log-level must be one of debug, info, warn, error'],
   [{ 'fault-disk': 'unsynced' }, '--fault-disk was given without --allow-faults'],
-  [{ 'fault-disk': 'slow' }, '--fault-disk is none of unsynced'],
+  [{ 'fault-disk': 'slow' }, '--fault-disk must be one of unsynced'],
   [{ nonsense: 'x' }, "Unknown option '--nonsense'"],
 ] as const)('%j is refused: %s', ([changes, reason]) => {
   expect(() => parse(changes)).toThrow(reason)

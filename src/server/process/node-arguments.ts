@@ -8,38 +8,40 @@ import { advertisedAddress } from './advertised-address.ts'
 import { withConfiguration } from './configuration-file.ts'
 import { type FirstUser, readFirstUser } from './first-user.ts'
 
-/** How a node process is told what it is. */
+/** The parsed options of a node process. */
 export interface NodeArguments {
   readonly nodeId: number
   readonly clusterId: string
   readonly directory: string
-  /** Every member with the address where peers and clients reach it, this one too. */
+  /** The peer address of every member, including this node. */
   readonly members: ReadonlyMap<number, string>
-  /** Where peers and clients are taken in: that of this member, unless said. */
+  /** The listening address for peers and clients. By default, this node's address in `members`. */
   readonly listen: string
   readonly http: { readonly host: string; readonly port: number }
-  /** By which clients may ask for this node over HTTP, besides its addresses. */
+  /** Host names allowed in HTTP requests, besides the node's addresses. */
   readonly httpHostNames: readonly string[]
-  /** Where this node's certificate is, and that of who signed it. Without them nothing is encrypted. */
+  /** The directory with this node's certificate and that of the authority. Without it, nothing is encrypted. */
   readonly certificates: string | undefined
-  /** The administrator that the cluster begins with. */
+  /** The initial administrator of the cluster. */
   readonly firstUser: FirstUser | undefined
-  /** Where spans are taken besides, on loopback. */
+  /** An additional loopback port that receives spans. */
   readonly otlpPort: number | undefined
-  /** Where traces are passed on to. */
+  /** The collector to which traces are exported. */
   readonly tracesTo: { readonly url: URL; readonly share: number } | undefined
-  /** Where an administrator is told of trouble. */
+  /** The URL that receives alerts. */
   readonly webhook: URL | undefined
   readonly allowFaults: boolean
-  /** A disk that behaves worse than the real one; `unsynced` forgets with the process what was not synced. */
+  /** A simulated disk fault. `unsynced` loses unsynced writes when the process exits. */
   readonly faultDisk: FaultDisk | undefined
-  /** Whether an empty directory may become this node's: once in its life. */
+  /** Allows the node to initialize an empty directory. Only for its first start. */
   readonly initialize: boolean
-  /** A new node of a cluster that lives: an empty directory may become its, and the members are learned. */
+  /**
+   * The node joins a running cluster: it may initialize an empty directory, and learns the members from the cluster.
+   */
   readonly join: boolean
-  /** Whether the cluster is a new one, all of whose nodes start now. */
+  /** The whole cluster is new, and all its nodes are starting now. */
   readonly found: boolean
-  /** Ends when stdin does: the supervisor holds the other end. */
+  /** Stops the node when stdin closes. The supervisor holds the other end of the pipe. */
   readonly endWithStdin: boolean
   readonly logLevel: LogLevel
 }
@@ -47,38 +49,54 @@ export interface NodeArguments {
 const faultDisks = ['unsynced'] as const
 export type FaultDisk = (typeof faultDisks)[number]
 
-export const usage = `dure node: a member of a cluster
+export const usage = `Usage: dure node [options]
 
-  --config /etc/dure/node.json                       a file with any of these: { "nodeId": 1, "members": { "1": "…" } }.
-                                                     What stands on the command line wins
-  --node-id 1                                        this member
-  --cluster-id demo                                  nodes and clients of another cluster are refused
-  --directory ./data/1                               its log and tables
-  --members 1=127.0.0.1:7001,2=127.0.0.1:7002,…      where peers and clients reach each member
-  --listen 0.0.0.0:7001                              where to listen for them, when that is not this member's address in
-                                                     --members: behind a port that a container or a router passes on
-  --http 127.0.0.1:8080                              status, metrics, keys
-  --http-allowed-hosts db.internal,…                 names that requests over HTTP may be for, besides IP addresses,
-                                                     localhost and this node's own in --http and --members
-  --otlp-port 4318                                   take spans there, too, on 127.0.0.1: OpenTelemetry sends them there
-                                                     when nothing is set. Of several nodes on a machine one has it
-  --traces-to http://127.0.0.1:4318                  pass traces on to an OpenTelemetry collector, or to a Zipkin
-                                                     (http://…/api/v2/spans): those with errors, the slow ones, and
-  --traces-share 0.05                                so many of the others
-  --webhook https://hooks.example.com/dure           tell an administrator of a lost majority, copies that differ
-                                                     and dead letters
-  --initialize                                       an empty directory may become this node's (once in its life)
-  --found                                            the whole cluster is new and starts now: elect without waiting
-  --join                                             a new node of a running cluster, that was added to it with
-                                                     dure member add (once in its life, instead of --initialize)
-  --allow-faults                                     take commands that cut this node off
-  --fault-disk unsynced                              keep what was not synced in memory only, for tests of syncing
-  --certificates /etc/dure/certificates              encrypt all connections, and let in who has a certificate of the same
-                                                     authority: dure certificates create makes this directory
-  --first-user /etc/dure/first-user.json             add this administrator, once in the cluster's life: dure user first
-                                                     writes the file
-  --insecure                                         listen beyond this machine, without encryption or passwords
-  --log-level info                                   ${logLevels.join(', ')}
+Run one node of a Dure cluster.
+
+Identity:
+  --node-id 1                  id of this node
+  --cluster-id demo            name of the cluster; nodes and clients of
+                               another cluster are rejected
+  --directory ./data/1         data directory
+  --members 1=host:7001,…      peer address of every member, this one included
+  --config node.json           read options from a JSON file; the command line
+                               wins: { "nodeId": 1, "members": { "1": "…" } }
+
+First start only:
+  --initialize                 create a founding member in an empty directory
+  --join                       instead of --initialize: join a running cluster
+                               after dure member add
+  --found                      all nodes are new and start now, so hold an
+                               election without waiting
+
+Network:
+  --listen 0.0.0.0:7001        listening address for peers and clients, if it
+                               differs from --members (containers, NAT)
+  --http 127.0.0.1:8080        address of the HTTP API, metrics and dashboard
+  --http-allowed-hosts a,b     allowed Host names, besides IP addresses,
+                               localhost, and this node's in --http and --members
+
+Security:
+  --certificates ./dir         enable mutual TLS, with the directory from
+                               dure certificates create
+  --first-user user.json       add the first administrator once, with the file
+                               from dure user first
+  --insecure                   allow listening beyond this machine without
+                               encryption or authentication
+
+Monitoring:
+  --log-level info             ${logLevels.join(', ')}
+  --webhook https://…          URL that receives alerts: lost majority,
+                               diverged replicas, dead letters
+  --otlp-port 4318             also receive OpenTelemetry traces on this port of
+                               127.0.0.1; one node per machine holds it
+  --traces-to http://…         export failed and slow traces to an OpenTelemetry
+                               collector or Zipkin (http://…/api/v2/spans)
+  --traces-share 0.05          sampling rate for exporting the other traces
+
+Testing:
+  --allow-faults               accept fault injection; never in production
+  --fault-disk unsynced        keep unsynced writes in memory only
 `
 
 const options = {
@@ -107,23 +125,23 @@ const options = {
 
 const httpUrl = (example: string) =>
   z
-    .url({ protocol: /^https?$/, error: `is no address: write ${example}` })
+    .url({ protocol: /^https?$/, error: `is not an HTTP URL: write ${example}` })
     .transform((text) => new URL(text))
     .refine(
       ({ username, password }) => username + password === '',
-      'holds a password, which would stand in logs: leave it out',
+      'contains a password, which would appear in logs: remove it',
     )
 
 const given = z.object({
   'node-id': z
-    .string('is missing: say which member this is, for example 1')
-    .regex(/^[1-9]\d{0,4}$/, 'is no number of a node: use 1 … 65535')
+    .string('is missing: give the id of this node, for example 1')
+    .regex(/^[1-9]\d{0,4}$/, 'is not a node id: use 1 … 65535')
     .transform(Number)
-    .refine((id) => id <= NODE_ID_MAX, 'is no number of a node: use 1 … 65535'),
+    .refine((id) => id <= NODE_ID_MAX, 'is not a node id: use 1 … 65535'),
   'cluster-id': z
     .string('is missing: name the cluster')
-    .regex(/^[\w.-]{1,64}$/, 'is no name: use letters, digits, ".", "_", "-"'),
-  directory: z.string('is missing: say where the data is').min(1, 'is empty'),
+    .regex(/^[\w.-]{1,64}$/, 'is not a valid name: use letters, digits, ".", "_", "-"'),
+  directory: z.string('is missing: give the data directory').min(1, 'is empty'),
   members: z.string('is missing: name all members, 1=host:port,2=host:port'),
   listen: z.string().optional(),
   http: z.string().default('127.0.0.1:8080'),
@@ -131,30 +149,30 @@ const given = z.object({
     .string()
     .regex(
       /^[\w-]+(\.[\w-]+)*(,[\w-]+(\.[\w-]+)*)*$/,
-      'are no names: write db.internal,db.example, without ports',
+      'is not a list of host names: write db.internal,db.example, without ports',
     )
     .transform((names) => names.split(','))
     .default([]),
   'otlp-port': z
     .string()
-    .regex(/^[1-9]\d{0,4}$/, 'is no port: use 4318')
+    .regex(/^[1-9]\d{0,4}$/, 'is not a port: use 4318')
     .transform(Number)
-    .refine((port) => port < 65_536, 'is no port: use 4318')
+    .refine((port) => port < 65_536, 'is not a port: use 4318')
     .optional(),
   'traces-to': httpUrl('http://127.0.0.1:4318').optional(),
   webhook: httpUrl('https://hooks.example.com/dure').optional(),
   'traces-share': z
     .string()
-    .regex(/^(0|1|[01]?\.\d{1,6})$/, 'is no share: write a number from 0 to 1')
+    .regex(/^(0|1|[01]?\.\d{1,6})$/, 'is not a fraction: write a number from 0 to 1')
     .transform(Number)
-    .refine((share) => share <= 1, 'is no share: write a number from 0 to 1')
+    .refine((share) => share <= 1, 'is not a fraction: write a number from 0 to 1')
     .default(0.05),
-  'log-level': z.enum(logLevels, `is none of ${logLevels.join(', ')}`).default('info'),
+  'log-level': z.enum(logLevels, `must be one of ${logLevels.join(', ')}`).default('info'),
   initialize: z.boolean().default(false),
   join: z.boolean().default(false),
   found: z.boolean().default(false),
   'allow-faults': z.boolean().default(false),
-  'fault-disk': z.enum(faultDisks, `is none of ${faultDisks.join(', ')}`).optional(),
+  'fault-disk': z.enum(faultDisks, `must be one of ${faultDisks.join(', ')}`).optional(),
   certificates: z.string().min(1, 'is empty').optional(),
   'first-user': z.string().min(1, 'is empty').optional(),
   insecure: z.boolean().default(false),
@@ -188,13 +206,13 @@ export function parseNodeArguments(args: readonly string[]): NodeArguments {
   if (found.join && found.initialize) {
     throw new DureError(
       'invalid',
-      '--join and --initialize were both given: a node joins a cluster that lives, or is one of those that begin one',
+      '--join and --initialize were both given: use --join to join a running cluster, or --initialize for a founding member',
     )
   }
   if (found['fault-disk'] !== undefined && !found['allow-faults']) {
     throw new DureError(
       'invalid',
-      '--fault-disk was given without --allow-faults: add that, on a cluster that may be broken',
+      '--fault-disk was given without --allow-faults: add that flag, but never in production',
     )
   }
   const http = parseAddress('--http', found.http)
@@ -264,11 +282,11 @@ function parseAddress(option: string, text: string): { host: string; port: numbe
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host)
 
-/** Whoever wants no encryption beyond this machine says so. */
+/** Listening beyond loopback without TLS requires `--insecure`. */
 function requireLoopback(option: string, host: string): void {
   if (isLoopback(host)) return
   const advice =
-    'anybody who reaches it could read and write everything. Make --certificates by dure certificates create, use 127.0.0.1, or add --insecure if you mean it'
+    'anyone who can reach it could read and write everything. Pass --certificates (see dure certificates create), use 127.0.0.1, or add --insecure if you mean it'
   throw new DureError(
     'invalid',
     `${option} listens on ${host}, beyond this machine, without encryption or passwords: ${advice}`,

@@ -6,24 +6,24 @@ import { createLog } from '../log/log.ts'
 import { type NodeArguments, parseNodeArguments, usage } from './node-arguments.ts'
 import { type RunningNode, runNode } from './run-node.ts'
 
-/** A node that does not end in this time is ended. */
+/** The process exits anyway if a graceful stop takes longer than this. */
 const STOP_TIMEOUT_MS = 8_000
 
 /**
- * The process of a node, from its arguments to its end: `dure node`, and what the supervisor of a local cluster starts. Returns once the
- * node serves; it ends the process itself.
+ * Runs a node process, for `dure node` and for the supervisor of a local cluster. Resolves once the node is serving,
+ * and later exits the process itself.
  */
 export async function runNodeProcess(args: readonly string[]): Promise<void> {
   if (args.includes('--help')) {
     process.stdout.write(usage)
     process.exit(0)
   }
-  // Whoever started this may be gone: then nobody reads, and that is no reason to die before the files are closed.
+  // The parent may be gone. A broken pipe must not end the process before its files are closed.
   process.stdout.on('error', () => {})
   process.stderr.on('error', () => {})
   let log = createLog()
   let given: NodeArguments | undefined
-  /** Says why to the log, to the webhook, and to whoever started this. */
+  /** Reports a fatal error to the log, the supervisor and the webhook, and exits. */
   const die = (event: string, error: Error): never => {
     log.error(event, { error })
     const code = error instanceof DureError ? error.code : error instanceof DiskError ? 'disk' : 'internal'
@@ -31,7 +31,7 @@ export async function runNodeProcess(args: readonly string[]): Promise<void> {
     announce({ event: 'failed', code, message })
     if (given?.webhook !== undefined)
       sendFatalAlert(given.webhook, clusterTrouble(given, `it stops: ${message}`))
-    // A disk that failed or is full is no bug of ours.
+    // A failed or full disk is not a bug, so it gets exit code 3.
     process.exit(code === 'internal' ? 70 : 3)
   }
   try {
@@ -57,17 +57,20 @@ export async function runNodeProcess(args: readonly string[]): Promise<void> {
     const code = error instanceof DureError ? error.code : error instanceof DiskError ? 'disk' : 'internal'
     log.error('failed', { error })
     announce({ event: 'failed', code, message: (error as Error).message })
-    // At once: whatever had been opened by then must not keep a process that serves nobody.
+    // Exit immediately, because open handles would keep a process alive that serves nothing.
     process.exit(code === 'invalid' ? 64 : code === 'internal' ? 70 : 3)
   }
 }
 
-/** One line on stdout: what a supervisor waits for. */
+/** Writes one line of JSON to stdout, which the supervisor reads. */
 function announce(event: Readonly<Record<string, unknown>>): void {
   process.stdout.write(`${JSON.stringify(event)}\n`)
 }
 
-/** Ends the process when it is told to: at once while the node starts, as a power cut would do no harm, and later in good order. */
+/**
+ * Stops the process on request: immediately during startup, which is as safe as a power failure, and gracefully
+ * afterwards.
+ */
 class Ending {
   readonly #log: ReturnType<typeof createLog>
   #node: RunningNode | undefined

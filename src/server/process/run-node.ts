@@ -38,18 +38,18 @@ import { addFirstUserWhenReady } from './first-user.ts'
 import { isLoopback, type NodeArguments } from './node-arguments.ts'
 
 export interface RunningNode {
-  /** Hands leadership over, ends what is open, closes the files. */
+  /** Transfers leadership, ends open requests and closes the files. */
   stop(): Promise<void>
-  /** Calls back once when the cluster has removed this node, with what to tell a person. */
+  /** Calls back once, with a message for the operator, when the cluster has removed this node. */
   onRemoved(removed: (message: string) => void): void
 }
 
-/** How long requests over HTTP may take to end when the node stops. */
+/** How long HTTP requests may take to finish when the node stops. */
 const HTTP_CLOSE_TIMEOUT_MS = 2_000
 
 /**
- * Puts a node together on the real world: runtime, storage, engine, HTTP. Leaves nothing open when it throws. `die` ends the process: the
- * node cannot go on, for want of disk space for example.
+ * Assembles a real node: runtime, storage, engine and HTTP server. Leaves nothing open if it throws. `die` exits the
+ * process when the node cannot continue, for example on a full disk.
  */
 export async function runNode(
   given: NodeArguments,
@@ -72,7 +72,7 @@ export async function runNode(
       peers: new Map([...members].filter(([node]) => node !== self)),
       onProblem: (error) => {
         log.warn('network', { error })
-        // Said by a member that has applied our removal; before one has, our vote may still be needed.
+        // Only a member that has applied our removal reports it. Until one has, our vote may still be needed.
         if (error.code === 'removed') removal.tell(error.message)
       },
     },
@@ -91,7 +91,7 @@ export async function runNode(
     opened.authorizer.audit = (who, what, served) => audit.record(who, what, served)
     const faults = controlFaults(runtime.network.faults, stall)
     const processMetrics = new ProcessMetrics()
-    // A cut that was made on purpose leaves the connections open: from here it is a member out of reach.
+    // An injected partition leaves the connections open, so add the blocked members to the unreachable ones.
     const status = (): NodeStatus => {
       const unreachable = new Set([...opened.status.unreachable, ...faults.blocked])
       return { ...opened.status, unreachable: [...unreachable].toSorted((a, b) => a - b) }
@@ -139,7 +139,7 @@ export async function runNode(
       httpHost: http.host,
       httpPort: http.port,
       httpHostNames: [...given.httpHostNames, ...hostNamesOf(tls?.current())],
-      // Programs on the same machine need no certificate.
+      // Clients on loopback need no certificate.
       ...(tls !== undefined && !isLoopback(http.host) && { tls }),
       peerTls: tls,
       otlpPort: given.otlpPort,
@@ -172,7 +172,7 @@ export async function runNode(
       },
     }
   } catch (error) {
-    // Its tables have a thread of their own, which would keep the process.
+    // Its tables run on their own thread, which would keep the process alive.
     if (node !== undefined) await close(node)
     await runtime.close()
     throw error
@@ -181,16 +181,22 @@ export async function runNode(
 
 const errorIn = (refusal: ErrorResponse | undefined): DureError | undefined => refusal && errorOf(refusal)
 
-/** Counts a connection over HTTP, once, until it closes. Its requests are judged one by one, so it need not end when the user is changed. */
+/**
+ * Counts an HTTP connection against the user's limit, once, until it closes. Each request is authorized separately,
+ * so the connection can stay open when the user changes.
+ */
 function connect(authorizer: Authorizer, caller: Caller, socket: Socket): ErrorResponse | undefined {
   if (authorizer.holds(caller, socket)) return undefined
   const refusal = authorizer.hold(caller, socket, { isConnection: true, watches: () => 0, end: () => {} })
-  // The connection of a proxy carries many users, and each adds a listener.
+  // A proxy's connection carries many users, and each adds a listener.
   if (refusal === undefined) socket.setMaxListeners(0).once('close', () => authorizer.release(caller, socket))
   return refusal
 }
 
-/** It may be heard of several times, and before anybody listens, and is told once. */
+/**
+ * Delivers the news of this node's removal exactly once, although it may arrive several times or before there is a
+ * listener.
+ */
 class Removal {
   #message: string | undefined
   #listener: ((message: string) => void) | undefined

@@ -1,6 +1,6 @@
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 
-/** A store with some of its calls replaced; the others go to it. For stores that are slow, broken or watched. */
+/** Wraps a store with some methods replaced, so that tests can make it slow, break it or observe it. */
 export function replaceCalls(store: KeyValueStore, calls: Partial<KeyValueStore>): KeyValueStore {
   return new Proxy(store, {
     get(target, name) {

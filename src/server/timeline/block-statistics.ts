@@ -7,7 +7,7 @@ import { topicMetrics } from '../metrics/topic-metrics.ts'
 import { readQueueStatistics } from './queue-statistics.ts'
 import type { BlockStatistics } from './timeline-json.ts'
 
-/** All queues, topics and locks together, as far as metrics count them. */
+/** Totals over all queues, topics, locks, sagas and services, with the same limits as the metrics. */
 export async function readBlockStatistics(
   store: KeyValueStore,
   nowMs: number,
@@ -43,7 +43,7 @@ async function countServices(
     counts.service_processes = await countInstances(store, READING)
     for await (const { state } of listBreakers(store, READING)) if (state === 'open') counts.open_breakers++
   } catch {
-    // Nothing, where the node cannot read yet.
+    // The node cannot read yet, so report what was counted.
   }
   return counts
 }

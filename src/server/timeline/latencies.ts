@@ -1,12 +1,12 @@
 const LEAST_MS = 0.01
 const GROWTH = 1.07
-/** The last one holds everything beyond ten minutes. */
+/** The last bucket holds everything above ten minutes. */
 const BUCKETS = Math.ceil(Math.log(600_000 / LEAST_MS) / Math.log(GROWTH))
 
 const bucketOf = (tookMs: number): number =>
   Math.min(BUCKETS - 1, Math.ceil(Math.log(Math.max(LEAST_MS, tookMs) / LEAST_MS) / Math.log(GROWTH)))
 
-/** How long requests took, in steps of 7 %: the size does not grow with their number. */
+/** A latency histogram of fixed size, whose buckets grow by 7 %. */
 export class Latencies {
   readonly #counts = new Uint32Array(BUCKETS)
   #count = 0
@@ -25,7 +25,7 @@ export class Latencies {
     return this.#count
   }
 
-  /** So large a share took no longer than this; 0 when there were none. */
+  /** The quantile for a fraction from 0 to 1. Returns 0 if the histogram is empty. */
   quantileMs(share: number): number {
     let left = Math.ceil(share * this.#count)
     if (left === 0) return 0
@@ -33,7 +33,7 @@ export class Latencies {
     return Number((LEAST_MS * GROWTH ** bucket).toPrecision(3))
   }
 
-  /** Whether so large a share lies in steps below that of this time. */
+  /** Whether at least the fraction `share` of the samples is in lower buckets than `tookMs`. */
   isAbove(tookMs: number, share: number): boolean {
     let others = this.#count - Math.ceil(share * this.#count)
     for (let bucket = bucketOf(tookMs); bucket < BUCKETS && others >= 0; bucket++)

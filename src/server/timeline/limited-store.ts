@@ -5,7 +5,7 @@ import type { KeyRange, KeyValueStore, RangeOptions } from '../../ports/key-valu
 const ROWS_MAX = 10_000
 const BYTES_MAX = 8 << 20
 
-/** A store whose ranges fail beyond the limits, and never wait for other nodes. */
+/** Wraps a store so that range reads throw beyond the limits, and never wait for other nodes. */
 export function limitedStore(store: KeyValueStore, rowsMax = ROWS_MAX, pageSize?: number): KeyValueStore {
   let rows = 0
   let sizeBytes = 0

@@ -52,7 +52,7 @@ test('dead letters and steps are kept within limits, and a saga that is under wa
   const sagas = await trip.work()
   for (let i = 10; i < 31; i++) {
     await expect((await mails.add('x'.repeat(900))).result()).rejects.toThrow()
-    // A worker rests when all jobs fail.
+    // Add a job that succeeds, because a worker's circuit breaker opens when all jobs fail.
     await (await mails.add('good')).result()
     await (await trip.start(undefined, { id: `t-${i}` })).result()
   }

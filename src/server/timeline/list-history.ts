@@ -12,12 +12,15 @@ const KEPT_MS = 15 * 60_000
 const BYTES_MAX = 2 << 20
 /** The limit of one packed list. The lists of one reading always fit the budget together. */
 const LIST_BYTES_MAX = BYTES_MAX / keptKinds.length
-/** A leader reads about once a minute or more often. A longer gap means that no leader was heard. */
+/**
+ * How long a reading stays valid. A leader reads at least about once a minute, so a longer gap means that none was
+ * reachable.
+ */
 const READING_HOLDS_MS = 75_000
 
 type Unpacked = ContentsPage<KeptKind> | NamedLists
 
-/** The form in which a list is kept and sent; null for one that is too large. */
+/** Compresses a list for storage and transfer. Returns null if it is too large. */
 export function packList(page: Unpacked): string | null {
   const packed = deflateSync(JSON.stringify(page)).toString('base64')
   return packed.length > LIST_BYTES_MAX ? null : packed
@@ -37,17 +40,17 @@ export class ListHistory {
     }
   }
 
-  /** A history that has all readings up to `fromMs` catches up by adding these. */
+  /** The readings after `fromMs`. A history that has all earlier ones catches up by adding these. */
   between(fromMs: number, toMs: number): ListReading[] {
     return this.#readings.filter(({ at_ms }) => fromMs < at_ms && at_ms <= toMs)
   }
 
-  /** The time of the reading that stands for a moment. */
+  /** The time of the reading that was valid at `atMs`. */
   readAtMs(atMs: number): number | undefined {
     return this.between(atMs - READING_HOLDS_MS, atMs).at(-1)?.at_ms
   }
 
-  /** The last reading up to a moment; undefined when it is too old or lacks this list. */
+  /** The list from the last reading up to `atMs`. Undefined if that reading is too old or lacks this list. */
   at(kind: KeptKind, atMs: number, name?: string): PastList<KeptKind> | undefined {
     const readAtMs = this.readAtMs(atMs)
     const packed = this.#packed(kind, atMs)

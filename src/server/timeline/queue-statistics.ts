@@ -4,12 +4,13 @@ import { nodeTime } from '../../runtime/node/node-time.ts'
 import { sampleLocalQueues } from '../metrics/queue-metrics.ts'
 import { limitedStore } from './limited-store.ts'
 
-/** Metrics count no more of one queue either. */
+/** The same limit per queue as in the metrics. */
 const COUNTING = { consistency: 'eventual', timeoutMs: 1_000, limit: 1_000 } as const
 
 /**
- * The waiting jobs and the dead letters of each queue. One scan is much cheaper than the four reads that metrics need for each queue.
- * Metrics take over when the scan meets too many rows, because they share their limit among large backlogs.
+ * Counts the waiting jobs and dead letters of each queue. One scan is much cheaper than the four reads per queue that
+ * the metrics use. If the scan hits its row limit, this falls back to the metrics' sampling, which divides its limit
+ * among large backlogs.
  */
 export async function readQueueStatistics(store: KeyValueStore): Promise<QueueSummary[]> {
   try {

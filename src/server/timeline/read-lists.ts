@@ -5,7 +5,10 @@ import { limitedStore } from './limited-store.ts'
 import { packList } from './list-history.ts'
 import type { KeptKind, ListReading, NamedLists } from './timeline-json.ts'
 
-/** The limits for dead letters, and for steps. They change often during an incident, and must not use up the room of the history. */
+/**
+ * Limits for lists of dead letters and saga steps. They change often during an incident, and must not use up the
+ * history's size budget.
+ */
 const NAMED = { listsMax: 20, itemsMax: 20, rowsMax: 2_000, charactersMax: 32_000 } as const
 const DATA_CHARACTERS_MAX = 200
 
@@ -45,7 +48,7 @@ function troubledFirst(sagas?: ContentsPage<'sagas'>): string[] {
   return (sagas?.items ?? []).toSorted((a, b) => rank(a) - rank(b)).map(({ name }) => name)
 }
 
-/** The lists of the first names, as many as the limits allow. */
+/** Reads the list for each name in order, until a limit is reached. */
 async function readNamed(
   store: KeyValueStore,
   kind: 'letters' | 'steps',

@@ -1,8 +1,8 @@
-/** The last so many things, in order. */
+/** Keeps the most recent items in order, up to a fixed number. */
 export class RingBuffer<Item> {
   readonly #size: number
   #items: Item[] = []
-  /** Where the oldest one is, once all places are taken. */
+  /** The index of the oldest item, once the buffer is full. */
   #first = 0
 
   constructor(size: number) {
@@ -26,7 +26,7 @@ export class RingBuffer<Item> {
     return this.#items.at(this.#first - 1)
   }
 
-  /** The items after the last one that is not new, in order. It looks at no older ones. */
+  /** The longest run of most recent items that satisfy `isNew`, oldest first. Older items are not visited. */
   newest(isNew: (item: Item) => boolean): Item[] {
     const found: Item[] = []
     for (let back = 1; back <= this.#items.length; back++) {

@@ -1,52 +1,52 @@
 import type { ContentsKind, ContentsPage } from '../contents/contents-json.ts'
 
-/** What a node was for the cluster, from one moment on. */
+/** A node's Raft state, from `at_ms` until the next change. */
 export interface StateChange {
   readonly at_ms: number
   readonly state: 'leader' | 'candidate' | 'follower'
   readonly term: number
   readonly leader_id: number | null
-  /** Whom it voted for in this term. */
+  /** The node that it voted for in this term. */
   readonly voted_for: number | null
-  /** Members that it has no connection to, or is cut off from. */
+  /** Members to which it has no connection, or that fault injection blocks. */
   readonly unreachable: readonly number[]
 }
 
-/** What a node did in one second. */
+/** A node's statistics for one second. */
 export interface SecondStatistics {
-  /** When the second was over. */
+  /** The end of the second. */
   readonly at_ms: number
-  /** Reads and writes that clients asked this node for, and that were answered. */
+  /** Client reads and writes that this node completed. */
   readonly requests: number
-  /** Those among them that were answered with an error. */
+  /** The number of those requests that failed. */
   readonly failed: number
-  /** Of their time from the question to the answer; 0 without requests. */
+  /** Median request latency, or 0 if there were no requests. */
   readonly p50_ms: number
   readonly p99_ms: number
   readonly commit_index: number
   readonly applied_index: number
 }
 
-/** What queues, topics and locks held, told by the leader every few seconds. */
+/** Totals for queues, topics and locks, which the leader samples every few seconds. */
 export interface BlockStatistics {
   readonly at_ms: number
   readonly jobs_waiting: number
-  /** Of queues and of groups of readers. */
+  /** In all queues and consumer groups. */
   readonly dead_letters: number
-  /** That groups of readers have not done. */
+  /** Events that consumer groups have not processed. */
   readonly events_behind: number
   readonly locks_held: number
   readonly locks_waited_for: number
-  /** Sagas that have not ended, and those of them that wait for a person. */
+  /** Unfinished sagas. `sagas_stuck` counts those that need an operator. */
   readonly sagas_open: number
   readonly sagas_stuck: number
-  /** That are listed as serving. */
+  /** Registered service instances. */
   readonly service_processes: number
-  /** Callers that send nothing to a process of a service for a while. */
+  /** Circuit breakers that are open. */
   readonly open_breakers: number
 }
 
-/** The lists that the timeline keeps. Users and the audit need another role, so they must not be among them. */
+/** The lists that the timeline keeps. Users and the audit log require another role, so they must not be among them. */
 export const keptKinds = [
   'locks',
   'elections',
@@ -69,21 +69,24 @@ export interface NamedLists {
 
 export interface ListReading {
   readonly at_ms: number
-  /** The lists that differ from the reading before, as deflated JSON in base64; null for a list that could not be kept. */
+  /**
+   * The lists that differ from the previous reading, as deflated JSON in base64. Null for a list that could not be
+   * kept.
+   */
   readonly changed: Partial<Record<KeptKind, string | null>>
 }
 
 /** A list, with the time at which the leader read it. */
 export type PastList<Kind extends ContentsKind> = ContentsPage<Kind> & { readonly at_ms: number }
 
-/** The answer of `GET /v1/timeline`. */
+/** The response of `GET /v1/timeline`. */
 export interface TimelineJson {
   readonly node_id: number
-  /** By the clock of this node, as all times here. */
+  /** By this node's clock, like all times in the response. */
   readonly now_ms: number
   readonly states: readonly StateChange[]
   readonly seconds: readonly SecondStatistics[]
   readonly blocks: readonly BlockStatistics[]
-  /** Nodes of older versions send none. */
+  /** Absent in responses from older versions. */
   readonly lists?: readonly ListReading[] | undefined
 }

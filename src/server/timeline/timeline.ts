@@ -12,12 +12,15 @@ import type { BlockStatistics, SecondStatistics, StateChange, TimelineJson } fro
 
 const SECONDS_KEPT = 15 * 60
 const STATES_KEPT = 1_000
-/** A connection that is lost is noted within this. */
+/** A lost connection is recorded within this time. */
 const SAMPLE_INTERVAL_MS = 250
-/** Queues, topics and locks are read this often; less often where that would take more than a hundredth of the time. */
+/** How often blocks are sampled. The interval grows if sampling would take more than 1 % of the time. */
 const BLOCKS_INTERVAL_MS = 5_000
 const BLOCKS_INTERVAL_MS_MAX = 60_000
-/** While no row changes, only time moves jobs and schedules. Then a reading is skipped unless the last one is this old. */
+/**
+ * While the log does not advance, only time changes jobs and schedules, so sampling is skipped until the last sample
+ * is this old.
+ */
 const UNCHANGED_BLOCKS_MS = 50_000
 const BLOCKS_KEPT = (SECONDS_KEPT * 1_000) / BLOCKS_INTERVAL_MS
 const SAMPLES_PER_SECOND = 1_000 / SAMPLE_INTERVAL_MS
@@ -28,7 +31,7 @@ export interface TimelineRange {
 }
 
 /**
- * What a node was and did in the last 15 minutes, in rings of fixed size. It is lost with the process.
+ * A node's state changes and statistics for the last 15 minutes, in fixed-size ring buffers. It is not persisted.
  *
  * ```ts
  * const timeline = new Timeline(1)
@@ -47,10 +50,10 @@ export class Timeline {
   #failed = 0
   #unreachable: readonly number[] = []
   #samples = 0
-  /** `now_ms` of the last answer. */
+  /** The `now_ms` of the last response. */
   #reportedToMs = 0
   #stampedMs = 0
-  /** The end of the log, and the look at which it last moved. */
+  /** The last log index, and the number of the sample in which it last changed. */
   #logEnd = { index: 0, sample: 0 }
   #blocksRead: { readonly index: number; readonly atMs: number } | undefined
   #changed: ReturnType<typeof withResolvers<void>> | undefined
@@ -81,7 +84,10 @@ export class Timeline {
     if (isError) this.#failed++
   }
 
-  /** Resolves when a state changes, when a second is over, and at the first write after a quiet second. */
+  /**
+   * Resolves at the next state change, at the end of each second, and at the first write after a second without
+   * writes.
+   */
   nextChange(): Promise<void> {
     return (this.#changed ??= withResolvers<void>()).promise
   }
@@ -91,7 +97,7 @@ export class Timeline {
     this.#changed = undefined
   }
 
-  /** One node tells it for all: the leader has the newest rows. */
+  /** Only the leader samples the blocks, because it has the newest data. */
   #sampleBlocks(status: () => NodeStatus, store: KeyValueStore, afterMs: number): void {
     this.#blocksTimer = setTimeout(async () => {
       const beganMs = performance.now()
@@ -117,7 +123,7 @@ export class Timeline {
     this.#blocksTimer.unref()
   }
 
-  /** Four times a second. */
+  /** Called four times per second. */
   sample({ unreachable, commit_index, applied_index, last_index }: NodeStatus): void {
     const last = this.#states.last
     if (last !== undefined && unreachable.join() !== this.#unreachable.join()) {
@@ -144,7 +150,7 @@ export class Timeline {
     this.#notify()
   }
 
-  /** What happened in the range, and the state that it began in. */
+  /** Returns the events in the range, and the state at its start. */
   read({ fromMs = 0, toMs = Number.POSITIVE_INFINITY }: TimelineRange = {}): TimelineJson {
     const states: StateChange[] = []
     for (const state of this.#states) {
@@ -171,7 +177,10 @@ export class Timeline {
     clearTimeout(this.#blocksTimer)
   }
 
-  /** After all that was told: who asks for what came after `now_ms` misses nothing of the same millisecond. */
+  /**
+   * A timestamp later than every `now_ms` reported so far, so that a client that continues from `now_ms` misses
+   * nothing from the same millisecond.
+   */
   #stamp(): number {
     return (this.#stampedMs = Math.max(this.#nowMs(), this.#reportedToMs + 1))
   }
@@ -188,5 +197,5 @@ export class Timeline {
   }
 }
 
-/** As the wall clock stood when the process began: it never goes back while the process lives. */
+/** Unix milliseconds from the monotonic clock, anchored at process start, so that they never go backwards. */
 const sinceEpochMs = (): number => Math.round(performance.timeOrigin + performance.now())

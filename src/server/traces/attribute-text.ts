@@ -5,13 +5,13 @@ export interface Attribute {
   readonly value?: Readonly<Record<string, unknown>> | undefined
 }
 
-/** Attributes as they were sent, without those that are none. */
+/** The well-formed entries of a span's attributes. */
 export function listOf(attributes: unknown): readonly Attribute[] {
   if (!Array.isArray(attributes)) return []
   return attributes.filter((each) => typeof each?.key === 'string')
 }
 
-/** Of `AnyValue`: `{ "stringValue": "a" }`, or a list of such. */
+/** Formats an OTLP `AnyValue`, such as `{ "stringValue": "a" }`, or an array of them. */
 export function textOf(value: Readonly<Record<string, unknown>> | undefined): string {
   const [found] = Object.values(value ?? {})
   const list = (found as { readonly values?: unknown } | null | undefined)?.values

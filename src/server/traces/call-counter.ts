@@ -6,12 +6,13 @@ const WAIT_MS = 15_000
 const WAITING_MAX = 10_000
 
 /**
- * Finds the calls between services in spans that come in any order. A call counts when both of its spans are there. The caller's span is enough when
- * the call got no answer, or when the other side sends nothing: it makes no spans, or it was killed with them.
+ * Derives the calls between services from spans that arrive in any order. A call is counted once both of its spans
+ * have arrived. The caller's span alone is enough if the call got no response, or if the callee's span never arrives
+ * because the callee is not instrumented or was killed.
  */
 export class CallCounter {
   readonly #graph = new ServiceGraph()
-  /** Answered calls without the span of the other side, and since when. */
+  /** Calls that got a response and still lack the callee's span, with the time at which they arrived. */
   readonly #waiting = new Map<CollectedSpan, number>()
   readonly #countedAlone = new WeakSet<CollectedSpan>()
 
@@ -20,7 +21,7 @@ export class CallCounter {
     return this.#graph
   }
 
-  /** `trace`: the spans that came before this one. */
+  /** `trace` holds the spans that arrived before this one. */
   add(trace: ReadonlyMap<string, CollectedSpan>, span: CollectedSpan): void {
     if (calledBy(span) !== undefined) {
       const isUnanswered = span.error !== undefined && span.details['http.response.status_code'] === undefined
@@ -54,7 +55,7 @@ export class CallCounter {
   #countPair(from: CollectedSpan, to: CollectedSpan): void {
     this.#waiting.delete(from)
     if (from.service === to.service || this.#countedAlone.delete(from)) return
-    // A 404 is no failure of the service that gave it, but the call has failed.
+    // A 404 is not an error in the callee's span, but the call still failed.
     const isError = to.error !== undefined || (calledBy(from) !== undefined && from.error !== undefined)
     this.#graph.count({ from: from.service, to: to.service, ...timesOf(to), isError })
   }

@@ -1,14 +1,14 @@
 import type { CollectedSpan } from './otlp.ts'
 import type { Trace } from './trace-collector.ts'
 
-/** Of so many spans with the same name it is known how long they take as a rule. */
+/** Minimum number of spans with the same name from which their typical duration is estimated. */
 const SAMPLES_MIN = 6
 const SAMPLES_MAX = 200
 
-/** Where a trace begins, as far as it is known here. */
+/** The root of a trace, or the best candidate among the spans that this node has. */
 export function rootSpan(trace: Trace): CollectedSpan {
   let first: CollectedSpan | undefined
-  // One pass without lists: it is asked of all traces at once.
+  // One pass without allocations, because this runs for every trace in a list.
   for (const span of trace.values()) {
     const { parentId, startMs } = span
     if (parentId !== undefined && trace.has(parentId)) continue
@@ -16,11 +16,14 @@ export function rootSpan(trace: Trace): CollectedSpan {
     const isAsHigh = (first?.parentId === undefined) === (parentId === undefined)
     if (first === undefined || isAbove || (isAsHigh && startMs < first.startMs)) first = span
   }
-  // A circle has none.
+  // A trace whose parent links form a cycle has no root.
   return first ?? trace.values().next().value!
 }
 
-/** The span where the error began: it failed, and nothing below it did. Of several the one that ended first. */
+/**
+ * The span in which the error originated: it failed, and none of its children did. If there are several, the one that
+ * ended first.
+ */
 export function errorSpan(trace: Trace): CollectedSpan | undefined {
   const failed: CollectedSpan[] = []
   for (const span of trace.values()) if (span.error !== undefined) failed.push(span)
@@ -32,7 +35,10 @@ export function errorSpan(trace: Trace): CollectedSpan | undefined {
     .sort((left, right) => endMs(left) - endMs(right))[0]
 }
 
-/** How long each span took without those below it, by its id. Clocks of machines differ: what lies outside of a span takes nothing from it. */
+/**
+ * The self time of each span, by id: its duration minus that of its children. Because of clock skew, any part of a
+ * child outside its parent is ignored.
+ */
 function ownTimes(trace: Trace): ReadonlyMap<string, number> {
   const below = new Map<string, CollectedSpan[]>()
   for (const span of trace.values()) {
@@ -61,13 +67,13 @@ function ownMs({ startMs, tookMs }: CollectedSpan, children: readonly CollectedS
 const kindOf = ({ service, name }: CollectedSpan): string => `${service}\0${name}`
 
 export interface Finding {
-  /** In a sentence: where the error began, or where the time went. */
+  /** One sentence that says where the error originated or where the time was spent. */
   readonly text: string
-  /** The part that it is about. */
+  /** The span that the finding is about. */
   readonly span: CollectedSpan
 }
 
-/** What matters most about a trace. */
+/** Finds the origin of a trace's error, or else the span that exceeds its typical duration the most. */
 export function diagnose(trace: Trace, usual: UsualTimes): Finding {
   const failed = errorSpan(trace)
   if (failed !== undefined)
@@ -81,10 +87,13 @@ export function diagnose(trace: Trace, usual: UsualTimes): Finding {
   return { text, span: found.span }
 }
 
-/** By service and name: how long a part takes as a rule, without those below it. */
+/** The typical self time of spans, by service and name. */
 export type UsualTimes = ReadonlyMap<string, number>
 
-/** Of the parts of `shown`: the median in the newest traces that have such parts. `all`: the newest first, of which so many spans are looked at. */
+/**
+ * Computes the median self time of each kind of span in `shown`. It samples up to `spansMax` spans from `all`, which
+ * must be ordered newest first.
+ */
 export function usualTimes(
   shown: readonly Trace[],
   all: Iterable<Trace>,
@@ -111,7 +120,7 @@ export function usualTimes(
   )
 }
 
-/** `orders → stock, GET /items/*`, whether the part is the call or the request that came of it. */
+/** Formats as `orders → stock, GET /items/*`, for both the client span and the server span of a call. */
 function describeCall(trace: Trace, { service, name, parentId, details }: CollectedSpan): string {
   const called = details['peer.service']
   if (called !== undefined) return `${service} → ${called}, ${name}`

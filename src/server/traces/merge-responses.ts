@@ -9,7 +9,7 @@ interface Ordered {
   readonly error: string | null
 }
 
-/** `worst`: the newest of those in which something failed, then the slowest. */
+/** `worst` puts the failed traces first, newest first, and then the others, slowest first. */
 export function sortTraces<Item extends Ordered>(
   items: readonly Item[],
   order: TraceOrder = 'newest',
@@ -23,7 +23,7 @@ export function sortTraces<Item extends Ordered>(
   ]
 }
 
-/** What several nodes know, each trace once. */
+/** Merges the responses of several nodes. For each trace, it keeps the summary with the most spans. */
 export function mergedTraces(
   answers: readonly TracesJson[],
   { order, limit }: { readonly order?: TraceOrder | undefined; readonly limit: number },
@@ -38,7 +38,10 @@ export function mergedTraces(
   }
 }
 
-/** Calls that several nodes counted, those with the most first. Half of them took about `p50_ms`, and 99 % of them no longer than `p99_ms`. */
+/**
+ * Merges the call counts of several nodes, most calls first. `p50_ms` is a weighted mean and so approximate; `p99_ms`
+ * is an upper bound.
+ */
 export function mergedCalls(responses: readonly ServiceGraphJson[]): ServiceGraphJson['calls'] {
   const counted = responses.flatMap((response) => response.calls)
   const edges = groupBy(counted, ({ from, to }) => JSON.stringify([from, to]))

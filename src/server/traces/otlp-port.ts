@@ -14,7 +14,7 @@ import type { Log } from '../log/log.ts'
 import type { TraceIntake } from './trace-intake.ts'
 
 const HOST = '127.0.0.1'
-/** Another node of this machine may have the port, and end. */
+/** Binding is retried, because another node on this machine may hold the port and exit later. */
 const RETRY_MS = 5_000
 
 export interface OtlpPortOptions {
@@ -25,7 +25,10 @@ export interface OtlpPortOptions {
   readonly log: Log
 }
 
-/** Where programs send their spans when nobody has told them an address: port 4318 of their own machine. It takes spans, and tells nothing. */
+/**
+ * Listens on the port to which OpenTelemetry exporters send by default: 4318 on their own machine. It only receives
+ * spans, and serves no data.
+ */
 export class OtlpPort {
   readonly #port: number
   readonly #server: Server
@@ -43,7 +46,7 @@ export class OtlpPort {
     routes.notFound((c) =>
       respondNotFound(
         c,
-        'traces are taken here, and nothing else: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none',
+        'this port accepts only traces: set OTEL_METRICS_EXPORTER=none OTEL_LOGS_EXPORTER=none',
       ),
     )
     routes.onError((error, c) => {
@@ -56,7 +59,7 @@ export class OtlpPort {
         late.respond(request, (env as HttpBindings).incoming.socket, () => routes.fetch(request, env)),
       serverOptions: slowClientLimits,
     }) as Server
-    // Exporters send again what was not taken.
+    // Exporters retry refused requests.
     const late = new ExcessConnections(this.#server, connections, 'traces', log)
     this.#server.on('error', () => {
       if (this.#isClosed) return

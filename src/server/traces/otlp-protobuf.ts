@@ -2,10 +2,10 @@ import { DureError } from '../../foundation/errors.ts'
 import { FieldReader } from '../../foundation/field-reader.ts'
 
 type Read = (reader: FieldReader, depth: number) => unknown
-/** By the numbers of its fields: the name in JSON, and how it is read. `many`: it may come several times. */
+/** A message definition by field number: the JSON name, the reader, and `many` for a repeated field. */
 type Message = Readonly<Record<number, { readonly name: string; readonly read: Read; readonly many?: true }>>
 
-/** Values may hold lists of values. Nobody means to nest them deeper. */
+/** Values can be nested, but no legitimate request nests them deeper than this. */
 const DEPTH_MAX = 20
 
 function readMessage(bytes: Uint8Array, fields: Message, depth = 0): Record<string, unknown> {
@@ -24,7 +24,7 @@ function readMessage(bytes: Uint8Array, fields: Message, depth = 0): Record<stri
   return found
 }
 
-// As the JSON encoding of OTLP writes them: ids in hexadecimal digits, numbers of 64 bits as texts.
+// Produce the values of OTLP's JSON encoding: ids in hexadecimal, and 64-bit integers as strings.
 const text: Read = (reader) => reader.text
 const number: Read = (reader) => reader.number
 const long: Read = (reader) => String(reader.long)
@@ -83,14 +83,14 @@ const resourceSpans: Message = {
 }
 const request: Message = { 1: { name: 'resourceSpans', read: message(() => resourceSpans), many: true } }
 
-/** `ExportTraceServiceRequest` in its protobuf encoding, as it would be in JSON. Errors: `invalid`. */
+/** Decodes a protobuf `ExportTraceServiceRequest` into its JSON form. Errors: `invalid`. */
 export function readProtobuf(bytes: Uint8Array): unknown {
   try {
     return readMessage(bytes, request)
   } catch (cause) {
     throw new DureError(
       'invalid',
-      `the body is no request of OTLP as protobuf: ${(cause as Error).message}`,
+      `the body is not a valid OTLP protobuf request: ${(cause as Error).message}`,
       {
         cause,
       },
@@ -98,7 +98,7 @@ export function readProtobuf(bytes: Uint8Array): unknown {
   }
 }
 
-/** `ExportTraceServiceResponse`: empty when all was taken. */
+/** Encodes an `ExportTraceServiceResponse`, which is empty if all spans were accepted. */
 export function encodeResponse(rejected: number, problem: string): Uint8Array<ArrayBuffer> {
   if (rejected === 0) return new Uint8Array()
   const text = Buffer.from(problem)

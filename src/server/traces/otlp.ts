@@ -2,7 +2,7 @@ import * as z from 'zod'
 import { groupBy } from '../../foundation/group-by.ts'
 import { type Attribute, listOf, textOf } from './attribute-text.ts'
 
-/** A part of a trace, as far as it is kept. */
+/** The fields of a span that the collector retains. */
 export interface CollectedSpan {
   readonly traceId: string
   readonly spanId: string
@@ -13,20 +13,20 @@ export interface CollectedSpan {
   readonly tookMs: number
   /** Undefined when it succeeded. */
   readonly error: string | undefined
-  /** What tells it from others with its name: ids, names of locks. */
+  /** Attributes that distinguish it from other spans with the same name, such as ids and lock names. */
   readonly details: Readonly<Record<string, string>>
-  /** As it came, while it may have to be passed on. */
+  /** The original span, retained while it may still have to be exported. */
   sent?: SentSpan | undefined
-  /** It was passed on before its parent came, and may have to be passed on again with its caller. */
+  /** It was exported before its parent arrived, and may have to be exported again with its caller. */
   awaitsParent?: boolean
 }
 
-/** A span as it came, with what it came from. */
+/** A span as it was received, with its resource and scope. */
 export interface SentSpan {
   readonly resource: unknown
   readonly scope: unknown
   readonly span: unknown
-  /** The service of its parent, when that is another one. */
+  /** The service of its parent, if that is a different service. */
   readonly caller?: string | undefined
 }
 
@@ -44,7 +44,7 @@ const TRACE_ID = /^[\da-f]{32}$/i
 const SPAN_ID = /^[\da-f]{16}$/i
 const NO_PARENT = '0'.repeat(16)
 
-// Fields that are not needed are passed over, as the protocol wants it.
+// Unknown fields are ignored, as the protocol requires.
 const attributes = z
   .array(z.object({ key: z.string(), value: z.record(z.string(), z.unknown()).optional() }))
   .optional()
@@ -67,7 +67,7 @@ export type ExportedTraces = z.infer<typeof exportedTraces>
 
 export interface ReadSpans {
   readonly spans: readonly ReadSpan[]
-  /** So many spans have no valid id, name or time. */
+  /** Number of spans without a valid id, name or time. */
   readonly rejected: number
 }
 
@@ -88,7 +88,7 @@ export function readSpans({ resourceSpans = [] }: ExportedTraces): ReadSpans {
   return { spans, rejected }
 }
 
-/** A request with these spans, as they came. */
+/** Builds an export request from the original spans. */
 export function toExportRequest(spans: readonly SentSpan[]): { readonly resourceSpans: readonly unknown[] } {
   const resources = [...groupBy(spans, ({ resource }) => resource)]
   return {
@@ -102,7 +102,9 @@ export function toExportRequest(spans: readonly SentSpan[]): { readonly resource
   }
 }
 
-/** Undefined for what is no span. Checked by hand: there may be thousands a second. */
+/**
+ * Returns undefined for an invalid span. It does not use a schema, because thousands of spans may arrive per second.
+ */
 function collected(service: string, sent: unknown): CollectedSpan | undefined {
   const fields = (sent ?? {}) as Record<string, unknown>
   const { traceId, spanId, parentSpanId, name, status } = fields
@@ -131,18 +133,18 @@ function collected(service: string, sent: unknown): CollectedSpan | undefined {
   }
 }
 
-/** NaN for a value that is no number of 64 bits. */
+/** Returns NaN if the value is not a 64-bit number. */
 function nanoseconds(sent: unknown): number {
   const number = typeof sent === 'object' ? Number.NaN : Number(sent)
   return number < 2 ** 64 ? number : Number.NaN
 }
 
-/** Failed answers of HTTP have no message, but a status. */
+/** A failed HTTP span has no message, so use its status code. */
 function reasonIn(found: readonly Attribute[]): string {
   const type = textOf(found.find(({ key }) => key === 'error.type')?.value)
-  return /^\d{3}$/.test(type) ? `status ${type}` : type || 'no reason was told'
+  return /^\d{3}$/.test(type) ? `status ${type}` : type || 'no reason was given'
 }
 
-/** A copy: a part of a long text would keep all of it. */
+/** Truncates by copying, because a slice would keep the whole string in memory. */
 const short = (text: string): string =>
   text.length <= TEXT_MAX ? text : Buffer.from(text.slice(0, TEXT_MAX)).toString()

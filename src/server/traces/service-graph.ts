@@ -2,7 +2,7 @@ import { Latencies } from '../timeline/latencies.ts'
 import type { CallsJson } from './traces-json.ts'
 
 const EDGES_MAX = 1_000
-/** What was called lately is counted by the half minute, for as long as nodes remember anything. */
+/** Recent calls are counted in 30-second slots, for the 15 minutes that the timeline covers. */
 const SLOT_MS = 30_000
 const SLOTS_MAX = 30
 const EDGES_OF_SLOT_MAX = 200
@@ -19,7 +19,7 @@ type Edges = Map<string, Edge>
 export interface Call {
   readonly from: string
   readonly to: string
-  /** By the clock of the service that was called. */
+  /** By the clock of the callee. */
   readonly endedMs: number
   readonly tookMs: number
   readonly isError: boolean
@@ -30,16 +30,16 @@ export interface GraphRange {
   readonly to?: number | undefined
 }
 
-/** Who calls whom. It counts all calls, also those whose traces are not kept. */
+/** The graph of calls between services. It counts all calls, including those whose traces are not retained. */
 export class ServiceGraph {
   readonly #all: Edges = new Map()
-  /** By the number of the half minute since 1970. */
+  /** Keyed by Unix time divided by `SLOT_MS`. */
   readonly #slots = new Map<number, Edges>()
 
   count(call: Call): void {
     add(this.#all, call, EDGES_MAX)
     const newest = slotAt(Date.now())
-    // A service whose clock is ahead calls now as well.
+    // Count a call from a service whose clock is ahead in the current slot.
     const at = Math.min(newest, slotAt(call.endedMs))
     if (at <= newest - SLOTS_MAX) return
     const slot = this.#slots.get(at)
@@ -50,7 +50,7 @@ export class ServiceGraph {
     for (const known of this.#slots.keys()) if (known <= newest - SLOTS_MAX) this.#slots.delete(known)
   }
 
-  /** Since the node started; with a range, in the half minutes that it touches. */
+  /** All calls since the node started, or with a range, those in the slots that it overlaps. */
   read({ from, to }: GraphRange = {}): readonly CallsJson[] {
     const edges = from === undefined && to === undefined ? this.#all : this.#between(from, to)
     return [...edges.values()]

@@ -3,11 +3,11 @@ import type { SpanJson } from './traces-json.ts'
 
 export interface NestedSpan {
   readonly part: SpanJson
-  /** How many parts it is in. */
+  /** Number of ancestors. */
   readonly depth: number
 }
 
-/** Each part below the one that it belongs to, and once, whatever its parents say. */
+/** Orders spans depth-first under their parents. Each appears exactly once, even if the parent links form a cycle. */
 export function orderSpans(parts: readonly SpanJson[]): readonly NestedSpan[] {
   const known = new Set(parts.map(({ span_id }) => span_id))
   const below = groupBy(parts, ({ parent_id }) =>

@@ -4,17 +4,17 @@ import type { CollectedSpan, ReadSpan, SentSpan } from './otlp.ts'
 import type { ServiceGraph } from './service-graph.ts'
 import type { TraceExport } from './trace-export.ts'
 
-/** About 1 kB each. */
+/** Each span takes about 1 kB. */
 const NOTABLE_SPANS_MAX = 15_000
 const OTHER_SPANS_MAX = 15_000
 const OPEN_SPANS_MAX = 5_000
-/** Of the room, after some have made room. */
+/** Eviction continues until the buffer is down to this fraction of its capacity. */
 const LEFT = 0.9
-/** A trace with so many spans takes only those that explain it, up to the second number. */
+/** A trace with this many spans accepts only roots, errors and parents, up to `SPANS_OF_TRACE_MAX`. */
 const ANY_SPANS_OF_TRACE_MAX = 1_000
 const SPANS_OF_TRACE_MAX = 1_200
 const ROUTES_MAX = 1_000
-/** Before so many requests of a route nobody knows what is slow there. */
+/** Number of requests of a route that are needed before one can be classified as slow. */
 const KNOWN_AFTER = 100
 
 type Exporter = Pick<TraceExport, 'add' | 'isSampled' | 'needsCaller'>
@@ -23,7 +23,7 @@ export type Trace = ReadonlyMap<string, CollectedSpan>
 
 type Spans = Map<string, CollectedSpan>
 
-/** Traces up to a number of spans; the oldest make room. */
+/** Holds traces up to a total number of spans, and evicts the oldest. */
 class TraceBuffer {
   readonly traces = new Map<string, Spans>()
   readonly #spansMax: number
@@ -35,12 +35,12 @@ class TraceBuffer {
     this.#onEvicted = onEvicted
   }
 
-  /** `count`: how many of the spans are new in this room. */
+  /** `count` is the number of spans that are new to this buffer. */
   add(id: string, spans: Spans, count: number): void {
     this.traces.set(id, spans)
     this.#spans += count
     if (this.#spans <= this.#spansMax) return
-    // Many at once: a map takes long to find its first entry after others before it were deleted.
+    // Evict many at once, because a Map is slow to find its first entry after the entries before it were deleted.
     for (const [oldest, trace] of this.traces) {
       if (this.#spans <= this.#spansMax * LEFT) break
       this.remove(oldest)
@@ -55,20 +55,21 @@ class TraceBuffer {
 }
 
 /**
- * Keeps the newest traces in memory. Those with an error, and those slower than 99 % of their kind, have room of their own: a busy hour does not
- * push them out. So do traces whose root has not ended, because they may turn out to be slow or to fail.
+ * Keeps recent traces in memory, with tail-based sampling. Traces with an error and traces slower than the 99th
+ * percentile of their route have their own buffer, so that heavy traffic does not evict them. So do traces whose root
+ * has not ended, because they may still turn out to be slow or to fail.
  */
 export class TraceCollector {
   readonly #calls = new CallCounter()
   readonly #notable = new TraceBuffer(NOTABLE_SPANS_MAX, (_, { size }) => (this.dropped += size))
   readonly #others = new TraceBuffer(OTHER_SPANS_MAX, (_, { size }) => (this.dropped += size))
-  /** A root may never come: its process died, or sends its spans elsewhere. */
+  /** A root may never arrive, if its process died or sends its spans elsewhere. */
   readonly #open = new TraceBuffer(OPEN_SPANS_MAX, (id, trace) => this.#others.add(id, trace, trace.size))
-  /** How long the first spans of traces take. */
+  /** The latency of root spans, by route. */
   readonly #routes = new Map<string, Latencies>()
   readonly #export: Exporter | undefined
   received = 0
-  /** Spans that are not kept any more, or never were. */
+  /** Number of spans that were evicted or rejected. */
   dropped = 0
 
   constructor(passingOn?: Exporter) {
@@ -85,12 +86,15 @@ export class TraceCollector {
     return this.#calls.graph
   }
 
-  /** Room by room, and in each the newest first. */
+  /** All traces, buffer by buffer, with the newest first in each. */
   get traces(): readonly (readonly [id: string, trace: Trace])[] {
     return [...this.#others.traces, ...this.#open.traces, ...this.#notable.traces].reverse()
   }
 
-  /** The traces that show what is usual, the newest first. Notable ones are left out: they stay longer, and would soon outnumber these. */
+  /**
+   * The traces from which typical durations are estimated, newest first. Notable ones are excluded, because they are
+   * retained longer and would skew the sample.
+   */
   get ordinary(): readonly Trace[] {
     return [...this.#open.traces.values(), ...this.#others.traces.values()].reverse()
   }
@@ -99,7 +103,7 @@ export class TraceCollector {
     const { traceId, spanId } = span
     const before = this.#bufferFor(traceId)
     const trace: Spans = before?.traces.get(traceId) ?? new Map()
-    // An exporter that got no answer sends them again.
+    // An exporter resends spans if it got no response.
     if (trace.has(spanId)) return
     if (!hasRoom(trace, span)) {
       this.dropped++
@@ -121,7 +125,10 @@ export class TraceCollector {
     return this.#notable.traces.has(id) ? this.#notable : undefined
   }
 
-  /** An error decides at once. Otherwise the root decides, and later spans follow it. */
+  /**
+   * Chooses the buffer of a trace. An error makes it notable immediately. Otherwise the root span decides, and later
+   * spans follow it.
+   */
   #decide(span: CollectedSpan, before: TraceBuffer | undefined): TraceBuffer {
     if (this.#isSlow(span) || span.error !== undefined || before === this.#notable) return this.#notable
     return span.parentId === undefined ? this.#others : (before ?? this.#open)
@@ -138,7 +145,10 @@ export class TraceCollector {
   }
 }
 
-/** A request ends after its parts, so its span and its error come last: a loop of reads must leave room for them. */
+/**
+ * A request ends after its children, so its span and its error arrive last. A long loop of reads must leave room for
+ * them.
+ */
 function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): boolean {
   if (trace.size < ANY_SPANS_OF_TRACE_MAX) return true
   if (trace.size >= SPANS_OF_TRACE_MAX) return false
@@ -147,7 +157,7 @@ function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): bool
   return false
 }
 
-/** What was not passed on yet: a trace may turn out to matter by its last span. */
+/** Exports the spans that have not been exported yet, because a trace may become notable only with its last span. */
 function exportSpans(trace: Trace, passingOn: Exporter): void {
   for (const span of trace.values()) {
     if (span.sent === undefined) continue

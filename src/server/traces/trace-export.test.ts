@@ -10,7 +10,7 @@ interface Received {
   readonly body: unknown
 }
 
-/** A collector that answers as it is told. */
+/** A fake collector that responds with the given statuses. */
 async function collectorThat(answers: number[]) {
   const received: Received[] = []
   const server = createServer(async (request, response) => {

@@ -6,22 +6,22 @@ import { isLinkedByCaller, toZipkinSpan } from './zipkin.ts'
 
 const SEND_EVERY_MS = 1_000
 const BATCH_SPANS_MAX = 1_000
-/** While the other side does not answer. */
+/** Limits the backlog while the collector is unreachable. */
 const WAITING_MAX = 10_000
 const TIMEOUT_MS = 10_000
-/** A node that stops does not wait longer for a collector that is silent. */
+/** How long a stopping node waits for an unresponsive collector. */
 const CLOSE_MS = 1_000
 const ZIPKIN = /\/api\/v2\/spans\/?$/
 const HASHES = 2 ** 32
 
 export interface TraceExportOptions {
-  /** Of an OpenTelemetry collector, or the `/api/v2/spans` of a Zipkin. */
+  /** The URL of an OpenTelemetry collector, or Zipkin's `/api/v2/spans`. */
   readonly url: URL
-  /** Of the traces in which nothing failed and that were not slow. */
+  /** The sampling rate for traces that are neither failed nor slow. */
   readonly share: number
 }
 
-/** Passes traces on: all in which something failed, all slow ones, and a share of the others. */
+/** Exports all failed traces, all slow traces, and a sample of the others. */
 export class TraceExport {
   readonly #url: URL
   readonly #share: number
@@ -34,18 +34,18 @@ export class TraceExport {
   dropped = 0
 
   constructor({ url, share }: TraceExportOptions, log: Pick<Log, 'warn'>) {
-    // As exporters of OpenTelemetry complete an address.
+    // Append the default path, as OpenTelemetry exporters do.
     this.#url = url.pathname === '/' ? new URL('/v1/traces', url) : url
     this.#share = share
     this.#log = log
   }
 
-  /** The same for all spans of a trace, whichever node has them. */
+  /** Depends only on the trace id, so all nodes make the same decision. */
   isSampled(traceId: string): boolean {
     return checksum(utf8(traceId)) < this.#share * HASHES
   }
 
-  /** Whether a span is to be added again once its caller is known. Zipkin merges spans with the same id. */
+  /** Whether a span must be exported again once its caller is known. Zipkin merges spans with the same id. */
   needsCaller(span: SentSpan): boolean {
     return ZIPKIN.test(this.#url.pathname) && isLinkedByCaller(span)
   }
@@ -59,7 +59,7 @@ export class TraceExport {
     this.#timer ??= setTimeout(() => void this.#send(), SEND_EVERY_MS).unref()
   }
 
-  /** Sends what waits, once. */
+  /** Makes one attempt to send the pending spans. */
   async close(): Promise<void> {
     clearTimeout(this.#timer)
     const givingUp = setTimeout(() => this.#abortController.abort(), CLOSE_MS)
@@ -89,7 +89,7 @@ export class TraceExport {
         ZIPKIN.test(this.#url.pathname) ? spans.map(toZipkinSpan) : toExportRequest(spans),
       )
     } catch (error) {
-      // Most fields of a span are not checked when it comes.
+      // Most fields of a span are not validated on arrival, so encoding can fail.
       return { isOver: true, problem: `a span cannot be written: ${error}` }
     }
     try {
@@ -102,7 +102,7 @@ export class TraceExport {
       const { ok, status } = response
       const text = await response.text()
       if (ok) return { isOver: true, problem: undefined }
-      // What is wrong about them will be wrong the next time as well.
+      // Do not retry a client error, which would only be repeated.
       const isOver = status < 500 && status !== 408 && status !== 429
       return { isOver, problem: `${status} ${text.slice(0, 200)}` }
     } catch (error) {
@@ -112,7 +112,7 @@ export class TraceExport {
 }
 
 interface ExportResponse {
-  /** They are not sent again. */
+  /** True if the spans must not be sent again. */
   readonly isOver: boolean
   readonly problem: string | undefined
 }

@@ -59,7 +59,7 @@ test('spans of one trace meet on one node, whichever they are sent to; when it i
 
   const begun = [...(await tracesOf(1)), ...(await tracesOf(2))].map(({ trace_id }) => trace_id)
   await servers[2]!.close({ timeoutMs: 0 })
-  // Those that began go on: a part that comes now joins the others, unless the node that had them is gone.
+  // Existing traces continue: a later span joins the others, unless their node is gone.
   for (let trace = 1; trace <= 20; trace++) await send(1, trace, 9)
   await expect
     .poll(async () => {

@@ -4,19 +4,19 @@ import { TraceCollector } from './trace-collector.ts'
 import type { TraceExport } from './trace-export.ts'
 import { TraceOwners, type TraceOwnersOptions } from './trace-owners.ts'
 
-/** So many requests to other nodes at once. What comes then stays here. */
+/** Maximum concurrent requests to other nodes. Beyond it, spans are kept on this node. */
 const SENDING_MAX = 50
 
 /** Counts of spans. */
 export interface TraceStatistics {
   readonly received: number
   readonly dropped: number
-  /** Undefined where none are passed on. */
+  /** Undefined if export is not configured. */
   readonly passedOn: number | undefined
   readonly notPassedOn: number | undefined
 }
 
-/** Takes spans from programs. Those of one trace meet on one node, whichever nodes they are sent to. */
+/** Receives spans from applications and forwards them, so that all spans of a trace end up on one node. */
 export class TraceIntake {
   readonly collector: TraceCollector
   readonly #owners: TraceOwners
@@ -36,12 +36,12 @@ export class TraceIntake {
     return { received, dropped, passedOn: passingOn?.passedOn, notPassedOn: passingOn?.dropped }
   }
 
-  /** Passes on what waits. */
+  /** Flushes the pending exports. */
   async close(): Promise<void> {
     await this.#export?.close()
   }
 
-  /** From a program. Answers how many spans cannot be read. */
+  /** Receives spans from an application. Returns the number of invalid spans. */
   take(request: ExportedTraces): number {
     const { spans, rejected } = readSpans(request)
     const homeOf = this.#owners.current()
@@ -55,7 +55,7 @@ export class TraceIntake {
     return rejected
   }
 
-  /** From another node, which has found that they belong here. */
+  /** Receives spans that another node has forwarded to this one as their owner. */
   keep(request: ExportedTraces): number {
     const { spans, rejected } = readSpans(request)
     this.collector.add(spans)
@@ -71,7 +71,9 @@ export class TraceIntake {
   }
 }
 
-/** Undefined for values that are nested too deeply: `JSON.parse` reads more than `JSON.stringify` writes. */
+/**
+ * Returns undefined for values that are nested too deeply: `JSON.parse` accepts deeper nesting than `JSON.stringify`.
+ */
 function jsonOf(request: object): string | undefined {
   try {
     return JSON.stringify(request)

@@ -4,15 +4,15 @@ import { checksum } from '../../foundation/checksum.ts'
 import type { TlsSource } from '../../runtime/node/tls.ts'
 import { requestNode } from '../http/node-request.ts'
 
-/** Names the node that a request is for: an address on loopback is another one on each machine. */
+/** Names the node that a request is meant for, because a loopback address reaches a different node on each machine. */
 export const OWNER_HEADER = 'x-dure-node'
 const TIMEOUT_MS = 2_000
-/** A node that could not be reached keeps no traces for so long. */
+/** How long an unreachable node is excluded from owning traces. */
 const UNREACHABLE_MS = 30_000
 
 export interface TraceOwnersOptions {
   readonly status: () => Pick<NodeStatus, 'node_id' | 'members' | 'unreachable'>
-  /** What nodes show each other beyond this machine. */
+  /** The certificate that nodes present to each other on non-loopback connections. */
   readonly tls?: TlsSource | undefined
 }
 
@@ -22,7 +22,7 @@ interface Owner {
   readonly address: string | undefined
 }
 
-/** Which node keeps a trace: the same for all that take its spans, as long as they reach the same nodes. */
+/** Assigns each trace to a node. All nodes agree on the owner as long as they can reach the same nodes. */
 export class TraceOwners {
   readonly #options: TraceOwnersOptions
   readonly #unreachable = new Map<number, number>()
@@ -31,7 +31,7 @@ export class TraceOwners {
     this.#options = options
   }
 
-  /** Of the nodes that are in reach now. */
+  /** Returns the assignment for the nodes that are currently reachable. */
   current(): (traceId: string) => Owner {
     const { node_id, members, unreachable } = this.#options.status()
     const owners: Owner[] = [{ node: node_id, address: undefined }]
@@ -41,14 +41,14 @@ export class TraceOwners {
         owners.push({ node, address })
     }
     if (owners.length === 1) return () => owners[0]!
-    // The highest of their numbers for a trace: when a node goes, only its own traces go elsewhere.
+    // Rendezvous hashing: when a node leaves, only its own traces are reassigned.
     return (traceId) => {
       const id = utf8(traceId)
       return owners.reduce((best, home) => (checksum(id, home.node) > checksum(id, best.node) ? home : best))
     }
   }
 
-  /** Resolves to whether the node has taken it. */
+  /** Resolves to whether the node accepted the spans. */
   async send({ node, address }: Owner, body: string): Promise<boolean> {
     const isTaken = await this.#post(node, address!, body).catch(() => false)
     if (!isTaken) this.#unreachable.set(node, performance.now() + UNREACHABLE_MS)

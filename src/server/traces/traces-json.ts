@@ -1,23 +1,25 @@
-/** One line for each trace. Times are in milliseconds, moments since 1970 by the clock of the service. */
+/**
+ * The summary of one trace. Durations are milliseconds, and timestamps are Unix milliseconds by the service's clock.
+ */
 export interface TraceSummary {
   readonly trace_id: string
-  /** Where it began, as far as it is known. */
+  /** The service in which the trace started, as far as is known. */
   readonly service: string
   readonly name: string
   readonly started_ms: number
   readonly took_ms: number
   readonly spans: number
-  /** Where something failed first, and with what. */
+  /** The location and message of the first failure. */
   readonly error: string | null
-  /** Where the error began, or where the time went. */
+  /** Where the error originated, or where the time was spent. */
   readonly finding: string
-  /** The part that the finding is about. */
+  /** The id of the span that the finding is about. */
   readonly found_in: string
   /** Missing when nothing failed. */
   readonly failure?: FailureJson | undefined
 }
 
-/** The part of a trace in which an error began. */
+/** The span in which an error originated. */
 export interface FailureJson {
   /** For a call, the service that was called. */
   readonly service: string
@@ -26,7 +28,7 @@ export interface FailureJson {
   readonly took_ms: number
 }
 
-/** The answer of `GET /v1/traces`. */
+/** The response of `GET /v1/traces`. */
 export interface TracesJson {
   readonly traces: readonly TraceSummary[]
   readonly dropped_spans: number
@@ -43,7 +45,7 @@ export interface SpanJson {
   readonly details: Readonly<Record<string, string>>
 }
 
-/** The answer of `GET /v1/traces/{id}`. */
+/** The response of `GET /v1/traces/{id}`. */
 export interface TraceJson extends TraceSummary {
   readonly parts: readonly SpanJson[]
 }
@@ -57,7 +59,7 @@ export interface CallsJson {
   readonly p99_ms: number
 }
 
-/** The answer of `GET /v1/service-graph`. */
+/** The response of `GET /v1/service-graph`. */
 export interface ServiceGraphJson {
   readonly calls: readonly CallsJson[]
 }

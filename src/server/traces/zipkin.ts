@@ -18,8 +18,8 @@ interface OtlpSpan {
 }
 
 /**
- * Zipkin finds the caller of a request by itself. For an event, a job or a step of a saga its graph has an edge only if the span is a consumer and
- * names the other side (`DependencyLinker` in its source).
+ * Zipkin infers the caller of a request. For an event, a job or a saga step, its graph has an edge only if the span
+ * is a consumer and names the remote endpoint (`DependencyLinker` in its source).
  */
 export const isLinkedByCaller = ({ span }: SentSpan): boolean =>
   (kindOf(span as OtlpSpan) ?? 'CONSUMER') === 'CONSUMER'
@@ -27,8 +27,8 @@ export const isLinkedByCaller = ({ span }: SentSpan): boolean =>
 const kindOf = ({ kind }: OtlpSpan) => (typeof kind === 'number' ? kinds[kind] : undefined)
 
 /**
- * A span as Zipkin's `POST /api/v2/spans` takes it. Attributes become tags, events annotations, and a failure the tag `error`, as OpenTelemetry
- * has it for Zipkin.
+ * Converts a span for Zipkin's `POST /api/v2/spans`, following OpenTelemetry's mapping: attributes become tags,
+ * events become annotations, and a failure becomes the tag `error`.
  */
 export function toZipkinSpan(sent: SentSpan): object {
   const { resource, span, caller } = sent
@@ -43,7 +43,7 @@ export function toZipkinSpan(sent: SentSpan): object {
     ...{ traceId, id: spanId, name },
     ...(parentSpanId && { parentId: parentSpanId }),
     ...(kind !== undefined && { kind }),
-    // It takes no length for none.
+    // Zipkin treats a duration of 0 as missing.
     ...{ timestamp: startUs, duration: Math.max(1, endUs - startUs) },
     localEndpoint: { serviceName: textOf(service?.value) || 'unknown' },
     ...(called && { remoteEndpoint: { serviceName: called } }),

@@ -2,7 +2,7 @@ import { createInterface } from 'node:readline'
 import { ProgramNode } from '../../../proof/maelstrom/testing/program-node.ts'
 import { programs } from '../../../proof/maelstrom/testing/programs/catalogue.ts'
 
-/** `node program-process.ts lin-kv [--wrong]`: one of the programs for tests, as a process of its own. */
+/** `node program-process.ts lin-kv [--wrong]` runs one of the test programs as a process. */
 const [name, wrong] = process.argv.slice(2)
 const node = new ProgramNode({
   random: {

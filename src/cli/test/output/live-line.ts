@@ -6,14 +6,14 @@ const phaseLabels: Readonly<Record<'start' | TestPhase, string>> = {
   start: 'starting nodes',
   prepare: 'preparing',
   load: 'load',
-  heal: 'mending',
+  heal: 'healing',
   'final reads': 'final reads',
   check: 'checking',
   done: 'writing the report',
 }
 
 /**
- * How far a run is, in one line.
+ * The progress of a run, in one line.
  *
  * ```
  * load 0:12 of 5:00 · 1,180 calls, 1,102 acknowledged · 7 faults, now kill 3, partition 1,2 | 3,4,5
@@ -54,7 +54,7 @@ export class LiveLine {
     if (type === 'ok') this.#acknowledged++
   }
 
-  /** Cut to the width of the terminal. */
+  /** Truncated to the width of the terminal. */
   text(columns: number): string {
     const tookMs = this.#nowMs() - this.#beganMs
     const time =

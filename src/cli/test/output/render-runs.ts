@@ -4,7 +4,7 @@ import type { Style } from '../../output/style.ts'
 import { renderTable } from '../../output/table.ts'
 import { tones } from './render-test.ts'
 
-/** Several runs beside each other: what each has shown, and how much was done. */
+/** A table of several runs, with the verdict and the call counts of each. */
 export function renderRuns(runs: readonly Pick<FinishedTest, 'record'>[], style: Style): string {
   const columns = [
     { title: 'WORKLOAD', align: 'left' },

@@ -14,13 +14,13 @@ valid    12 reads found a total of 100.
   FUNCTION  ACKNOWLEDGED  FAILED  UNKNOWN      P50      P99  LONGEST
   read                12       0        0  3.00 ms  3.00 ms  3.00 ms
 
-  FAULT  STRUCK  IN FORCE  SUCH AS
-  kill        1     63 ms  1,3
+  FAULT  COUNT  DURATION  EXAMPLES
+  kill       1     63 ms  1,3
 
   report   store/bank-embedded/2026-11-20T16-55-00Z/index.html
   history  store/bank-embedded/2026-11-20T16-55-00Z/history.jsonl
   check    dure test --check store/bank-embedded/2026-11-20T16-55-00Z
-  again    dure test --workload bank --nodes 3 --time-limit 60 --nemesis kill \\
+  replay   dure test --workload bank --nodes 3 --time-limit 60 --nemesis kill \\
              --nemesis-interval 2 --seed 7
 `)
   })

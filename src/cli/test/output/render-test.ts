@@ -16,14 +16,14 @@ import { wrap } from '../../output/wrap.ts'
 
 const COLUMNS = 80
 const INDENT = '  '
-/** `invalid` and two spaces. */
+/** The width of `invalid` plus two spaces. */
 const VERDICT_WIDTH = 9
 
 export const tones: Readonly<Record<Verdict, Tone>> = { valid: 'good', invalid: 'bad', unknown: 'warn' }
 
 /**
- * A run for a person, in 80 columns: the verdict and why, what became of the calls, which faults struck, and where all
- * of it is.
+ * Renders a run in 80 columns: the verdict and its reason, the outcomes of the calls, the injected faults, and the
+ * paths of the results.
  */
 export function renderTest({ record, result, directory }: FinishedTest, style: Style): string {
   const { setup, results } = record
@@ -37,7 +37,7 @@ export function renderTest({ record, result, directory }: FinishedTest, style: S
           ['report', directory.at('index.html')],
           ['history', directory.at('history.jsonl')],
           ...(setup.checkCommand === undefined ? [] : [['check', setup.checkCommand] as const]),
-          ['again', setup.replayCommand],
+          ['replay', setup.replayCommand],
         ],
         style,
       ),
@@ -46,7 +46,7 @@ export function renderTest({ record, result, directory }: FinishedTest, style: S
   return `${parts.join('\n\n')}\n`
 }
 
-/** As `dure check` says it, where there is something to explain. */
+/** Renders the verdict. If there are anomalies, it uses the format of `dure check`. */
 function renderJudgement({ setup, results, history }: TestRecord, result: CheckResult, style: Style): string {
   const { verdict, summary } = results
   if (result.anomalies.length > 0) {
@@ -101,7 +101,7 @@ function renderCalls(calls: Readonly<Record<string, CallStatistics>>, style: Sty
 }
 
 function renderFaults({ faultSpans, faults, durationMs }: TestResults, style: Style): string {
-  const columns = [left('FAULT'), right('STRUCK'), right('IN FORCE'), left('SUCH AS')]
+  const columns = [left('FAULT'), right('COUNT'), right('DURATION'), left('EXAMPLES')]
   const rows = faultKinds.flatMap((kind) => {
     const spans = faultSpans.filter((span) => span.kind === kind)
     if (spans.length === 0) return []
@@ -117,7 +117,7 @@ function renderFaults({ faultSpans, faults, durationMs }: TestResults, style: St
   const failed = faultSpans.filter(({ error }) => error !== undefined)
   if (failed.length === 0) return renderTable(columns, rows, style)
   const [{ kind, error } = { kind: '', error: '' }] = failed
-  const note = `${failed.length} did not go as they should, for example ${kind}: ${error}`
+  const note = `${failed.length} could not be injected or healed, for example ${kind}: ${error}`
   const said = wrap(note, COLUMNS - INDENT.length).map((line) => style('warn', printable(line)))
   return `${renderTable(columns, rows, style)}${said.join('\n')}`
 }
@@ -152,7 +152,7 @@ function lines(named: readonly (readonly [string, string])[], style: Style): str
     .join('\n')
 }
 
-/** A long command goes on over lines, as a shell takes it. */
+/** Wraps a long command with backslashes, so that it can be pasted into a shell. */
 function pasteable(command: string, columns: number): string {
   return wrap(command, columns).join(' \\\n           ')
 }

@@ -4,10 +4,10 @@ export interface TimeRange {
   readonly to: number
 }
 
-/** No nearer than this. */
+/** The narrowest range, which limits zooming in. */
 const SPAN_MIN = 200
 
-/** Nearer (a factor under 1) or farther, with what is at `center` staying in its place; never beyond the whole. */
+/** Zooms in (factor below 1) or out, keeping `center` in place and staying within `whole`. */
 export function zoomed(range: TimeRange, whole: TimeRange, center: number, factor: number): TimeRange {
   const span = Math.min(whole.to - whole.from, Math.max(SPAN_MIN, (range.to - range.from) * factor))
   const share = (center - range.from) / (range.to - range.from)
@@ -18,14 +18,14 @@ export function moved(range: TimeRange, whole: TimeRange, by: number): TimeRange
   return within({ from: range.from + by, to: range.to + by }, whole)
 }
 
-/** As long as before where that is possible, and not beyond the whole. */
+/** Moves a range inside `whole`, keeping its length if possible. */
 export function within(range: TimeRange, whole: TimeRange): TimeRange {
   const span = Math.min(Math.max(SPAN_MIN, range.to - range.from), whole.to - whole.from)
   const from = Math.min(Math.max(range.from, whole.from), whole.to - span)
   return { from, to: from + span }
 }
 
-/** Round places to label, about so many: 1, 2 or 5 times a power of ten apart. */
+/** About `about` round tick values, spaced by 1, 2 or 5 times a power of ten. */
 export function ticks({ from, to }: TimeRange, about: number): number[] {
   const step = niceStep((to - from) / Math.max(1, about))
   const places: number[] = []
@@ -39,7 +39,7 @@ export function niceStep(least: number): number {
   return 10 * power
 }
 
-/** Powers of ten between these, both included: labels of a logarithmic axis. */
+/** The powers of ten from `least` to `most`, as ticks of a logarithmic axis. */
 export function decades(least: number, most: number): number[] {
   const places: number[] = []
   for (let power = Math.floor(Math.log10(least)); 10 ** power <= most * 1.001; power++)
@@ -47,7 +47,7 @@ export function decades(least: number, most: number): number[] {
   return places
 }
 
-/** Microseconds as `1.25 s`, with the digits that places `step` apart need. */
+/** Formats microseconds as `1.25 s`, with enough digits to distinguish ticks that are `step` apart. */
 export function formatTime(microseconds: number, step = 1): string {
   const digits = (unit: number): number =>
     Math.max(0, Math.min(6, Math.ceil(-Math.log10(step / unit) - 1e-9)))
@@ -60,7 +60,7 @@ export function formatTime(microseconds: number, step = 1): string {
   return `${(microseconds / 1e6).toFixed(digits(1e6))} s`
 }
 
-/** A length of time with three digits: `850 µs`, `3.21 ms`, `12.4 s`. */
+/** Formats a duration with three significant digits: `850 µs`, `3.21 ms`, `12.4 s`. */
 export function formatDuration(microseconds: number): string {
   if (microseconds < 999.5) return `${Math.round(microseconds)} µs`
   if (microseconds < 1e6) return `${threeDigits(microseconds / 1e3)} ms`
@@ -72,7 +72,7 @@ function threeDigits(value: number): string {
   return value >= 100 ? value.toFixed(0) : value >= 10 ? value.toFixed(1) : value.toFixed(2)
 }
 
-/** `12 345`, with narrow spaces that do not break. */
+/** Formats as `12 345`, with narrow no-break spaces. */
 export function formatCount(value: number): string {
   return String(value).replace(/\B(?=(\d{3})+$)/g, '\u202f')
 }

@@ -167,7 +167,7 @@ function DeadLettersButton({ name, isOpen, toggle }: Expansion & { readonly name
   )
 }
 
-/** What has failed for good, and why: it can be tried again. */
+/** The dead letters of a queue or consumer group, with their errors and buttons to replay or discard them. */
 function DeadLetters({ of }: { readonly of: string }) {
   const looked = useContents('letters', of)
   const atMs = (looked.isPresentInstead ? now : shownAt).value
@@ -218,7 +218,7 @@ function DeadLetters({ of }: { readonly of: string }) {
   )
 }
 
-/** What is due after the year 10889 is due never. */
+/** The largest valid `Date`. A later due time means never. */
 const NEVER_MS = 8.64e15
 
 export function Schedules() {

@@ -1,4 +1,4 @@
-/** `22:14:03` as clocks show it here. */
+/** Formats as `22:14:03` in local time. */
 export function timeOfDay(ms: number): string {
   const time = new Date(ms)
   return [time.getHours(), time.getMinutes(), time.getSeconds()]

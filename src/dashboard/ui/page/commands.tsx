@@ -7,13 +7,16 @@ import { act } from './server.ts'
 import { dashboardState, mayAct } from './state.ts'
 import { refreshContents } from './use-contents.ts'
 
-/** The command of the button that is pointed at. */
+/** The action of the button that is hovered or focused. */
 export const previewed = signal<Action | undefined>(undefined)
 const last = signal<
   { readonly action: Action; readonly said: string; readonly isError: boolean } | undefined
 >(undefined)
 
-/** Resolves to what the server said, and to undefined when it could not do it; the command bar shows it. */
+/**
+ * Performs an action and shows its result in the command bar. Resolves to the server's note, or to undefined if it
+ * failed.
+ */
 export async function run(action: Action): Promise<string | undefined> {
   last.value = { action, said: '…', isError: false }
   try {
@@ -29,12 +32,12 @@ export async function run(action: Action): Promise<string | undefined> {
 
 interface ActionButtonProps {
   readonly action: Action
-  /** For who hears the page, where the text needs its row to be understood. */
+  /** The accessible name, for buttons whose text is ambiguous without their row. */
   readonly label?: string
   readonly children: ComponentChildren
 }
 
-/** Does what a command does, and shows which while it is pointed at. */
+/** A button that performs an action, and previews the equivalent command on hover or focus. */
 export function ActionButton({ action, label, children }: ActionButtonProps) {
   const preview = (): void => {
     previewed.value = action
@@ -73,7 +76,7 @@ const CommandWords = ({ of }: { readonly of: string }) => (
   </>
 )
 
-/** The terminal line of what is pointed at, or of what was done last, with its answer. */
+/** Shows the terminal command of the previewed action, or that of the last action with its result. */
 export function CommandBar() {
   const commands = dashboardState.value?.commands ?? null
   const shown = previewed.value ?? last.value?.action

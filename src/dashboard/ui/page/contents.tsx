@@ -16,7 +16,7 @@ type Tab = keyof typeof tabs
 const shown = signal<Tab>('Keys')
 const ofNodes: readonly Tab[] = ['Keyspaces', 'Traces', 'Users']
 
-/** What is in the cluster. Only the tab that is seen asks for anything. */
+/** The tabs with the contents of the store. Only the visible tab makes requests. */
 export function ContentsSection() {
   const tabNames = (Object.keys(tabs) as Tab[]).filter((name) => hasNodes.value || !ofNodes.includes(name))
   const Shown = tabs[shown.value]

@@ -3,7 +3,7 @@ import { messages } from './language.tsx'
 import { asNumber, List } from './list.tsx'
 import { useContents } from './use-contents.ts'
 
-/** The servers that programs use through `dure.databases`, as `dure database status` shows them. */
+/** The servers that applications use through `dure.databases`, as `dure database status` shows them. */
 export function Databases() {
   const names = messages.value.databases
   return (

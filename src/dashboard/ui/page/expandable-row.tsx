@@ -6,7 +6,7 @@ export interface Expansion {
   readonly toggle: () => void
 }
 
-/** The state of each row of a table in which one row is open at most. */
+/** Tracks which row of a table is expanded. At most one is. */
 export function useExpansion(): (row: string) => Expansion {
   const [open, setOpen] = useState<string | undefined>(undefined)
   return (row) => ({ isOpen: open === row, toggle: () => setOpen(open === row ? undefined : row) })
@@ -17,7 +17,7 @@ interface Props {
   readonly children: ComponentChildren
 }
 
-/** The title of a row, which opens it. */
+/** A row's title, which expands or collapses the row. */
 export const ExpandableTitle = ({ of, children }: Props) => (
   <th scope="row">
     <button type="button" class="plain" aria-expanded={of.isOpen} onClick={of.toggle}>
@@ -26,7 +26,7 @@ export const ExpandableTitle = ({ of, children }: Props) => (
   </th>
 )
 
-/** Stands below a row while it is open. */
+/** Shown below a row while it is expanded. */
 export const Details = ({ of, columns, children }: Props & { readonly columns: number }) =>
   of.isOpen && (
     <tr>

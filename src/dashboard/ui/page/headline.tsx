@@ -24,7 +24,7 @@ const signs: Readonly<Record<Level | 'lost', string>> = {
   lost: 'M9 8.5a3 3 0 1 1 4.2 2.8c-.8.4-1.2 1-1.2 1.9M12 17.5v.1',
 }
 
-/** Is everything well, and if not, since when? Answered before anything else. */
+/** The overall health of the cluster, and how long it has been in that state. */
 export function Headline() {
   const { level, headline, meaning } = condition.value
   const { headline: headlines } = messages.value
@@ -101,7 +101,7 @@ function Verdict({ level, headline, age, meaning, why }: VerdictProps) {
   )
 }
 
-/** Now, or the moment that was chosen and the way back. */
+/** Shows "Live", or the selected time with a button that returns to live. */
 export function LiveMark() {
   const { live, noAnswer, ago, backToLive } = messages.value.headline
   if (selectedAt.value === undefined) {

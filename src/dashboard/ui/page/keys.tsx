@@ -11,9 +11,9 @@ import { useRoute } from './use-polled.ts'
 
 const PAGE_SIZE = 50
 const EACH_SECOND = { intervalMs: 1_000 } as const
-/** Nobody sees the names in a closed menu. They are also read when somebody reaches for it. */
+/** The keyspace menu is refreshed rarely, because it is usually closed. Hovering or focusing it also refreshes it. */
 const MENU_INTERVAL_MS = 10_000
-/** While somebody types. */
+/** Debounces the prefix input. */
 const TYPING_MS = 200
 
 interface Page {
@@ -21,7 +21,7 @@ interface Page {
   readonly next: string | null
 }
 
-/** The keys of a keyspace, as they change. */
+/** The keys of a keyspace, updated live. */
 export function Keys() {
   const [reached, setReached] = useState(0)
   const [hasMenu, setHasMenu] = useState(true)
@@ -100,7 +100,9 @@ function KeysOf({ items, readNames }: KeysOfProps) {
   )
 }
 
-/** The commit index at the chosen moment, where the versions of a keyspace can be compared with it, and what to tell the reader. */
+/**
+ * The commit index at the selected time, if this keyspace's versions are comparable with it, and a note for the user.
+ */
 function chosenIndex(isInLog: boolean): { readonly index?: number; readonly note?: string } {
   if (selectedAt.value === undefined) return {}
   const names = messages.value.keys
@@ -116,7 +118,7 @@ interface KeysTableProps {
   readonly prefix: string
   readonly selected: string | undefined
   readonly select: (key: string) => void
-  /** Whether a row was written after the chosen moment. */
+  /** Whether a row was written after the selected time. */
   readonly isLater: (version: number) => boolean
 }
 
@@ -176,7 +178,7 @@ interface ValueProps {
   readonly close: () => void
 }
 
-/** One value, to read and to change: it is written only in place of the version that was read. */
+/** The editor of one value. It writes with compare-and-set against the version that was read. */
 function Value({ keyspace, row, close }: ValueProps) {
   const [read, setRead] = useState(row)
   const [text, setText] = useState(row.value)
@@ -244,7 +246,7 @@ function Value({ keyspace, row, close }: ValueProps) {
   )
 }
 
-/** Which version each node has itself: while the network is cut, those of the smaller side stay behind. */
+/** The version on each replica. During a network partition, the minority's replicas fall behind. */
 function Replicas({ keyspace, name }: { readonly keyspace: string; readonly name: string }) {
   const { found } = useRoute<{ copies: KeyReplica[] }>(
     '/v1/dashboard/copies',
@@ -278,7 +280,7 @@ function Replicas({ keyspace, name }: { readonly keyspace: string; readonly name
   )
 }
 
-/** The first keys, read again and again. Rows that have changed since the last answer are marked. */
+/** Polls the first page of keys, and marks the rows that have changed since the last response. */
 function useKeys(
   keyspace: string,
   typed: string,
@@ -289,7 +291,8 @@ function useKeys(
     const timer = setTimeout(() => setPrefix(typed), TYPING_MS)
     return () => clearTimeout(timer)
   }, [typed])
-  // A node that is behind may still have a value that was replaced before the chosen moment.
+  // Read strongly for the past, because a lagging node may still have a value that was replaced before the selected
+  // time.
   const consistency = isPast ? 'strong' : 'eventual'
   const query = { keyspace, limit: String(PAGE_SIZE), consistency, prefix: prefix || undefined }
   const { found, error, question } = useRoute<Page>('/v1/range', query, { ...EACH_SECOND, isInLog })

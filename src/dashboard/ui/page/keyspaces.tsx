@@ -18,7 +18,7 @@ import { type Polled, useRoute } from './use-polled.ts'
 
 type Settings = Contents['placements']['settings']
 
-/** Keyspaces that are kept in a way of their own, and which node has what of them. */
+/** The keyspaces that were created with settings, and their replica placement. */
 export function Keyspaces() {
   const opening = useExpansion()
   const names = messages.value.keyspaces
@@ -62,7 +62,7 @@ const Loading = ({ error }: { readonly error: string | undefined }) => (
   <p class="quiet">{error ?? messages.value.contents.looking}</p>
 )
 
-/** How much each node has; once a key is typed, which of them keep it. */
+/** The number of keys on each node, and the replicas of a key that the user types. */
 function Leaderless({ name }: { readonly name: string }) {
   const [key, setKey] = useState('')
   const names = messages.value.keyspaces
@@ -127,7 +127,7 @@ function Sizes({ found: { nodes, away } }: { readonly found: Shares }) {
 const [SIZE, CENTER, RADIUS, NODE_RADIUS] = [{ x: 380, y: 300 }, { x: 190, y: 138 }, 104, 20]
 const KEY_CHARACTERS_MAX = 18
 
-/** The nodes in a ring, and lines from the key to those that keep it. */
+/** Draws the nodes in a ring, with lines from the key to its replicas. */
 function KeyPlacementRing({ keyspace, name }: { readonly keyspace: string; readonly name: string }) {
   const { found, error } = usePlacement<KeyPlacement>('where', keyspace, name)
   const names = messages.value.keyspaces
@@ -192,7 +192,7 @@ const described = (copies: readonly { readonly node: number; readonly said: stri
     .map(({ node, said }) => messages.value.nodes.described(node, said || messages.value.keyspaces.newest))
     .join('. ')
 
-/** Who leads which partition now: leaders change sooner than keys are counted. */
+/** Lists the partitions. Leaders come from the live state, because they change faster than the cached key counts. */
 function Partitions({ name }: { readonly name: string }) {
   const { found, error } = usePlacement<PartitionsJson>('distribution', name)
   const names = messages.value.keyspaces
@@ -204,7 +204,7 @@ function Partitions({ name }: { readonly name: string }) {
       <p class={unled.length > 0 ? 'problem' : ''}>
         {unled.length > 0 ? names.unled(unled) : names.allLed(all.length)}
       </p>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable. */}
       <div class="scroll" tabIndex={0}>
         <table>
           <thead>
@@ -245,7 +245,7 @@ function Partitions({ name }: { readonly name: string }) {
 const Becomes = ({ next }: { readonly next: readonly number[] | undefined }) =>
   next === undefined ? null : <strong> → {next.join(', ')}</strong>
 
-/** How far each copy is behind the primary. */
+/** The replication lag of each replica behind the primary. */
 function Replicas({ name }: { readonly name: string }) {
   const { found, error } = usePlacement<PrimaryReplicas>('where', name)
   const names = messages.value.keyspaces

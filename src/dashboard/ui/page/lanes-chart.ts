@@ -12,13 +12,13 @@ export interface Lane {
   /** For narrow screens. */
   readonly short: string
   readonly series: Series
-  /** A part of it that went wrong, drawn over it. */
+  /** The failed portion of the series, drawn on top of it. */
   readonly wrong?: Series
   readonly color: 'ok' | 'wrong' | 'unknown' | 'fault'
   readonly format: (value: number) => string
-  /** For how long a value stands. */
+  /** How long a sample remains valid. */
   readonly holdMs: number
-  /** Shown also when nothing happened. */
+  /** Show the lane even if all its values are zero. */
   readonly isAlways?: boolean
 }
 
@@ -27,7 +27,7 @@ export interface ShownLanes {
   readonly histories: readonly NodeHistory[]
   readonly verdicts: readonly VerdictRecord[]
   readonly lanes: readonly Lane[]
-  /** Where values are read off. */
+  /** The time whose values are displayed. */
   readonly at: number
   readonly isLive: boolean
 }
@@ -39,7 +39,7 @@ const BAR_HEIGHT = 11
 const LANE_HEIGHT = 52
 const LANE_GAP = 12
 
-/** Everything over one axis of time: what each node was, then a lane for each figure. */
+/** Draws everything on one time axis: the role of each node, then a lane for each metric. */
 export function drawLanes(
   surface: Surface,
   { range, histories, verdicts, lanes, at, isLive }: ShownLanes,
@@ -77,7 +77,7 @@ const styles: Readonly<
   silent: { color: 'fault', strength: 0.4 },
 }
 
-/** Of these nothing has to be said. */
+/** Roles whose bars get no label. */
 const usual: readonly Role[] = ['follower', 'candidate', 'starting']
 
 function drawNode(surface: Surface, history: NodeHistory, top: number, range: TimeRange): void {
@@ -99,7 +99,7 @@ function drawNode(surface: Surface, history: NodeHistory, top: number, range: Ti
     const isAway = color === 'fault'
     context.fillStyle = palette()[color]
     context.globalAlpha = strength
-    // A node that is away is a thin line: seen without colour, too.
+    // A node that is down is drawn as a thin line, so that it is recognizable without color.
     context.fillRect(x, isAway ? top + BAR_HEIGHT / 2 - 1 : top, width, isAway ? 2 : BAR_HEIGHT)
     context.globalAlpha = 1
     const { lanes, nodes } = messages.value
@@ -117,7 +117,7 @@ function drawNode(surface: Surface, history: NodeHistory, top: number, range: Ti
 
 const verdictColors = { good: 'good', bad: 'wrong', unknown: 'unknown' } as const
 
-/** When somebody tested the cluster or its services, and what came of it. */
+/** Draws the periods of tests and injected faults, with their verdicts. */
 function drawVerdicts(surface: Surface, verdicts: readonly VerdictRecord[], top: number): void {
   const { context } = surface
   const { tests, verdicts: names } = messages.value.lanes
@@ -127,12 +127,12 @@ function drawVerdicts(surface: Surface, verdicts: readonly VerdictRecord[], top:
   context.save()
   surface.clipToTime(context)
   context.font = `600 10px ${SANS}`
-  // Newest first: a text ends where the next bar begins.
+  // Newest first, so that a label can be omitted if it would reach the next bar.
   let next = surface.right
   for (const { fromMs, toMs, what, verdict } of verdicts) {
     const x = surface.xOf(fromMs)
     const end = Math.max(x + 3, surface.xOf(toMs))
-    // A long test that began before may still be seen.
+    // Skip by end time, because a long test that started earlier may still be visible.
     if (end < surface.left) continue
     context.fillStyle = palette()[verdictColors[verdict]]
     context.fillRect(x, top, end - x, BAR_HEIGHT)
@@ -182,7 +182,7 @@ function drawLane(
   context.restore()
 }
 
-/** What went wrong is seen where it did, and not as a line along the ground. */
+/** Drops zeros, so that failures show only where they occurred and not as a line along the baseline. */
 function withoutZeros({ at, values }: Series): Series {
   const places = values.flatMap((value, i) => (value > 0 ? [i] : []))
   return { at: places.map((i) => at[i]!), values: places.map((i) => values[i]!) }
@@ -196,7 +196,7 @@ interface Area {
   readonly holdMs: number
 }
 
-/** Steps with a filled ground; a gap where nothing was told. */
+/** Draws a filled step chart, with gaps where there is no data. */
 function drawArea(
   surface: Surface,
   context: CanvasRenderingContext2D,
@@ -231,7 +231,7 @@ function drawArea(
   context.stroke(line)
 }
 
-/** The line of the chosen moment, and that of the pointer. */
+/** Draws the lines of the selected time and of the pointer. */
 export function drawCursor(surface: Surface, chosen: number | undefined, pointed: number | undefined): void {
   const context = surface.beginAbove()
   const bottom = surface.height - AXIS

@@ -14,7 +14,7 @@ import { choose, goLive, pointed, range } from './selected-time.ts'
 import { histories, selectedAt, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 
-/** Counts what makes the same data look otherwise: another width, other colours. */
+/** Incremented when the same data must be redrawn, after a resize or a theme change. */
 const styleRevision = signal(0)
 
 export function redrawLanes(): void {
@@ -22,7 +22,7 @@ export function redrawLanes(): void {
   styleRevision.value++
 }
 
-/** One axis of time for all. A click chooses the moment that the headline, the nodes and the traces show. */
+/** The timeline. A click selects the time that the headline, the nodes and the traces show. */
 export function Lanes() {
   const box = useRef<HTMLDivElement>(null)
   useEffect(() => {
@@ -102,13 +102,16 @@ const span = (ms: number): string =>
     ? `${Math.round(ms / 1_000)}${messages.value.units.seconds}`
     : `${Math.round(ms / 60_000)}${messages.value.units.minutes}`
 
-/** Seconds stand until the next; blocks are counted every few seconds, and once a minute when there are very many. */
+/**
+ * How long samples remain valid. Node statistics arrive every second. Blocks are sampled every few seconds, or once a
+ * minute if there are very many.
+ */
 const [SECOND_HOLDS_MS, BLOCKS_HOLD_MS] = [4_000, 65_000]
 
-/** What came of tests and chaos. */
+/** The verdicts of tests and chaos runs. */
 const verdicts = signal<readonly VerdictRecord[]>([])
 
-/** A lane in which nothing happened needs no place: a sentence says so. */
+/** A lane whose values are all zero is not drawn, only named in a sentence. */
 const isQuiet = ({ isAlways, series }: Lane): boolean =>
   isAlways !== true && series.values.every((value) => value === 0)
 

@@ -12,7 +12,7 @@ export function setLanguage(chosen: Language): void {
   try {
     localStorage.setItem(KEY, chosen)
   } catch {
-    // Then it holds for this page alone.
+    // Without storage, the choice lasts only for this page.
   }
 }
 
@@ -26,7 +26,7 @@ function remembered(): string | null {
 
 export const age = (ms: number): string => ageIn(ms, messages.value.units)
 
-/** A text with code between backquotes. */
+/** Renders a string, with the parts between backquotes as code. */
 export const Text = ({ of }: { readonly of: string }) => (
   <>{of.split('`').map((part, i) => (i % 2 === 0 ? part : <code key={part}>{part}</code>))}</>
 )

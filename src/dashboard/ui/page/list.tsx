@@ -8,21 +8,21 @@ import type { PolledContents } from './use-contents.ts'
 interface ListProps<Kind extends ContentsKind> {
   readonly looked: PolledContents<Kind>
   readonly columns: readonly string[]
-  /** What to do to have some. */
+  /** Shown for an empty list: how to create the first item. */
   readonly empty: string
   readonly row: (item: Contents[Kind]) => ComponentChildren
-  /** Columns of one width, where tables stand below each other. */
+  /** Gives all columns the same width, so that stacked tables line up. */
   readonly isEven?: boolean
 }
 
-/** Titles of columns that hold numbers begin with a space. */
+/** Marks a column as numeric, by prefixing its title with a space. */
 export const asNumber = (title: string): string => ` ${title}`
 
-/** On a phone a row is a card, and the style sheet writes the title of its column above each cell. */
+/** On a phone each row is a card, and the style sheet prints the column title above each cell. */
 const titlesOf = (columns: readonly string[]): Record<string, string> =>
   Object.fromEntries(columns.map((title, i) => [`--title-${i + 1}`, JSON.stringify(title.trim())]))
 
-/** A table, or why there is none. */
+/** A table, or a message while it is loading, has failed or is empty. */
 export function List<Kind extends ContentsKind>({
   looked,
   columns,
@@ -48,8 +48,8 @@ export function List<Kind extends ContentsKind>({
     <>
       {note}
       {error !== undefined && <p class="problem">{messages.value.contents.old(error)}</p>}
-      {/* Reached by the keyboard, where a narrow screen scrolls it. */}
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}
+      {/* Focusable, so that the keyboard can scroll it on a narrow screen. */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable. */}
       <div class="scroll" tabIndex={0}>
         <table class={isEven ? 'list even' : 'list'} style={titlesOf(columns)}>
           <thead>
@@ -82,6 +82,6 @@ export function List<Kind extends ContentsKind>({
   )
 }
 
-/** Stands above details that the timeline does not keep. */
+/** A note above details that have no history, and so always show the present. */
 export const PresentNote = () =>
   selectedAt.value !== undefined && <p class="quiet">{messages.value.contents.isNow}</p>

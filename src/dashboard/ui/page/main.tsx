@@ -25,7 +25,7 @@ function Page() {
         {dashboardState.value !== undefined && <LiveMark />}
         {hasNodes.value && <TourButton />}
         <LanguageButton />
-        {/* `listenToTheme` says what it says. */}
+        {/* `listenToTheme` sets its label. */}
         <button type="button" id="theme" />
       </header>
       <main>
@@ -40,7 +40,7 @@ function Page() {
   )
 }
 
-/** The answer and the nodes first, and the rest once they are seen. */
+/** Renders the headline and the nodes first, and the rest after the first paint. */
 function Cluster() {
   const [isWhole, setWhole] = useState(false)
   useEffect(() => setWhole(true), [])
@@ -66,7 +66,7 @@ function Nodes() {
         {hasButtons && moments.value.length > 1 && <Cuts />}
       </figure>
       <div>
-        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}
+        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable. */}
         <div class="scroll" tabIndex={0}>
           <NodesTable />
         </div>
@@ -85,7 +85,7 @@ function LanguageButton() {
   )
 }
 
-/** What a person can do to the network without drawing. */
+/** Buttons that partition and heal the network, as an alternative to drawing a line. */
 function Cuts() {
   const nodes = moments.value.map(({ node }) => node)
   const fewer = nodes.slice(0, Math.ceil(nodes.length / 2) - 1)
@@ -122,7 +122,7 @@ listenToServer()
 const isHidden = signal(document.hidden)
 document.addEventListener('visibilitychange', () => (isHidden.value = document.hidden))
 effect(() => {
-  // A hidden tab asks nothing, so its title must not go on saying that all is well.
+  // A hidden tab does not poll, so its title must not keep claiming that the cluster is healthy.
   const isCurrent = dashboardState.value !== undefined && lostSince.value === undefined && !isHidden.value
   document.title = isCurrent ? `${condition.value.headline} · Dure` : 'Dure'
 })

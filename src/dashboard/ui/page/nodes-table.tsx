@@ -5,7 +5,7 @@ import { messages } from './language.tsx'
 import { labelOf } from './ring.tsx'
 import { dashboardState, histories, moments } from './state.ts'
 
-/** One row for each node, with what can be done to it. */
+/** One row per node, with its actions. */
 export function NodesTable() {
   const all = moments.value
   const hasButtons = dashboardState.value?.commands != null

@@ -1,30 +1,31 @@
 export interface PollOptions<Result> {
-  /** Tabs share the answers to questions of the same name. */
+  /** Tabs share the responses of polls with the same key. */
   readonly key: string
-  /** The pause after an answer that took so long. */
+  /** The delay before the next request, given how long the last one took. */
   readonly pauseMs: (tookMs: number) => number
   readonly request: () => Promise<Result>
   readonly onResult: (response: Result) => void
   readonly onError: (error: Error) => void
-  /** Whether this tab can use the answer of another one. By default it can. */
+  /** Whether this tab can use a response from another tab. By default it can. */
   readonly fits?: (response: Result) => boolean
 }
 
 export interface Poll<Result> {
   pollNow(): void
-  /** Cuts a long pause down to this length. Tabs that stand by for one that asks so often keep waiting. */
+  /** Shortens a long delay to this length. A tab on standby for another that polls at this rate keeps waiting. */
   shortenPause(pauseMs: number): void
-  /** Takes an answer that came another way, and passes it on. It postpones the requests of all tabs. */
+  /** Delivers a response that arrived another way, and broadcasts it. This postpones the requests of all tabs. */
   share(response: Result): void
   stop(): void
 }
 
-/** A tab that stands by leaves at least this time to the tab that asked last. */
+/** A tab on standby gives the tab that polled last at least this much of a head start. */
 const PRECEDENCE_MS = 500
 
 /**
- * Asks the server at once, and then again and again while the tab is visible. One tab asks for the whole browser: it passes each answer on,
- * and a tab that receives one postpones its own request. When answers stop coming, the tab whose timer fires first takes over.
+ * Polls the server immediately, and then repeatedly while the tab is visible. One tab polls for the whole browser: it
+ * broadcasts each response, and a tab that receives one postpones its own request. If responses stop, the tab whose
+ * timer fires first takes over.
  */
 export function poll<Result>({
   key: question,
@@ -81,7 +82,7 @@ export function poll<Result>({
     pollNow,
     shortenPause(ms) {
       if (pause.ms <= 3 * ms) return
-      // All tabs are told at once, and only one of them should ask.
+      // All tabs are notified at once, so add jitter to let only one of them poll.
       const laterMs = isStandingBy ? PRECEDENCE_MS * (1 + Math.random()) : 0
       askIn(Math.max(0, pause.fromAt + ms - performance.now()) + laterMs)
     },

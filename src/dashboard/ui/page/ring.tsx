@@ -10,10 +10,10 @@ const SIZE = { x: 420, y: 344 } as const
 const CENTER = { x: SIZE.x / 2, y: 168 } as const
 const RADIUS = 122
 const NODE_RADIUS = 26
-/** A shorter line is a slip of the hand. */
+/** A shorter line is treated as accidental. */
 const CUT_LENGTH_MIN = 60
 
-/** The nodes and who reaches whom. A line that is drawn across cuts the network there. */
+/** Draws the nodes and their connections. Dragging a line across them partitions the network there. */
 export function Ring() {
   const places = ringLayout(
     moments.value.map(({ node }) => node),
@@ -49,7 +49,7 @@ export function Ring() {
   const apart = split === undefined ? [] : split.split('|')[0]!.split(',').map(Number)
 
   return (
-    // Every cut can be made by the buttons of the table, too.
+    // For accessibility, the buttons of the table can partition the network too.
     <svg
       class={`ring ${mayAct.value ? 'may-cut' : ''}`}
       viewBox={`0 0 ${SIZE.x} ${SIZE.y}`}
@@ -109,7 +109,7 @@ function Links({ places }: { readonly places: ReadonlyMap<number, Point> }) {
   )
 }
 
-/** For a second after an election, on their way to who was elected. */
+/** How long after an election the votes are animated towards the new leader. */
 const VOTES_SHOWN_MS = 1_500
 
 function Votes({ places }: { readonly places: ReadonlyMap<number, Point> }) {

@@ -4,7 +4,7 @@ import { KEPT_MS } from '../view/histories.ts'
 import { windowFor } from '../view/series.ts'
 import { histories, now, selectedAt } from './state.ts'
 
-/** What the axis showed when a moment was chosen: it stands still until the page is live again. */
+/** The time range when a time was selected. The axis stays frozen until the dashboard is live again. */
 const frozen = signal<TimeRange | undefined>(undefined)
 /** The time under the pointer. */
 export const pointed = signal<number | undefined>(undefined)
@@ -23,7 +23,7 @@ export function goLive(): void {
   frozen.value = undefined
 }
 
-/** `#at=…&from=…&to=…`: a link shows a colleague the same moment on the same axis. */
+/** Keeps the selection in the URL as `#at=…&from=…&to=…`, so that a link shows the same time and range. */
 export function keepTimeInAddress(): void {
   const read = (): void => {
     const given = new URLSearchParams(location.hash.slice(1))

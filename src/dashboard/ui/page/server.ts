@@ -7,10 +7,10 @@ import { dashboardState, histories, lostSince, now, refusal } from './state.ts'
 import { readSoleStream } from './stream.ts'
 
 const INTERVAL_MS = 500
-/** A node gathers the news of its members once a second. */
+/** A node polls its members once a second. */
 const NODE_INTERVAL_MS = 1_000
 const TIMEOUT_MS = 4_000
-/** One answer that is late is no reason to alarm anybody. */
+/** The server counts as lost only after this long, so that one late response raises no alarm. */
 const LOST_AFTER_MS = 2_000
 
 const token = document.querySelector<HTMLMetaElement>('meta[name=dure-token]')?.content ?? ''
@@ -18,19 +18,22 @@ const token = document.querySelector<HTMLMetaElement>('meta[name=dure-token]')?.
 let statePoll: Poll<StateUpdate> | undefined
 let answeredAt = performance.now()
 
-/** What stands in the page is from the moment when it was loaded. */
+/** Loads the state that the server embedded in the HTML. */
 export function loadInitialState(): void {
   const given = document.querySelector('#picture')?.textContent
   if (given != null) take(JSON.parse(given), [])
 }
 
-/** What the server has learned after a round; after round 0 that is everything. */
+/** What the server has learned after the round `after`. For round 0, that is everything. */
 interface StateUpdate {
   readonly after: number
   readonly news: DashboardState
 }
 
-/** One tab reads the news as a stream, for all tabs. A tab that misses them asks, and then opens the stream if no other has it. */
+/**
+ * One tab streams the updates for all tabs. A tab that stops receiving them polls, and then opens the stream if no
+ * other tab has it.
+ */
 export function listenToServer(): void {
   statePoll = poll<StateUpdate>({
     key: 'picture',
@@ -44,7 +47,7 @@ export function listenToServer(): void {
     },
     fits,
     onResult({ after, news }) {
-      // The stream may have told the same while this tab was asking.
+      // The stream may have delivered the same update while this request was in flight.
       if (after === 0 || fits({ after, news })) take(news, after === 0 ? [] : histories.value)
       answeredAt = performance.now()
     },
@@ -52,7 +55,7 @@ export function listenToServer(): void {
       const isRefused = error instanceof Forbidden
       if (isRefused) {
         refusal.value = error.message
-        // Each further request would be a line in the audit.
+        // Stop, because each further request would add an audit record.
         statePoll?.stop()
       }
       if (isRefused || performance.now() - answeredAt > LOST_AFTER_MS) lostSince.value = now.value
@@ -69,7 +72,7 @@ function followStream(after: number): void {
   })
 }
 
-/** News must continue exactly what this tab has. A server that was restarted counts its rounds anew. */
+/** An update must continue exactly from this tab's round. A restarted server numbers its rounds from the start. */
 const fits = ({ after, news }: StateUpdate): boolean =>
   dashboardState.value === undefined
     ? after === 0
@@ -96,7 +99,7 @@ export function urlOf(path: string, query: Query): string {
   return `${path}?${new URLSearchParams(given)}`
 }
 
-/** Hears how long before the request the server read an answer that it shares among pages. */
+/** Receives the age of a response that came from the server's cache. */
 export type OnAge = (ageMs: number) => void
 
 interface GetOptions {
@@ -105,10 +108,10 @@ interface GetOptions {
   readonly timeoutMs?: number
 }
 
-/** Whoever asks may not see it. */
+/** The user is not authenticated or not authorized. */
 export class Forbidden extends Error {}
 
-/** Errors: in the server's words. */
+/** Errors carry the server's message. */
 export async function get<Body>(
   path: string,
   query: Query,
@@ -124,7 +127,7 @@ export async function get<Body>(
   return response.json()
 }
 
-/** Resolves to what a person should know besides. Errors: in the server's words. */
+/** Resolves to a note for the user, or null. Errors carry the server's message. */
 export async function act(action: Action): Promise<string | null> {
   const response = await change('/v1/dashboard/actions', 'POST', JSON.stringify(action), {
     'content-type': 'application/json',
@@ -134,7 +137,7 @@ export async function act(action: Action): Promise<string | null> {
   return note
 }
 
-/** Writes a value in place of the one that was read. Errors: when somebody else has written since. */
+/** Writes a value with compare-and-set. Rejects if the key has changed since `version`. */
 export async function putValue(
   keyspace: string,
   key: string,

@@ -13,7 +13,7 @@ import { useRoute } from './use-polled.ts'
 
 type Call = ServiceGraphJson['calls'][number]
 
-/** Who serves, whom callers avoid for a while, and who calls whom. */
+/** The service instances, the open circuit breakers, and the calls between services. */
 export function Services() {
   const names = messages.value.services
   const looked = useContents('services')
@@ -59,7 +59,7 @@ export function Services() {
   )
 }
 
-/** Who calls whom, in the minute before the moment that is shown; without one, in all that nodes remember. */
+/** The calls between services in the minute before the selected time, or in all retained data if none is selected. */
 function Calls() {
   const at = selectedAt.value
   const { services: names, contents } = messages.value
@@ -75,7 +75,7 @@ function Calls() {
     <>
       {error !== undefined && <p class="problem">{contents.old(error)}</p>}
       <Graph calls={found.calls} />
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it. */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable. */}
       <div class="scroll" tabIndex={0}>
         <table>
           <thead>
@@ -109,14 +109,14 @@ function Calls() {
 
 const NAME_CHARACTERS_MAX = 20
 
-/** The same as the table, for eyes. */
+/** A diagram of the same data as the table. */
 function Graph({ calls }: { readonly calls: readonly Call[] }) {
   const known = useRef<ReadonlyMap<string, GridPosition>>(new Map())
   const places = layOutServices([...calls], known.current)
   known.current = places
   const all = [...places.values()]
   const width = Math.max(...all.map(({ column }) => column)) * COLUMN + BOX_WIDTH + 4
-  // In an order that does not change with the counts, short ways first.
+  // Sort short edges first, in an order that does not change with the counts.
   const ways = calls
     .map((call) => ({ call, from: places.get(call.from)!, to: places.get(call.to)! }))
     .map((way) => ({
@@ -127,7 +127,7 @@ function Graph({ calls }: { readonly calls: readonly Call[] }) {
   const { shapes, height } = arrowsOf(ways)
   const most = Math.max(...calls.map((call) => call.calls))
   return (
-    // biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it.
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable.
     <div class="scroll" tabIndex={0}>
       <svg
         class="services"
@@ -156,7 +156,7 @@ function Graph({ calls }: { readonly calls: readonly Call[] }) {
 interface ArrowProps {
   readonly call: Call
   readonly shape: ArrowShape
-  /** Of the calls on the busiest way. */
+  /** The number of calls, as a fraction of the busiest edge. */
   readonly share: number
 }
 

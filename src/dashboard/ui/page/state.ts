@@ -6,16 +6,16 @@ import { outageOf, partitionsOf } from '../view/partitions.ts'
 import { storeCondition } from '../view/store-condition.ts'
 import { messages } from './language.tsx'
 
-/** What the server said last; undefined before its first answer. */
+/** The latest state from the server. Undefined before the first response. */
 export const dashboardState = signal<DashboardState | undefined>(undefined)
 export const histories = signal<readonly NodeHistory[]>([])
-/** By the clock of the server. Stands still while it does not answer. */
+/** By the server's clock. It does not advance while the server is unreachable. */
 export const now = signal(0)
-/** Since when the server has not answered, by its own clock. */
+/** When the server stopped responding, by its own clock. */
 export const lostSince = signal<number | undefined>(undefined)
 /** Why the server no longer serves this user. */
 export const refusal = signal<string | undefined>(undefined)
-/** The moment that somebody chose; undefined for now. The address bar holds it. */
+/** The selected time, or undefined for live. It is mirrored in the URL. */
 export const selectedAt = signal<number | undefined>(undefined)
 
 export const shownAt = computed(() => selectedAt.value ?? now.value)
@@ -47,5 +47,5 @@ export const offersChanges = computed(
   () => dashboardState.value?.commands != null && selectedAt.value === undefined,
 )
 
-/** Buttons act on the cluster of now, and only where the server lets them. */
+/** Actions are enabled only in the live view, and only if the server allows them and is reachable. */
 export const mayAct = computed(() => offersChanges.value && lostSince.value === undefined)

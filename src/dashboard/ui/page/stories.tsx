@@ -8,7 +8,7 @@ import { get } from './server.ts'
 import { dashboardState } from './state.ts'
 import { StoryDiagram } from './story-diagram.tsx'
 
-/** The first one takes a while on a busy machine: a thread starts for it. */
+/** Generous, because the server starts a thread for the simulation, which is slow on a busy machine. */
 const TIMEOUT_MS = 30_000
 const STEP_MS = 2_500
 
@@ -16,7 +16,7 @@ const isOpen = signal(false)
 const protocol = signal<ProtocolName>('paxos')
 const fault = signal<StoryFault>('leader-dies')
 
-/** Part of the tour: other protocols than that of this cluster, simulated. */
+/** Part of the tour: opens the simulations of other protocols. */
 export function StoriesButton({ language }: { readonly language: Language }) {
   return (
     <button type="button" onClick={() => (isOpen.value = true)}>
@@ -122,7 +122,7 @@ function Steps({ story, language }: { readonly story: Story; readonly language: 
   const isLast = at === steps.length - 1
   useEffect(() => {
     const item = list.current!.children[at] as HTMLElement
-    // The list alone scrolls, and not what is around it.
+    // Scroll only the list, not the page around it.
     list.current!.scrollTop = item.offsetTop - list.current!.clientHeight / 2 + item.clientHeight / 2
     if (!isPlaying) return
     if (isLast) return setPlaying(false)

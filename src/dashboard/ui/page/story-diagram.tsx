@@ -7,7 +7,7 @@ const SIZE = { x: 500, y: 400 } as const
 const CENTER = { x: SIZE.x / 2, y: 210 } as const
 const RADIUS = 124
 const NODE_RADIUS = 24
-/** From the middle of a node to what it has, away from the messages. */
+/** The distance from the center of a node to its log, which is drawn outside the ring. */
 const LOG_DISTANCE = 48
 const CELL = 22
 const TEXT_CLOSER = 10
@@ -18,7 +18,10 @@ interface StoryDiagramProps {
   readonly labels: (typeof storyMessages)['en']
 }
 
-/** The nodes, the messages of one step, and what each node has after it. The step's sentence says the same. */
+/**
+ * Draws the nodes, the messages of one step, and each node's state after it. It is hidden from screen readers,
+ * because the step's sentence says the same.
+ */
 export function StoryDiagram({ story: { liars }, step, labels }: StoryDiagramProps) {
   const { nodes, messages, apart, leader } = step
   const places = ringLayout(
@@ -99,7 +102,7 @@ export function StoryDiagram({ story: { liars }, step, labels }: StoryDiagramPro
   )
 }
 
-/** Farther from the middle than the node itself. */
+/** The point radially outside a node. */
 function outside({ x, y }: Point): Point {
   const far = (RADIUS + LOG_DISTANCE) / RADIUS
   return { x: CENTER.x + (x - CENTER.x) * far, y: CENTER.y + (y - CENTER.y) * far }
@@ -113,13 +116,13 @@ interface PossessionProps {
   readonly isLiar: boolean
 }
 
-/** Text grows away from its node. */
+/** Anchors text so that it extends away from its node. */
 function anchorAt(x: number): 'start' | 'middle' | 'end' {
   if (Math.abs(x - CENTER.x) < RADIUS) return 'middle'
   return x > CENTER.x ? 'start' : 'end'
 }
 
-/** A cell for each value of its log, or how far it is with the transaction. */
+/** Draws a cell for each value in the node's log, or its stage in the transaction. */
 function Possession({ state: { has }, at: { x, y }, disputed, labels, isLiar }: PossessionProps) {
   const stage = isLiar ? labels.liar : labels.stages[has[0] ?? '']
   if (stage !== undefined) {

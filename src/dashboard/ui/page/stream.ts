@@ -4,11 +4,12 @@ import { EventSplitter } from '../view/event-splitter.ts'
 const SILENCE_MS = 4_000
 
 /**
- * Reads the events at a URL, unless another tab of this browser reads a stream already. It ends when `take` returns false, when the tab
- * is hidden, and when the stream fails or falls silent. The caller finds out why by an ordinary request.
+ * Reads the events at a URL, unless another tab of this browser is already reading a stream. It stops when `take`
+ * returns false, when the tab is hidden, or when the stream fails or goes silent. The caller learns the reason from
+ * an ordinary request.
  */
 export function readSoleStream<Event>(url: string, take: (event: Event) => boolean): void {
-  // Browsers have no locks for pages that come from another machine without TLS.
+  // The Web Locks API is missing on pages served from another machine without TLS.
   void navigator.locks
     ?.request('stream', { ifAvailable: true }, (lock) => lock && !document.hidden && read(url, take))
     .catch(() => undefined)

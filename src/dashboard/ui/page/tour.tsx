@@ -27,7 +27,7 @@ export function TourButton() {
   )
 }
 
-/** The tour begins with a cluster that is well, whatever somebody tried before. */
+/** Repairs any earlier faults, so that the tour starts with a healthy cluster. */
 async function repairAll(): Promise<void> {
   if (condition.value.level === 'well') return
   for (const { node, life } of moments.value) {
@@ -69,11 +69,11 @@ interface Answer {
   readonly version: number | undefined
 }
 
-/** One thing to do, and what became of it. It is done when the nodes say so, and not when the button was pressed. */
+/** One step of the tour. It completes when the nodes report the effect, not when the button is pressed. */
 function Step({ at }: { readonly at: number }) {
   const [before, setBefore] = useState<TourFacts | undefined>(undefined)
   const [answers, setAnswers] = useState<readonly Answer[]>([])
-  // As it was when it was done: what happens later is another story.
+  // A snapshot from when the step completed, so that later events do not change its text.
   const [end, setEnd] = useState<TourFacts | undefined>(undefined)
   const messages = tourMessages[language.value]
   const facts = factsOf(before?.leader)
@@ -133,7 +133,7 @@ function factsOf(before = 0): TourFacts {
 interface TourStep {
   readonly act: (facts: TourFacts) => Promise<readonly Answer[]>
   readonly hasHappened: (before: TourFacts, now: TourFacts, answers: readonly Answer[]) => boolean
-  /** Puts right what the next step does not need. */
+  /** Undoes the faults that the next step does not need. */
   readonly leave?: (before: TourFacts) => void
 }
 
@@ -177,7 +177,7 @@ async function does(action: Action): Promise<readonly Answer[]> {
   return []
 }
 
-/** Without a node the cluster is asked, and not one of them. */
+/** Without `node`, the write goes to the cluster as a whole. */
 async function write(node?: number): Promise<Answer> {
   const said = await run({
     command: 'put',

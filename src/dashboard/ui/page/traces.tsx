@@ -10,10 +10,10 @@ import { useRoute } from './use-polled.ts'
 import { Waterfall } from './waterfall.tsx'
 
 const LIMIT = 30
-/** Of a moment that somebody chose: what began so shortly before it. */
+/** With a selected time, only traces that started within this long before it are shown. */
 const BEFORE_MS = 60_000
 
-/** Requests with an error first, and then those that took long: a sentence says why. */
+/** Lists traces with their findings: by default failed ones first, then the slowest. */
 export function Traces() {
   const [order, setOrder] = useState<TraceOrder>('worst')
   const opening = useExpansion()
@@ -43,7 +43,7 @@ export function Traces() {
       {found.traces.length === 0 ? (
         <Empty at={at} />
       ) : (
-        // biome-ignore lint/a11y/noNoninteractiveTabindex: scrolling is what one does with it.
+        // biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable.
         <div class="scroll" tabIndex={0}>
           <table class="traces">
             <thead>
@@ -68,7 +68,7 @@ export function Traces() {
   )
 }
 
-/** The question for what was around a moment; all that is kept, for now. */
+/** The query for the minute before a selected time. In the live view it is empty, which selects all retained data. */
 export const rangeBefore = (at: number | undefined): Readonly<Record<string, string>> =>
   at === undefined ? {} : { from: String(at - BEFORE_MS), to: String(at) }
 

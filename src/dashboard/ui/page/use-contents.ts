@@ -7,7 +7,7 @@ import { get, type OnAge } from './server.ts'
 import { selectedAt } from './state.ts'
 import { type PolledOptions, usePolled } from './use-polled.ts'
 
-/** Counts what people did here: lists are read again at once. */
+/** Incremented after each action of the user, so that the lists reload immediately. */
 const changes = signal(0)
 export const refreshContents = (): void => {
   changes.value++
@@ -18,9 +18,9 @@ export interface PolledContents<Kind extends ContentsKind> {
   readonly hasMore: boolean
   readonly error: string | undefined
   readonly more: () => void
-  /** When the leader read the list; undefined for a list of the present. */
+  /** When the leader read the list. Undefined for a live list. */
   readonly readAtMs?: number | undefined
-  /** These dead letters or steps are not kept for the chosen moment. */
+  /** True if these dead letters or steps were not recorded for the selected time, so the live ones are shown. */
   readonly isPresentInstead?: boolean
 }
 
@@ -33,8 +33,8 @@ interface Past<Kind extends ContentsKind> {
 }
 
 /**
- * Things of one kind, read again and again while they are seen. The first hundred, and more when somebody asks.
- * Kinds that the timeline keeps, and the audit, follow the chosen moment.
+ * Polls the items of one kind while they are visible: the first hundred, and more on request. The kinds that the
+ * timeline keeps, and the audit log, follow the selected time.
  */
 export function useContents<Kind extends ContentsKind>(
   kind: Kind,
@@ -51,7 +51,7 @@ export function useContents<Kind extends ContentsKind>(
       const past = await get<Past<Kind>>('/v1/dashboard/list', { kind, name, at: String(at) })
       if (past.list !== null || name === undefined) return past
     }
-    // What others have read a moment ago is from before the change.
+    // After a change, bypass the server's cache, which may predate it.
     const isFresh = seen.current !== changes.value
     seen.current = changes.value
     return { pages: await readPages({ kind, name, to, count, isFresh, onAge }) }
@@ -63,7 +63,7 @@ export function useContents<Kind extends ContentsKind>(
   } = usePolled(query, load, { intervalMs, revision: changes.value + revision, isInLog: true })
   const more = (): void => setCount(count + 1)
   const isPresentInstead = at !== undefined && answered === query && found !== undefined && 'pages' in found
-  // An answer stays until the next one comes, and the present must not pass for the past meanwhile.
+  // A response is kept until the next arrives. Meanwhile, live data must not be shown as past data.
   if (at !== undefined && !isPresentInstead) {
     const list = found && 'list' in found ? found.list : undefined
     const problem = list === null ? messages.value.contents.notKept : error
@@ -89,7 +89,7 @@ interface ContentsQuery<Kind> {
   readonly kind: Kind
   readonly name: string | undefined
   readonly to: string | undefined
-  /** Of pages. */
+  /** The number of pages. */
   readonly count: number
   readonly isFresh: boolean
   readonly onAge: OnAge

@@ -5,37 +5,39 @@ import { dashboardState } from './state.ts'
 import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
-/** A node pays for each answer itself, and its page changes nothing: as with the rounds, it asks half as often. */
+/**
+ * A dashboard that a node serves polls half as often, because the node bears the cost and the dashboard is read-only.
+ */
 const NODE_INTERVAL_FACTOR = 2
-/** A slow answer is asked for less often: the pause is at least this many times as long. */
+/** The delay between polls is at least this multiple of the response time, so slow queries run less often. */
 const PAUSE_FACTOR = 10
 const PAUSE_MS_MAX = 10_000
-/** Time alone changes some lists: a job becomes due. */
+/** The delay while nothing is written. Time alone changes some lists, for example when a job becomes due. */
 const QUIET_PAUSE_MS = 15_000
 
 export interface Polled<Result> {
   readonly found: Result | undefined
   readonly error: string | undefined
-  /** The question that `found` answers: it stays until a new question has its answer. */
+  /** The query that `found` belongs to. It stays until a new query has its response. */
   readonly question?: string
 }
 
 export interface PolledOptions {
   readonly intervalMs?: number | undefined
-  /** It looks again at once when this changes. */
+  /** Changing it triggers an immediate poll. */
   readonly revision?: number
-  /** The answer comes from rows in the log of the cluster, so it is seldom asked for while nobody writes. */
+  /** The result depends only on rows in the cluster's log, so it is polled rarely while nothing is written. */
   readonly isInLog?: boolean
 }
 
-/** What `load` finds, again and again while the tab is visible. `question` must name all that the answer depends on. */
+/** Polls `load` while the tab is visible. `question` must identify everything that the result depends on. */
 export function usePolled<Result>(
   question: string,
   load: (onAge: OnAge) => Promise<Result>,
   { intervalMs = INTERVAL_MS, revision, isInLog = false }: PolledOptions = {},
 ): Polled<Result> {
   const [state, setState] = useState<Polled<Result>>({ found: undefined, error: undefined })
-  // An ordinary effect would hold the request back until the next frame is painted.
+  // `useEffect` would delay the request until the next frame is painted.
   useLayoutEffect(() => {
     let busyMs = intervalMs
     let hasFailed = false
@@ -59,12 +61,12 @@ export function usePolled<Result>(
       },
       onError(error) {
         hasFailed = true
-        // The answer to an earlier question must not pass for an old answer to this one.
+        // The result of an earlier query must not be shown as a stale result of this one.
         setState((before) => ({
           ...(before.question === question ? before : { found: undefined }),
           error: error.message,
         }))
-        // The audit has a line for each refusal, and a page may stay open for days.
+        // Stop, because each refusal adds an audit record and a dashboard may stay open for days.
         if (error instanceof Forbidden) stop()
       },
     })
@@ -77,6 +79,6 @@ export function usePolled<Result>(
   return state
 }
 
-/** The answer of one route, kept up to date. */
+/** Polls one route. */
 export const useRoute = <Result>(path: string, query: Query, options?: PolledOptions): Polled<Result> =>
   usePolled(urlOf(path, query), () => get<Result>(path, query), options)

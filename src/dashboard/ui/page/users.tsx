@@ -8,7 +8,7 @@ import { useContents } from './use-contents.ts'
 
 const DAY_MS = 24 * 3_600_000
 
-/** Who may do what, and below it what was refused and who changed the cluster. */
+/** The users and their roles, followed by the audit log. */
 export function Users() {
   const { users: names, contents } = messages.value
   const [users, audit] = [useContents('users'), useContents('audit')]

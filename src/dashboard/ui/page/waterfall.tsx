@@ -8,7 +8,7 @@ import { useRoute } from './use-polled.ts'
 const SHOWN_AT_FIRST = 100
 const DEPTH_MAX = 12
 
-/** Where the time of one trace went: each part below the one that it belongs to. */
+/** A waterfall chart of one trace, with each span below its parent. */
 export function Waterfall({ id }: { readonly id: string }) {
   const [isWhole, setWhole] = useState(false)
   const { found, error } = useRoute<TraceJson>(`/v1/dashboard/traces/${id}`, {})
@@ -61,9 +61,9 @@ export function Waterfall({ id }: { readonly id: string }) {
 
 interface SpanRowProps extends NestedSpan {
   readonly isNewService: boolean
-  /** What the sentence about the trace speaks of. */
+  /** Whether the trace's finding is about this span. */
   readonly isFound: boolean
-  /** Shares of the whole. */
+  /** The offset and the width, as fractions of the whole trace. */
   readonly left: number
   readonly width: number
 }

@@ -1,10 +1,10 @@
 import { computed, effect } from '@preact/signals'
 import { hasNodes, histories, lostSince } from './state.ts'
 
-/** Nodes tell of their logs once a second, so a shorter silence does not mean that the writes have ended. */
+/** Nodes report their logs once a second, so a shorter gap does not mean that writes have stopped. */
 const QUIET_AFTER_MS = 1_500
 
-/** Changes with each entry that any node appends or applies, and when a node or the server comes or goes. */
+/** Changes whenever any node appends or applies an entry, and when a node or the server goes up or down. */
 export const logEnds = computed(() =>
   [
     lostSince.value,
@@ -22,6 +22,9 @@ effect(() => {
   changedAt = performance.now()
 })
 
-/** Whether an answer of this age was read after the last write. A store on PostgreSQL or etcd does not tell. */
+/**
+ * Whether a response of this age was read after the last write. Always false on PostgreSQL or etcd, where writes are
+ * not observed.
+ */
 export const isLogQuiet = (ageMs: number): boolean =>
   hasNodes.value && lostSince.value === undefined && performance.now() - ageMs - changedAt > QUIET_AFTER_MS

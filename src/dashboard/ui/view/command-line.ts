@@ -1,7 +1,7 @@
 import { shellQuote } from '../../../foundation/shell-quote.ts'
 import type { Action, DashboardState } from '../../api/dashboard-state.ts'
 
-/** The line for a terminal that does the same as a button. */
+/** The terminal command that is equivalent to a button's action. */
 export function commandLine(action: Action, commands: DashboardState['commands']): string {
   const { program, where } = commands ?? { program: 'dure', where: '' }
   return `${program} ${commandText(action)}${where}`

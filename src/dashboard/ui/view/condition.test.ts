@@ -72,8 +72,8 @@ const cut = [
 describe('the cluster at a moment', () => {
   test('all are well, then an election, then the majority goes on', () => {
     expect([500, 1_200, 3_000].map((ms) => [at(cut, ms).level, at(cut, ms).headline])).toEqual([
-      ['well', 'All 5 nodes are well'],
-      ['electing', 'The nodes elect a leader'],
+      ['well', 'All 5 nodes are healthy'],
+      ['electing', 'The nodes are electing a leader'],
       ['going-on', 'Nodes 1 and 2 are cut off'],
     ])
     expect(at(cut, 3_000)).toMatchObject({
@@ -103,7 +103,7 @@ describe('the cluster at a moment', () => {
     }
     const all = [...cut, joined]
     expect(conditionOf(momentsOf(all, 500), [...VOTERS, 6], en)).toMatchObject({
-      headline: 'All 5 nodes are well',
+      headline: 'All 5 nodes are healthy',
       needed: 3,
     })
     expect(momentsOf(all, 5_000)).toHaveLength(6)
@@ -207,7 +207,7 @@ test('news are added once, and what a moment began in is kept', () => {
   expect(later[0]!.states.map(({ at_ms }) => at_ms)).toEqual([500, 2 * KEPT_MS - 1_000])
   expect(momentOf(later[0]!, 1.5 * KEPT_MS).state?.at_ms).toBe(500)
 
-  // Somebody looks at the first second for hours: it stays, and does not gather all that comes after it.
+  // A user views the first second for hours. It is kept, without accumulating everything after it.
   let days = first
   for (let ms = 2_000; ms < 20 * KEPT_MS; ms += 60_000) {
     days = applyState(days, news(ms, ms), { from: 0, to: 1_000 })

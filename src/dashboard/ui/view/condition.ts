@@ -3,25 +3,31 @@ import { en, type Messages } from './messages/en.ts'
 import type { Troubled } from './messages/troubled.ts'
 import { NO_OUTAGE, type Outage } from './partitions.ts'
 
-/** `well`: all of it. `going-on`: writes are accepted, and a node or a partition is missing. `electing`: in a moment. `stopped`: no majority. */
+/**
+ * `well`: healthy. `going-on`: degraded; writes are accepted, but a node or a partition is missing. `electing`: an
+ * election is in progress. `stopped`: there is no majority.
+ */
 export type Level = 'well' | 'going-on' | 'electing' | 'stopped'
 
 export interface Condition {
   readonly level: Level
   /** One sentence. */
   readonly headline: string
-  /** What it means for whoever uses the cluster. */
+  /** The consequences for the cluster's users. */
   readonly meaning: string
   readonly leader: number | undefined
   readonly term: number | undefined
-  /** Running nodes that reach each other, the largest group first. */
+  /** Groups of running nodes that can reach each other, largest first. */
   readonly groups: readonly (readonly number[])[]
   readonly voters: readonly number[]
-  /** Votes that a leader needs. */
+  /** The number of votes that a leader needs. */
   readonly needed: number
 }
 
-/** How the cluster is, as its nodes were at one moment. Nodes report an outage only for the present, so it is `unknown` for the past. */
+/**
+ * The health of the cluster at one moment. Nodes report partition outages only for the present, so `outage` is
+ * `unknown` for the past.
+ */
 export function conditionOf(
   moments: readonly NodeMoment[],
   voters: readonly number[],
@@ -29,7 +35,7 @@ export function conditionOf(
   outage: Outage | 'unknown' = NO_OUTAGE,
 ): Condition {
   const nodes = moments.map(({ node }) => node)
-  // Who came later had no vote then.
+  // Ignore voters that joined after this moment.
   const known = voters.filter((node) => nodes.includes(node))
   const members = known.length > 0 ? known : nodes
   const needed = Math.floor(members.length / 2) + 1
@@ -75,7 +81,7 @@ export function conditionOf(
 
 const sentences = (...all: readonly string[]): string => all.filter((text) => text !== '').join(' ')
 
-/** When this began: at the moment the headline was last another. */
+/** When the current condition started: the last time that the headline changed. */
 export function conditionSince(
   histories: readonly NodeHistory[],
   voters: readonly number[],
@@ -96,7 +102,7 @@ export function conditionSince(
 }
 
 /**
- * Why a part of the cluster accepts nothing, in one sentence: the first group that is too small, and who led it until it was cut.
+ * Explains in one sentence why a minority accepts no writes, and names its former leader if it had one.
  */
 export function whyMinorityStopped(
   histories: readonly NodeHistory[],
@@ -113,7 +119,7 @@ export function whyMinorityStopped(
     : messages.steppedDown(led, ...reached)
 }
 
-/** Its last change but for reachability was from leader to something else. */
+/** Whether the node's last change, apart from reachability, was stepping down as leader. */
 function ledBefore({ states }: NodeHistory, atMs: number): boolean {
   const past = states.filter(({ at_ms }) => at_ms <= atMs)
   const now = past.at(-1)
@@ -125,7 +131,7 @@ function ledBefore({ states }: NodeHistory, atMs: number): boolean {
 const votes = (group: readonly number[], voters: readonly number[]): number =>
   group.filter((node) => voters.includes(node)).length
 
-/** Of those that run: who reaches whom, directly or by another one. */
+/** The connected components of the running nodes. */
 function groupsOf(moments: readonly NodeMoment[]): number[][] {
   const left = moments.filter(({ life, state }) => life === 'running' && state !== undefined)
   const groups: NodeMoment[][] = []
@@ -144,7 +150,7 @@ function groupsOf(moments: readonly NodeMoment[]): number[][] {
     .toSorted((a, b) => b.length - a.length)
 }
 
-/** Both run, and neither misses the other. */
+/** Whether both nodes are running and neither reports the other as unreachable. */
 export const reach = (a: NodeMoment, b: NodeMoment): boolean =>
   a.life === 'running' &&
   b.life === 'running' &&

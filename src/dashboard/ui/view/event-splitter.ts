@@ -1,8 +1,8 @@
-/** Cuts the text of a stream of `jsonEvents` into its events. */
+/** Splits the text of a `jsonEvents` stream into events. */
 export class EventSplitter<Event> {
   #rest = ''
 
-  /** The events that this text completes. */
+  /** Returns the events that this chunk completes. */
   add(text: string): Event[] {
     const parts = (this.#rest + text).split('\n\n')
     this.#rest = parts.pop()!

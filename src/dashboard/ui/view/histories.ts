@@ -11,9 +11,9 @@ import type {
 } from '../../api/dashboard-state.ts'
 import type { TimeRange } from '../common/scale.ts'
 
-/** As long as nodes remember. */
+/** The same as the retention of a node's timeline. */
 export const KEPT_MS = 15 * 60_000
-/** Figures of a second stand for what follows it until the next are there. */
+/** How long a second's statistics remain valid if no newer ones arrive. */
 const STATISTICS_HOLD_MS = 3_000
 
 export interface NodeHistory {
@@ -30,15 +30,18 @@ export interface NodeHistory {
 export interface NodeMoment {
   readonly node: number
   readonly life: ProcessState
-  /** Since when its life is as it is. */
+  /** When the process entered its current state. */
   readonly sinceMs: number
   readonly ending: string | undefined
-  /** What it was when it was last heard. */
+  /** Its last known Raft state. */
   readonly state: StateChange | undefined
   readonly statistics: SecondStatistics | undefined
 }
 
-/** What was known, and what came since; members that left are left out. `shown` is looked at: it stays when it grows old. */
+/**
+ * Merges an update into the histories, and drops members that have left. Data in the range `shown` is kept even after
+ * it expires.
+ */
 export function applyState(
   histories: readonly NodeHistory[],
   dashboardState: DashboardState,
@@ -60,8 +63,8 @@ export function applyState(
 }
 
 /**
- * What is new enough, and what is shown. What lies between them goes: somebody may look at one moment for days. The last one before each
- * stays: it says what was so then.
+ * Keeps the recent facts and those in the shown range, and drops those in between, because a user may view one moment
+ * for days. It also keeps the last fact before each range, which gives the state at its start.
  */
 function kept<Fact extends { readonly at_ms: number }>(
   facts: readonly Fact[],
@@ -76,7 +79,7 @@ function kept<Fact extends { readonly at_ms: number }>(
     : [...facts.slice(first, end), ...facts.slice(recent)]
 }
 
-/** Where the last one is that is not later; -1 for none. */
+/** The index of the last fact at or before `atMs`, or -1. */
 function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number): number {
   let [low, high] = [0, facts.length]
   while (low < high) {
@@ -88,8 +91,8 @@ function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number)
 }
 
 /**
- * Entries that others had committed when this node told how far it is. Nodes tell at different moments of a second: what was committed
- * after its own is no delay.
+ * The lag of a node: entries that any node had committed when this one reported. Nodes report at different offsets
+ * within a second, so later commits do not count as lag.
  */
 export function entriesBehind(
   histories: readonly NodeHistory[],
@@ -99,7 +102,7 @@ export function entriesBehind(
   return Math.max(0, Math.max(...committed) - applied_index)
 }
 
-/** The nodes that were known at a moment, as they were. */
+/** The state of each node that was known at `atMs`. */
 export const momentsOf = (histories: readonly NodeHistory[], atMs: number): NodeMoment[] =>
   histories
     .filter(({ lives: [first] }) => first !== undefined && first.at_ms <= atMs)
@@ -119,7 +122,7 @@ export function momentOf({ node, lives, states, seconds }: NodeHistory, atMs: nu
   }
 }
 
-/** What a node is for people and for colours; `alone` runs and knows no leader. */
+/** A node's role for labels and colors. `alone` is a running node that knows no leader. */
 export type Role = Exclude<ProcessState, 'running'> | StateChange['state'] | 'alone'
 
 export function roleOf({ life, state }: NodeMoment): Role {
@@ -129,7 +132,7 @@ export function roleOf({ life, state }: NodeMoment): Role {
   return state.leader_id === null ? 'alone' : 'follower'
 }
 
-/** For how long a node was what. */
+/** A period in which a node had one role and term. */
 export interface Segment {
   readonly begin: number
   readonly end: number

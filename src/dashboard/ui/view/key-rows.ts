@@ -1,15 +1,15 @@
-/** A row as `/v1/range` tells of it. */
+/** A row in a response of `/v1/range`. */
 export interface KeyRow {
   readonly key: string
   readonly key_encoding?: 'base64'
   readonly value: string
   readonly value_encoding?: 'base64'
   readonly version: number
-  /** It came or changed while somebody looked. */
+  /** The row appeared or changed while the table was open. */
   readonly isNews?: boolean
 }
 
-/** Marks what is not as it was; nothing is news at the first look. */
+/** Marks the rows that differ from `known`. Nothing is marked on the first load. */
 export function markChanged(
   rows: readonly KeyRow[],
   known: readonly KeyRow[] | undefined,

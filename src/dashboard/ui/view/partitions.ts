@@ -5,9 +5,12 @@ export type NodePartitions = PartitionsStatus & { readonly node: number }
 
 /** The partitions whose keys cannot be read or written. */
 export interface Outage {
-  /** A running node keeps them and knows no leader. */
+  /** Partitions that a running node stores, but for which it knows no leader. */
   readonly unled: readonly number[]
-  /** How many have no copy on a running node. Only the nodes that keep a partition report its number. */
+  /**
+   * The number of partitions with no replica on a running node. Their ids are unknown, because only the nodes that
+   * store a partition report it.
+   */
   readonly absent: number
 }
 
@@ -27,7 +30,7 @@ export function outageOf(histories: readonly NodeHistory[], nowMs: number): Outa
   const unled = [...missed].filter((partition) => !led.has(partition)).toSorted((a, b) => a - b)
   const total = Math.max(0, ...nodes.map(({ total }) => total))
   const unreported = Math.max(0, total - new Set(nodes.flatMap(({ kept }) => kept)).size)
-  // Nodes report at different moments of a split, and a node that is only heard of reports nothing.
+  // Nodes report at different stages of a split, and a node that is known only through others reports nothing.
   const running = histories.filter((history) => momentOf(history, nowMs).life === 'running')
   const isCertain = running.length < histories.length && running.every(({ status }) => status !== null)
   return { unled, absent: isCertain ? unreported : 0 }

@@ -3,7 +3,7 @@ export interface Point {
   readonly y: number
 }
 
-/** Nodes on a circle, the first one at the top, in the order of their numbers: one that comes or goes moves the others least. */
+/** Places nodes on a circle in id order, starting at the top, so that adding or removing one moves the others least. */
 export function ringLayout(nodes: readonly number[], center: Point, radius: number): Map<number, Point> {
   return new Map(
     nodes.map((node, i) => {
@@ -13,7 +13,10 @@ export function ringLayout(nodes: readonly number[], center: Point, radius: numb
   )
 }
 
-/** The two groups that a line through both points makes, as `dure partition --split` takes them; undefined when it passes all nodes by. */
+/**
+ * The two groups into which a line through both points divides the nodes, in the format of `dure partition --split`.
+ * Undefined if all nodes are on one side.
+ */
 export function splitByLine(places: ReadonlyMap<number, Point>, from: Point, to: Point): string | undefined {
   const sides: [number[], number[]] = [[], []]
   for (const [node, { x, y }] of places) {

@@ -2,17 +2,17 @@ import type { BlockStatistics } from '../../../server/timeline/timeline-json.ts'
 import type { TimeRange } from '../common/scale.ts'
 import { entriesBehind, type NodeHistory, segmentsOf } from './histories.ts'
 
-/** A figure of the whole cluster over time. */
+/** A time series of the whole cluster. */
 export interface Series {
-  /** Ends of seconds, in order. */
+  /** The timestamp of each sample, in order. */
   readonly at: readonly number[]
   readonly values: readonly number[]
 }
 
-/** A node that has told nothing for so long is not waited for. */
+/** The series does not wait for a node that has reported nothing for this long. */
 const LATE_MS = 5_000
 
-/** A node's figures of one second stand until its next ones: nodes count their seconds from different moments. */
+/** How long a node's sample remains valid. It exceeds a second, because the nodes' seconds are not aligned. */
 const HOLD_MS = 1_900
 
 interface Second {
@@ -22,16 +22,16 @@ interface Second {
   behind: number
 }
 
-/** Requests of all nodes together, the slowest p99 of them, and how far the last one is behind: in the time that is shown. */
+/** The per-second series for a time range: total requests and failures, the highest p99, and the highest lag. */
 export function secondSeries(histories: readonly NodeHistory[], { from, to }: TimeRange) {
-  // A second is whole once every running node has told of it.
+  // A second is complete once every running node has reported it.
   const reported = histories
     .filter(({ lives }) => lives.at(-1)?.life === 'running')
     .flatMap(({ seconds }) => seconds.at(-1)?.at_ms ?? [])
     .filter((ms) => to - ms < LATE_MS)
   const end = Math.min(to, ...reported)
   const known = Math.min(end, ...histories.flatMap(({ seconds }) => seconds[0]?.at_ms ?? []))
-  // One second more, so that the line begins at the edge.
+  // Include one more second, so that the line starts at the edge.
   const first = Math.max(known, from - 1_000)
   const all: Second[] = []
   const at: number[] = []
@@ -59,7 +59,7 @@ export function secondSeries(histories: readonly NodeHistory[], { from, to }: Ti
   }
 }
 
-/** What leaders told, one after another. */
+/** The samples of successive leaders, merged in time order. */
 export function blockSeries(
   histories: readonly NodeHistory[],
   name: Exclude<keyof BlockStatistics, 'at_ms'>,
@@ -68,13 +68,13 @@ export function blockSeries(
   return { at: all.map(({ at_ms }) => at_ms), values: all.map((statistics) => statistics[name] ?? 0) }
 }
 
-/** The last value that is not later and not too old; undefined when there is none. */
+/** The last value at or before `ms`. Undefined if there is none, or it is older than `holdMs`. */
 export function valueAt({ at, values }: Series, ms: number, holdMs: number): number | undefined {
   const index = at.findLastIndex((each) => each <= ms)
   return index === -1 || ms - at[index]! > holdMs ? undefined : values[index]
 }
 
-/** When any node was not as it should be, as few spans of time. */
+/** The periods in which any node was neither leader nor follower, with overlapping ones merged. */
 export function troubledTimes(histories: readonly NodeHistory[], fromMs: number, toMs: number) {
   const spans: { begin: number; end: number }[] = []
   const troubled = histories
@@ -91,7 +91,7 @@ export function troubledTimes(histories: readonly NodeHistory[], fromMs: number,
 
 const windowsMs = [30, 60, 120, 300, 900].map((seconds) => seconds * 1_000)
 
-/** The shortest that holds all that is known, so that its scale changes a few times and not all the time. */
+/** The shortest standard window that covers all known data, so that the scale changes only a few times. */
 export function windowFor(histories: readonly NodeHistory[], nowMs: number): number {
   const first = Math.min(nowMs, ...histories.flatMap(({ lives }) => lives[0]?.at_ms ?? []))
   return windowsMs.find((windowMs) => nowMs - first < windowMs) ?? windowsMs.at(-1)!
@@ -99,7 +99,7 @@ export function windowFor(histories: readonly NodeHistory[], nowMs: number): num
 
 const stepsMs = [5, 10, 15, 30, 60, 120, 300].map((seconds) => seconds * 1_000)
 
-/** Round times of the clock to label, at most so many. */
+/** Round clock times for axis labels, about `most` at the most. */
 export function clockMarks(fromMs: number, toMs: number, most: number): number[] {
   const stepMs = stepsMs.find((step) => (toMs - fromMs) / step <= most) ?? stepsMs.at(-1)!
   const first = Math.ceil(fromMs / stepMs) * stepMs

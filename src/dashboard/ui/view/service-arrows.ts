@@ -4,9 +4,9 @@ export const [BOX_WIDTH, BOX_HEIGHT, COLUMN, ROW] = [150, 40, 320, 66]
 const LANE = 26
 
 export interface ArrowShape {
-  /** Of SVG, with the head. */
+  /** The SVG path, including the arrowhead. */
   readonly path: string
-  /** The middle of its label. */
+  /** The center of its label. */
   readonly label: { readonly x: number; readonly y: number }
 }
 
@@ -15,7 +15,7 @@ interface Way {
   readonly to: GridPosition
 }
 
-/** A call to the next column is drawn directly. Any other would run through boxes, and gets a lane of its own below all rows. */
+/** A call to the next column is drawn directly. Any other would cross boxes, so it gets its own lane below all rows. */
 export function arrowsOf(ways: readonly Way[]): {
   readonly shapes: readonly ArrowShape[]
   readonly height: number
@@ -36,7 +36,7 @@ function direct({ from, to }: Way): ArrowShape {
   const x = (right(from) + left(to)) / 2
   return {
     path: `M${right(from)} ${y1}C${x} ${y1} ${x} ${y2} ${left(to)} ${y2}${head(1)}`,
-    // Nearer to the end, so that two arrows that cross do not share a place.
+    // Closer to the end, so that the labels of two crossing arrows do not overlap.
     label: { x, y: y1 + 0.62 * (y2 - y1) - 6 },
   }
 }

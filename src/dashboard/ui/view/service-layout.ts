@@ -3,12 +3,12 @@ import type { CallsJson } from '../../../server/traces/traces-json.ts'
 type Calls = readonly Pick<CallsJson, 'from' | 'to'>[]
 
 export interface GridPosition {
-  /** Who calls stands left of whom it calls. */
+  /** Callers are to the left of the services that they call. */
   readonly column: number
   readonly row: number
 }
 
-/** Where each service stands. `before`: those that were there stay where they are, unless they are called from farther on now. */
+/** Assigns each service a grid position. A service in `before` keeps its position unless its column has changed. */
 export function layOutServices(
   calls: Calls,
   before: ReadonlyMap<string, GridPosition>,
@@ -34,7 +34,7 @@ export function layOutServices(
   return places
 }
 
-/** How many calls each service is from the first one, on the longest way. Calls in a circle lead back. */
+/** The column of each service: the length of the longest call path to it. Edges that close a cycle are ignored. */
 function columnsOf(calls: Calls): ReadonlyMap<string, number> {
   const callers = new Map<string, string[]>()
   for (const { from, to } of calls) {

@@ -2,7 +2,7 @@ import type { StoreState } from '../../api/dashboard-state.ts'
 import type { Condition } from './condition.ts'
 import type { Messages } from './messages/en.ts'
 
-/** How a store is that has no nodes of ours. */
+/** The health of a store that has no Dure nodes. */
 export const storeCondition = (
   { engine, durability, problem }: StoreState,
   { store: messages }: Messages,

@@ -1,7 +1,7 @@
 import type { StoryStep } from '../../../protocols/story/story.ts'
 import type { Point } from './ring-layout.ts'
 
-/** An arrow between two circles. Two that go opposite ways lie side by side. */
+/** The endpoints of an arrow between two circles. `aside` offsets it, so that opposite arrows run side by side. */
 export function arrowBetween(from: Point, to: Point, gap: number, aside: number): readonly [Point, Point] {
   const length = Math.hypot(to.x - from.x, to.y - from.y)
   const [x, y] = [(to.x - from.x) / length, (to.y - from.y) / length]
@@ -12,10 +12,10 @@ export function arrowBetween(from: Point, to: Point, gap: number, aside: number)
   return [at(from, gap), at(to, -gap)]
 }
 
-/** With these a node waits for the decision. */
+/** Transaction stages in which a node is still waiting for the decision. */
 const undecided: readonly string[] = ['ready', 'pre-committed']
 
-/** Places of the log at which nodes have decided differently; a transaction has one place. */
+/** Log positions at which nodes have decided different values. A transaction has a single position. */
 export function disputedLogPositions({ nodes }: StoryStep): ReadonlySet<number> {
   const disputed = new Set<number>()
   const seen: string[] = []

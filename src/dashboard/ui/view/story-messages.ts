@@ -4,7 +4,7 @@ import type { Language } from './messages/translations.ts'
 
 interface ProtocolMessages {
   readonly name: string
-  /** What it is for, and what it costs. */
+  /** The protocol's purpose and its cost. */
   readonly about: string
 }
 
@@ -24,15 +24,15 @@ interface StoryMessages {
   readonly at: (step: number, steps: number, ms: number) => string
   readonly protocols: Readonly<Record<ProtocolName, ProtocolMessages>>
   readonly faults: Readonly<Record<StoryFault, string>>
-  /** How far a node is with a transaction. */
+  /** The labels of a node's stages in a transaction. */
   readonly stages: Readonly<Record<string, string>>
 }
 
 export const storyMessages: Readonly<Record<Language, StoryMessages>> = {
   en: {
-    open: 'Other ways to agree',
+    open: 'Other protocols',
     protocol: 'Protocol',
-    fault: 'What goes wrong',
+    fault: 'Fault',
     back: 'Back',
     next: 'Next',
     play: 'Play',
@@ -41,39 +41,40 @@ export const storyMessages: Readonly<Record<Language, StoryMessages>> = {
     loading: 'Simulating …',
     steps: 'Steps',
     inTerminal: 'The same in a terminal:',
-    liar: 'liar',
+    liar: 'Byzantine',
     at: (step, steps, ms) => `Step ${step} of ${steps}, after ${ms} ms`,
     protocols: {
       raft: {
         name: 'Raft',
-        about: 'Nodes agree on a log. A majority must run. Dure’s own store uses it.',
+        about: 'Nodes agree on a log. A majority must be running. Dure’s own store uses it.',
       },
       paxos: {
         name: 'Paxos',
-        about: 'Nodes agree on a log. A majority must run. Each place of the log is voted on alone.',
+        about: 'Nodes agree on a log. A majority must be running. Each log position is decided separately.',
       },
       zab: {
         name: 'ZAB',
-        about: 'Nodes agree on a log, as ZooKeeper does. A new leader first gives its history to all.',
+        about:
+          'Nodes agree on a log, as ZooKeeper does. A new leader first synchronizes its history to all nodes.',
       },
       pbft: {
         name: 'PBFT',
         about:
-          'Nodes agree on a log although fewer than a third of them lie. Every node talks to every other.',
+          'Nodes agree on a log as long as fewer than a third are Byzantine. Every node talks to every other.',
       },
       'two-phase': {
         name: 'Two-phase commit',
         about:
-          'All change something, or none does. Nodes wait, with their locks, while the coordinator is away.',
+          'Either all nodes commit, or none does. While the coordinator is down, nodes block and keep their locks.',
       },
       'three-phase': {
         name: 'Three-phase commit',
         about:
-          'As two-phase commit, but nodes go on without the coordinator. They disagree when the network splits.',
+          'Like two-phase commit, but nodes can finish without the coordinator. They may disagree in a network partition.',
       },
     },
     faults: {
-      'no-fault': 'Nothing',
+      'no-fault': 'None',
       'leader-dies': 'The leader dies',
       'network-splits': 'The network splits',
       'one-lies': 'One node lies',
@@ -87,9 +88,9 @@ export const storyMessages: Readonly<Record<Language, StoryMessages>> = {
     },
   },
   ko: {
-    open: '다른 합의 방법',
+    open: '다른 프로토콜',
     protocol: '프로토콜',
-    fault: '일어나는 장애',
+    fault: '장애',
     back: '이전',
     next: '다음',
     play: '재생',
@@ -98,7 +99,7 @@ export const storyMessages: Readonly<Record<Language, StoryMessages>> = {
     loading: '시뮬레이션 중 …',
     steps: '단계',
     inTerminal: '터미널에서 같은 것을 보려면:',
-    liar: '거짓말',
+    liar: '비잔틴',
     at: (step, steps, ms) => `${steps}단계 중 ${step}단계, ${ms}ms 후`,
     protocols: {
       raft: {
@@ -118,7 +119,7 @@ export const storyMessages: Readonly<Record<Language, StoryMessages>> = {
       pbft: {
         name: 'PBFT',
         about:
-          '3분의 1 미만이 거짓말을 해도 하나의 로그에 합의합니다. 모든 노드가 서로 메시지를 주고받습니다.',
+          '비잔틴 노드가 3분의 1 미만이면 하나의 로그에 합의합니다. 모든 노드가 서로 메시지를 주고받습니다.',
       },
       'two-phase': {
         name: '2단계 커밋',
@@ -128,7 +129,7 @@ export const storyMessages: Readonly<Record<Language, StoryMessages>> = {
       'three-phase': {
         name: '3단계 커밋',
         about:
-          '2단계 커밋과 같지만 코디네이터 없이도 끝냅니다. 네트워크가 나뉘면 노드들의 결정이 엇갈립니다.',
+          '2단계 커밋과 같지만 코디네이터 없이도 끝냅니다. 네트워크가 나뉘면 노드들의 결정이 엇갈릴 수 있습니다.',
       },
     },
     faults: {

@@ -1,13 +1,13 @@
 import type { Language } from './messages/translations.ts'
 
-/** What the texts of the tour speak of. */
+/** The values that the tour's text refers to. */
 export interface TourFacts {
   readonly nodes: number
   readonly leader: number
   readonly term: number
-  /** Who led before, and was stopped or cut off. */
+  /** The previous leader, which was stopped or partitioned away. */
   readonly before: number
-  /** Votes that a leader needs. */
+  /** The number of votes that a leader needs. */
   readonly needed: number
 }
 
@@ -57,25 +57,25 @@ export const tourMessages: Readonly<Record<Language, TourMessages>> = {
           `It is written. You can lose any ${nodes - needed} of the ${nodes} nodes now, and it is still there.`,
       },
       {
-        title: 'Cut in two',
-        ask: ({ leader }) => `Cut the network, with the leader, node ${leader}, on the smaller side.`,
-        button: 'Cut',
+        title: 'Partition',
+        ask: ({ leader }) => `Partition the network, with the leader, node ${leader}, on the smaller side.`,
+        button: 'Partition',
         done: ({ leader, before, needed }) =>
-          `Node ${before} stepped down: it does not reach ${needed} nodes any more. The larger side elected node ${leader}.`,
+          `Node ${before} stepped down: it can no longer reach ${needed} nodes. The larger side elected node ${leader}.`,
       },
       {
         title: 'Ask both sides',
         ask: () => 'Each side still runs. Ask both to write the same key.',
         button: 'Ask both sides',
         done: () =>
-          'The larger side wrote. The smaller side refused, and changed nothing. So there are never two truths.',
+          'The larger side accepted the write. The smaller side refused it and changed nothing, so the data cannot diverge.',
       },
       {
         title: 'Heal',
-        ask: () => 'Join the two sides again.',
+        ask: () => 'Reconnect the two sides.',
         button: 'Heal',
         done: ({ nodes }) =>
-          `All ${nodes} nodes agree: the smaller side has what it missed. Click on the axis of time below to see each step again.`,
+          `All ${nodes} nodes agree: the smaller side has caught up. Click the timeline below to review each step.`,
       },
     ],
   },
@@ -106,9 +106,9 @@ export const tourMessages: Readonly<Record<Language, TourMessages>> = {
           `저장되었습니다. 이제 노드 ${nodes}개 중 어느 ${nodes - needed}개를 잃어도 값은 남아 있습니다.`,
       },
       {
-        title: '둘로 끊기',
-        ask: ({ leader }) => `네트워크를 끊어 보세요. 리더인 ${leader}번 노드는 작은 쪽에 남습니다.`,
-        button: '끊기',
+        title: '분할',
+        ask: ({ leader }) => `네트워크를 분할해 보세요. 리더인 ${leader}번 노드는 작은 쪽에 남습니다.`,
+        button: '분할',
         done: ({ leader, before, needed }) =>
           `${before}번 노드는 노드 ${needed}개와 연결되지 않아 리더에서 물러났습니다. 큰 쪽은 ${leader}번 노드를 새 리더로 뽑았습니다.`,
       },
@@ -120,9 +120,9 @@ export const tourMessages: Readonly<Record<Language, TourMessages>> = {
           '큰 쪽은 썼고, 작은 쪽은 거절하고 아무것도 바꾸지 않았습니다. 그래서 서로 다른 두 값이 생기지 않습니다.',
       },
       {
-        title: '다시 잇기',
-        ask: () => '양쪽을 다시 이어 보세요.',
-        button: '잇기',
+        title: '복구',
+        ask: () => '양쪽을 다시 연결해 보세요.',
+        button: '복구',
         done: ({ nodes }) =>
           `노드 ${nodes}개가 모두 같은 상태입니다. 작은 쪽은 놓친 것을 모두 받았습니다. 아래 시간 축을 누르면 각 단계를 다시 볼 수 있습니다.`,
       },

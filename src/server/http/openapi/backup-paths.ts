@@ -7,11 +7,11 @@ export const backupPaths = (): Paths => ({
     get: {
       tags: ['cluster'],
       operationId: 'getBackup',
-      summary: 'Everything that was acknowledged before the request, as one file for `dure restore`.',
+      summary: 'Downloads a backup of all writes acknowledged before the request, for `dure restore`.',
       parameters: queryParameters(backupQuery),
       responses: {
-        200: bytes('A file; it is whole when it ends in its trailer.', {
-          'Content-Disposition': { description: 'A name for it.', schema: { type: 'string' } },
+        200: bytes('The backup file. It is complete only if it ends with its trailer.', {
+          'Content-Disposition': { description: 'A suggested file name.', schema: { type: 'string' } },
         }),
         ...problems(400),
       },

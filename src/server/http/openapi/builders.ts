@@ -2,23 +2,26 @@ import * as z from 'zod'
 import type { Answer, Header, Parameter, Responses, Schema } from './openapi.ts'
 import * as schemas from './response-schemas.ts'
 
-/** Pieces of an OpenAPI document, made from the schemas that check requests. */
+/** Helpers that build parts of the OpenAPI document from the Zod schemas that validate requests. */
 
-/** As a client writes it: before defaults, and with the names of a parameter's own notes (`meta`) in it. */
+/**
+ * Converts a Zod schema, including its `meta` annotations. `input` describes what a client sends, before defaults
+ * apply.
+ */
 export function schemaOf(schema: z.ZodType, io: 'input' | 'output' = 'output'): Schema {
   const { $schema: _, ...json } = z.toJSONSchema(schema, {
     io,
     override: ({ jsonSchema }) => {
-      // A number in a query is checked as text; for a client it is a number.
+      // A number in a query is validated as a string, but documented as a number.
       if (jsonSchema.type === 'integer') delete jsonSchema.pattern
-      // A client must not stumble over what later versions add to an answer.
+      // Later versions may add fields to a response, so clients must accept unknown ones.
       if (io === 'output') delete jsonSchema.additionalProperties
     },
   })
   return json
 }
 
-/** The parameters that a query may have, from the schema that checks it. */
+/** Derives the query parameters from the schema that validates them. */
 export function queryParameters(query: z.ZodObject): Parameter[] {
   return Object.entries(query.shape).map(([name, schema]) => {
     const { description, ...rest } = schemaOf(schema as z.ZodType, 'input')
@@ -65,23 +68,23 @@ export const text = (description: string, contentType: string): Answer => ({
   content: { [contentType]: { schema: { type: 'string' } } },
 })
 
-/** As `problem.ts` decides. */
+/** The statuses that `problem.ts` assigns. */
 const problemDescriptions = {
-  400: 'The request makes no sense, or has a parameter that does not exist. Nothing happened.',
-  403: 'This node does not allow it, to nobody or to a page of another site. Nothing happened.',
-  404: 'There is none.',
-  409: 'What it builds on is gone: a snapshot, a lease. Nothing happened.',
-  410: 'The place is no longer kept: read again and start anew.',
-  412: 'An expected version was not the current one. Nothing happened.',
-  413: 'The body is over its limit. Nothing happened.',
-  500: 'The disk, stored bytes, or a bug: the outcome says whether it may have happened.',
-  503: 'No leader, no majority, or too much in flight. Nothing happened: try again.',
-  504: 'Not confirmed in time: it may have happened, or may happen yet.',
+  400: 'The request is invalid or has an unknown parameter. Nothing was changed.',
+  403: 'The request is forbidden, or came from another site. Nothing was changed.',
+  404: 'Not found.',
+  409: 'The snapshot or lease that the request depends on has expired. Nothing was changed.',
+  410: 'The position has been compacted: read the current state and start again.',
+  412: 'The expected version is not the current one. Nothing was changed.',
+  413: 'The body is too large. Nothing was changed.',
+  500: 'A disk error, corrupt data or a bug. `outcome` says whether the request may have been applied.',
+  503: 'There is no leader or majority, or the node is overloaded. Nothing was changed: retry.',
+  504: 'Not confirmed in time: the request may have been applied, or may still be.',
 } as const
 
 export type ProblemStatus = keyof typeof problemDescriptions
 
-/** What every call to the cluster may end in, besides those that are named. */
+/** The given statuses, plus those that any call to the cluster can return. */
 export function problems(...statuses: readonly ProblemStatus[]): Responses {
   const all = [...new Set<ProblemStatus>([...statuses, 403, 500, 503, 504])].sort(
     (left, right) => left - right,
@@ -89,7 +92,7 @@ export function problems(...statuses: readonly ProblemStatus[]): Responses {
   return Object.fromEntries(all.map((status) => [String(status), problemResponse(status)]))
 }
 
-/** Without those of the cluster: the node answers by itself. */
+/** The given statuses, plus those of a request that the node serves without the cluster. */
 export function localProblems(...statuses: readonly ProblemStatus[]): Responses {
   return Object.fromEntries(
     [...new Set<ProblemStatus>([...statuses, 403, 500])].map((status) => [

@@ -17,7 +17,7 @@ const operations: readonly (readonly [string, Operation])[] = Object.entries(doc
     }),
 )
 
-/** `npm test -- src/server/http/openapi -u` writes it anew; the change is reviewed like one of the code. */
+/** `npm test -- src/server/http/openapi -u` regenerates it. Review the change like code. */
 test('it is the one in docs', async () => {
   const text = `${JSON.stringify(document, null, 2)}\n`
   await expect(text).toMatchFileSnapshot('../../../../docs/openapi.json')

@@ -10,8 +10,8 @@ import { tracePaths } from './trace-paths.ts'
 import { watchPaths } from './watch-paths.ts'
 
 /**
- * The HTTP interface as an OpenAPI 3.1 document. It is made of the schemas by which routes check their requests; a test
- * holds it to the routes there are, another one to what they answer.
+ * The HTTP API as an OpenAPI 3.1 document, built from the schemas that validate requests. One test checks it against
+ * the list of routes, and another against their responses.
  *
  * ```ts
  * JSON.stringify(openApiDocument('1.0.0'))
@@ -23,23 +23,23 @@ export function openApiDocument(version: string): Document {
     info: {
       title: 'Dure',
       version,
-      summary: 'Keys and values of a replicated cluster, by any of its nodes.',
+      summary: 'The HTTP API of a Dure cluster. Every node serves it.',
       description: [
-        'Any node answers; a follower asks its leader. Every answer that is no success is a `Problem`: its `outcome` says',
-        'whether what was asked certainly did not happen (`failed`) or may have (`unknown`). A parameter that does not exist',
-        'is refused. So is what a page of another site asks, and a `Host` that is neither an IP address nor a name of the node',
-        '(`--http-allowed-hosts`): 403. HEAD is answered as GET without its body; another method than those listed is 405.',
+        'Any node accepts requests; a follower forwards them to the leader. Every error response is a `Problem`, whose `outcome`',
+        'says whether the request was certainly not applied (`failed`) or may have been (`unknown`). Unknown parameters are rejected.',
+        'Cross-site requests get 403, and so does a `Host` that is neither an IP address nor a name of the node',
+        '(`--http-allowed-hosts`). HEAD is GET without the body, and any method that is not listed gets 405.',
       ].join(' '),
       license: { name: 'Apache-2.0', identifier: 'Apache-2.0' },
     },
     servers: [{ url: '/', description: 'The node that serves this document.' }],
     tags: [
-      { name: 'keys', description: 'Keys, values and ranges of them.' },
-      { name: 'leases', description: 'Keys that are gone when their holder is.' },
-      { name: 'cluster', description: 'What a node says of itself and of its cluster.' },
-      { name: 'members', description: 'Who belongs to the cluster, changed while it runs.' },
-      { name: 'traces', description: 'Where the time of requests went, across services.' },
-      { name: 'faults', description: 'Bad days on purpose, on nodes that were started with --allow-faults.' },
+      { name: 'keys', description: 'Read, write, list and watch keys.' },
+      { name: 'leases', description: 'Keys that are deleted when their holder stops renewing its lease.' },
+      { name: 'cluster', description: 'Status, health checks, metrics and backups.' },
+      { name: 'members', description: 'Online membership changes.' },
+      { name: 'traces', description: 'Distributed traces, received over OTLP.' },
+      { name: 'faults', description: 'Fault injection, on nodes that were started with --allow-faults.' },
     ],
     paths: {
       ...nodePaths(),

@@ -10,25 +10,25 @@ export const faultPaths = (): Paths => ({
     get: {
       tags,
       operationId: 'getFaults',
-      summary: 'What is broken on purpose.',
-      responses: { 200: json('As it is.', schemas.faults), ...localProblems() },
+      summary: 'Returns the active faults.',
+      responses: { 200: json('The active faults.', schemas.faults), ...localProblems() },
     },
     post: {
       tags,
       operationId: 'setFaults',
       summary:
-        'Cuts this node off from others, one way or both, disturbs its messages or slows it down; what is not named stays as it is.',
+        'Blocks traffic in one or both directions, disturbs messages or adds delays. Omitted fields are unchanged.',
       requestBody: {
         required: true,
         content: { 'application/json': { schema: schemaOf(faultsBody, 'input') } },
       },
-      responses: { 200: json('As it is now.', schemas.faults), ...localProblems(400, 413) },
+      responses: { 200: json('The active faults.', schemas.faults), ...localProblems(400, 413) },
     },
     delete: {
       tags,
       operationId: 'clearFaults',
-      summary: 'Mends everything.',
-      responses: { 200: json('As it is now.', schemas.faults), ...localProblems() },
+      summary: 'Clears all faults.',
+      responses: { 200: json('The active faults.', schemas.faults), ...localProblems() },
     },
   },
 })

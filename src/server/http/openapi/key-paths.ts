@@ -9,7 +9,7 @@ const ETAG = '^"\\d{1,15}"$'
 
 const key = pathParameter(
   'key',
-  `UTF-8, at most ${limits.keyBytesMax} bytes with its keyspace; percent-encode what is not plain, "/" may stay.`,
+  `UTF-8, at most ${limits.keyBytesMax} bytes with its keyspace; percent-encode special characters, except "/".`,
   { type: 'string', minLength: 1 },
 )
 const etag: Header = {
@@ -18,24 +18,28 @@ const etag: Header = {
 }
 const ifMatch = header(
   'If-Match',
-  'The version that must be the current one: an ETag of an earlier answer. Several, or * for any, do not go with Idempotency-Key.',
+  'Write only if this ETag is the current version. A list of ETags, or *, cannot be combined with Idempotency-Key.',
   {
     type: 'string',
     pattern: '^(\\*|"\\d{1,15}"(, *"\\d{1,15}")*)$',
   },
 )
-const ifNoneMatchWrite = header('If-None-Match', 'The key must not exist. Not together with If-Match.', {
-  type: 'string',
-  const: '*',
-})
+const ifNoneMatchWrite = header(
+  'If-None-Match',
+  'The key must not exist. Cannot be combined with If-Match.',
+  {
+    type: 'string',
+    const: '*',
+  },
+)
 const ifNoneMatchRead = header(
   'If-None-Match',
-  'The ETag that is known already: 304 when it is the current one, or one of several. Anything else matches nothing.',
+  'One or more cached ETags. The response is 304 if one of them is current. Malformed values match nothing.',
   { type: 'string', minLength: 1 },
 )
 const idempotencyKey = header(
   'Idempotency-Key',
-  'A retry with the same one is answered as the first time and never done twice. When If-Match did not hold, another request may use it.',
+  'A retry with the same key gets the original response and is not applied again. If If-Match failed, the key may be reused.',
   { type: 'string', minLength: 1, maxLength: limits.idempotencyKeyCharactersMax },
 )
 
@@ -45,21 +49,21 @@ export const keyPaths = (): Paths => ({
     get: {
       tags,
       operationId: 'getKey',
-      summary: 'The value of a key, as the bytes that were put.',
+      summary: 'Returns the value of a key, exactly as it was written.',
       parameters: [...queryParameters(readQuery), ifNoneMatchRead],
       responses: {
         200: bytes('The value.', { ETag: etag }),
-        304: { description: 'The version that is known is the current one.', headers: { ETag: etag } },
+        304: { description: 'The cached version is current.', headers: { ETag: etag } },
         ...problems(400, 404),
       },
     },
     put: {
       tags,
       operationId: 'putKey',
-      summary: 'Sets a key; durable on a majority when answered.',
+      summary: 'Sets a key. The write is durable on a majority before the response.',
       parameters: [...queryParameters(putQuery), ifMatch, ifNoneMatchWrite, idempotencyKey],
       requestBody: {
-        description: `Kept as it is, whatever its type: at most ${limits.valueBytesMax} bytes.`,
+        description: `Stored unchanged, whatever the content type: at most ${limits.valueBytesMax} bytes.`,
         content: { 'application/octet-stream': {}, 'application/json': {}, 'text/plain': {} },
       },
       responses: {
@@ -71,10 +75,10 @@ export const keyPaths = (): Paths => ({
       tags,
       operationId: 'appendToKey',
       summary:
-        'Puts a value under the next number of a key, without holes: a log that readers follow by number.',
+        'Appends a value under the next sequence number of a key, without gaps, so that readers can follow it as a log.',
       parameters: [...queryParameters(appendQuery), idempotencyKey],
       requestBody: {
-        description: `Kept as it is, whatever its type: at most ${limits.valueBytesMax} bytes.`,
+        description: `Stored unchanged, whatever the content type: at most ${limits.valueBytesMax} bytes.`,
         content: { 'application/octet-stream': {}, 'application/json': {}, 'text/plain': {} },
       },
       responses: {
@@ -85,10 +89,10 @@ export const keyPaths = (): Paths => ({
     delete: {
       tags,
       operationId: 'deleteKey',
-      summary: 'Removes a key.',
+      summary: 'Deletes a key.',
       parameters: [...queryParameters(writeQuery), ifMatch, ifNoneMatchWrite, idempotencyKey],
       responses: {
-        200: json('It is not there any more.', schemas.removed),
+        200: json('The key no longer exists.', schemas.removed),
         ...problems(400, 409, 412),
       },
     },
@@ -97,7 +101,7 @@ export const keyPaths = (): Paths => ({
     get: {
       tags,
       operationId: 'listKeys',
-      summary: 'A page of rows in the order of their keys, from one snapshot.',
+      summary: 'Returns one page of keys and values in key order, from one snapshot.',
       parameters: queryParameters(rangeQuery),
       responses: { 200: json('A page.', schemas.page), ...problems(400, 409) },
     },

@@ -5,7 +5,7 @@ import type { Paths } from './openapi.ts'
 import * as schemas from './response-schemas.ts'
 
 const tags = ['leases']
-const id = pathParameter('id', 'As it was answered when the lease was taken.', {
+const id = pathParameter('id', 'The id that was returned when the lease was created.', {
   type: 'string',
   minLength: 1,
 })
@@ -15,15 +15,15 @@ export const leasePaths = (): Paths => ({
     post: {
       tags,
       operationId: 'takeLease',
-      summary: 'Takes a lease, to be kept alive by whoever took it about three times in each ttl_ms.',
+      summary: 'Creates a lease. The client must renew it about three times per ttl_ms.',
       parameters: queryParameters(callQuery),
       requestBody: {
         required: true,
         content: { 'application/json': { schema: schemaOf(leaseBody, 'input') } },
       },
       responses: {
-        201: json('Taken.', schemas.lease, {
-          Location: { description: 'Where it is.', schema: { type: 'string' } },
+        201: json('The new lease.', schemas.lease, {
+          Location: { description: 'The URL of the lease.', schema: { type: 'string' } },
         }),
         ...problems(400, 413),
       },
@@ -34,9 +34,9 @@ export const leasePaths = (): Paths => ({
     delete: {
       tags,
       operationId: 'releaseLease',
-      summary: 'Gives a lease up; its keys are removed.',
+      summary: 'Releases a lease and deletes its keys.',
       parameters: queryParameters(callQuery),
-      responses: { 200: json('It is not there any more.', schemas.removed), ...problems(400) },
+      responses: { 200: json('The lease no longer exists.', schemas.removed), ...problems(400) },
     },
   },
   '/v1/leases/{id}/keep-alive': {
@@ -44,9 +44,9 @@ export const leasePaths = (): Paths => ({
     post: {
       tags,
       operationId: 'keepLease',
-      summary: 'Keeps a lease alive for another ttl_ms.',
+      summary: 'Renews a lease for another ttl_ms.',
       parameters: queryParameters(callQuery),
-      responses: { 200: json('It lives.', schemas.keptLease), ...problems(400, 409) },
+      responses: { 200: json('The lease was renewed.', schemas.keptLease), ...problems(400, 409) },
     },
   },
 })

@@ -13,27 +13,27 @@ export const nodePaths = (): Paths => ({
     get: {
       tags,
       operationId: 'getStatus',
-      summary: 'What the node says of itself; the names in it are stable.',
-      responses: { 200: json('Its state.', schemas.nodeStatus), ...localProblems() },
+      summary: 'Returns the status of this node. Its field names are stable.',
+      responses: { 200: json('The status.', schemas.nodeStatus), ...localProblems() },
     },
   },
   '/healthz': {
     get: {
       tags,
       operationId: 'getHealth',
-      summary: 'The process answers; nothing is said about the cluster.',
-      responses: { 200: json('It does.', schemas.health), ...localProblems() },
+      summary: 'Liveness check: the process responds. It says nothing about the cluster.',
+      responses: { 200: json('The process is alive.', schemas.health), ...localProblems() },
     },
   },
   '/readyz': {
     get: {
       tags,
       operationId: 'getReadiness',
-      summary: 'Whether a leader is known and the log is applied.',
+      summary: 'Readiness check: a leader is known and the node has caught up.',
       responses: {
         200: json('Ready.', schemas.ready),
         ...localProblems(),
-        503: json('Not yet, and why.', schemas.notReady, {
+        503: json('Not ready, with the reason.', schemas.notReady, {
           'Retry-After': { description: 'Seconds to wait.', schema: { type: 'integer', minimum: 1 } },
         }),
       },
@@ -43,28 +43,28 @@ export const nodePaths = (): Paths => ({
     get: {
       tags,
       operationId: 'getMetrics',
-      summary: 'Figures for Prometheus.',
-      responses: { 200: text('In the text format.', 'text/plain'), ...localProblems() },
+      summary: 'Returns Prometheus metrics.',
+      responses: { 200: text('Metrics in the Prometheus text format.', 'text/plain'), ...localProblems() },
     },
   },
   '/v1/cluster': {
     get: {
       tags,
       operationId: 'getCluster',
-      summary: 'Members, where they are, who leads, who is out of reach.',
-      responses: { 200: json('As this node sees it.', schemas.cluster), ...localProblems() },
+      summary: 'Returns the leader, and the address and reachability of each member.',
+      responses: { 200: json('The cluster, as this node sees it.', schemas.cluster), ...localProblems() },
     },
   },
   '/v1/timeline': {
     get: {
       tags,
       operationId: 'getTimeline',
-      summary: 'What the node was and did in the last 15 minutes.',
+      summary: 'Returns the state changes and statistics of this node for the last 15 minutes.',
       description:
-        'With `Accept: text/event-stream` and without `to`, the answer is a stream. Each event is such an answer with what is new, at least once a second.',
+        'With `Accept: text/event-stream` and without `to`, the response is a stream. It sends the new data in the same format at least once per second.',
       parameters: queryParameters(timelineQuery),
       responses: {
-        200: json('Changes of its state, and figures of each second.', schemas.timeline),
+        200: json('State changes and per-second statistics.', schemas.timeline),
         ...localProblems(400),
       },
     },
@@ -73,54 +73,56 @@ export const nodePaths = (): Paths => ({
     get: {
       tags,
       operationId: 'getPage',
-      summary: 'The cluster in a browser, to look at.',
-      responses: { 200: text('A page that loads nothing from elsewhere.', 'text/html'), ...localProblems() },
+      summary: 'Serves the read-only dashboard.',
+      responses: { 200: text('A self-contained HTML page.', 'text/html'), ...localProblems() },
     },
   },
   '/v1/contents': {
     get: {
       tags,
       operationId: 'getContents',
-      summary:
-        'What is in the store for people: a hundred keyspaces, locks, queues, topics, schedules or sagas.',
+      summary: 'Lists up to 100 keyspaces, locks, queues, topics, schedules or sagas.',
       description:
-        'For the page alone: the names in it may change. Commands such as `dure queue list --json` are for programs.',
+        'For the dashboard only: its fields may change. Scripts should use commands such as `dure queue list --json`.',
       parameters: queryParameters(contentsQuery).map((parameter) => ({
         ...parameter,
         required: parameter.name === 'kind',
       })),
-      responses: { 200: json('In the order of their names.', schemas.contents), ...problems(400) },
+      responses: { 200: json('The items, ordered by name.', schemas.contents), ...problems(400) },
     },
   },
   '/v1/dashboard': {
     get: {
       tags,
       operationId: 'getDashboard',
-      summary: 'What the page shows: the timelines of all members, as this node gathers them.',
+      summary: 'Returns the dashboard state: the timelines of all members, gathered by this node.',
       description:
-        'For the page alone: the names in it may change. Programs use /status and /v1/timeline of each node.',
+        'For the dashboard only: its fields may change. Scripts should use /status and /v1/timeline of each node.',
       parameters: queryParameters(dashboardQuery),
-      responses: { 200: json('What is new.', schemas.dashboard), ...localProblems(400) },
+      responses: { 200: json('The new data.', schemas.dashboard), ...localProblems(400) },
     },
   },
   '/v1/dashboard/copies': {
     get: {
       tags,
       operationId: 'getCopies',
-      summary: 'Which version of a key each member has itself.',
+      summary: 'Returns the version of a key on each replica.',
       parameters: queryParameters(copiesQuery).map((parameter) => ({
         ...parameter,
         required: parameter.name === 'key',
       })),
-      responses: { 200: json('Of the members that answer.', schemas.copies), ...localProblems(400) },
+      responses: {
+        200: json('The versions on the members that responded.', schemas.copies),
+        ...localProblems(400),
+      },
     },
   },
   '/v1/dashboard/list': {
     get: {
       tags,
       operationId: 'getPastList',
-      summary: 'A list of blocks as the leader last read it before a moment.',
-      description: 'For the page alone: the names in it may change.',
+      summary: 'Returns a list of blocks as the leader last read it before a given time.',
+      description: 'For the dashboard only: its fields may change.',
       parameters: queryParameters(listQuery).map((parameter) => ({
         ...parameter,
         required: parameter.name === 'kind',
@@ -135,18 +137,18 @@ export const nodePaths = (): Paths => ({
     get: {
       tags,
       operationId: 'getPlacement',
-      summary: 'Which nodes keep what of a keyspace that was created with settings.',
+      summary: 'Returns the replica placement of a keyspace that was created with settings.',
       description:
-        'For the page alone: the names in it may change. `dure keyspace where --json` is for programs.',
+        'For the dashboard only: its fields may change. Scripts should use `dure keyspace where --json`.',
       parameters: queryParameters(placementQuery),
-      responses: { 200: json('As the nodes tell.', schemas.placement), ...problems(400) },
+      responses: { 200: json('The placement, as the nodes report it.', schemas.placement), ...problems(400) },
     },
   },
   '/v1/openapi.json': {
     get: {
       tags,
       operationId: 'getDocument',
-      summary: 'This document.',
+      summary: 'Returns this document.',
       responses: {
         200: {
           description: 'OpenAPI 3.1.',

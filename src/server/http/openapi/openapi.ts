@@ -1,4 +1,4 @@
-/** As much of OpenAPI 3.1 as our document needs. Whether it is valid is checked by a validator, in a test. */
+/** The subset of OpenAPI 3.1 that the document uses. A test runs a validator on the result. */
 
 export interface Document {
   readonly openapi: '3.1.0'
@@ -21,7 +21,7 @@ export type Method = (typeof methods)[number]
 export type Paths = Readonly<Record<string, PathItem>>
 
 export type PathItem = { readonly [Name in Method]?: Operation } & {
-  /** Of all its operations. */
+  /** Parameters shared by all operations of the path. */
   readonly parameters?: readonly Parameter[]
 }
 

@@ -4,7 +4,7 @@ import type { DashboardState } from '../../../dashboard/api/dashboard-state.ts'
 import type { TimelineJson } from '../../timeline/timeline-json.ts'
 import type { Problem } from '../problem.ts'
 
-/** The bodies of answers, for the document: what a client may rely on. Their types are those that the routes send. */
+/** Schemas of response bodies, for the OpenAPI document. They are type-checked against what the routes send. */
 
 const count = z.int().min(0)
 const nodeNumber = z.int().min(1)
@@ -19,9 +19,10 @@ export const problem: z.ZodType<Problem> = z.object({
     ] as unknown as [Problem['code']])
     .meta({ description: 'Stable: programs may branch on it.' }),
   outcome: z.enum(['failed', 'unknown']).meta({
-    description: 'failed: it did not and will not happen. unknown: it may have happened, or may happen yet.',
+    description:
+      'failed: the request was not applied and will not be. unknown: it may have been applied, or may still be.',
   }),
-  message: z.string().meta({ description: 'What was asked, what was found, what to do.' }),
+  message: z.string().meta({ description: 'A human-readable explanation. Its wording may change.' }),
   retryable: z.boolean().meta({ description: 'The same request may succeed later.' }),
 })
 
@@ -29,8 +30,10 @@ const member = z.object({
   node_id: nodeNumber,
   role: z.enum(['voter', 'learner']),
   peer_address: z.string(),
-  http_address: z.string().meta({ description: 'Empty when nobody has told.' }),
-  match_index: count.nullable().meta({ description: 'As the leader knows it; null on other nodes.' }),
+  http_address: z.string().meta({ description: 'Empty if unknown.' }),
+  match_index: count
+    .nullable()
+    .meta({ description: 'The last entry that the member is known to have. Null except on the leader.' }),
 })
 
 export const nodeStatus = z.object({
@@ -42,7 +45,9 @@ export const nodeStatus = z.object({
   leader_id: nodeNumber.nullable(),
   commit_index: count,
   applied_index: count,
-  durable_index: count.meta({ description: 'Applied and durable in the table: the log is cut no further.' }),
+  durable_index: count.meta({
+    description: 'The last entry that is durable in the table. The log is not truncated beyond it.',
+  }),
   last_index: count,
   log_bytes: count,
   groups: count,
@@ -53,53 +58,54 @@ export const nodeStatus = z.object({
   version: z.string(),
   compared_index: count.meta({
     description:
-      'The last place of the log at which the rows of this node were found to be those of the others. 0 for none yet.',
+      'The last log index at which the data of this node was verified to match the other replicas. 0 if none yet.',
   }),
   copies_differ: z.boolean().meta({
-    description: 'Members hold different rows, and no majority says which are right.',
+    description: 'The replicas have diverged, and no majority agrees on the data.',
   }),
   protocol_version: count.meta({
-    description: 'What the cluster uses. It is raised once every member knows more.',
+    description:
+      'The protocol version that the cluster uses. It rises once every member supports a newer one.',
   }),
-  protocol_version_max: count.meta({ description: 'What this node knows.' }),
+  protocol_version_max: count.meta({ description: 'The newest protocol version that this node supports.' }),
   partitions: z
     .object({
-      total: count.meta({ description: 'Of the whole cluster.' }),
-      kept: z.array(count).meta({ description: 'Those that have a copy on this node.' }),
-      led: z.array(count).meta({ description: 'Those that this node leads.' }),
+      total: count.meta({ description: 'The number of partitions in the cluster.' }),
+      kept: z.array(count).meta({ description: 'Partitions with a replica on this node.' }),
+      led: z.array(count).meta({ description: 'Partitions that this node leads.' }),
       without_leader: z
         .array(count)
-        .meta({ description: 'Those of `kept` of which this node knows no leader.' }),
+        .meta({ description: 'Partitions in `kept` for which this node knows no leader.' }),
     })
     .optional()
-    .meta({ description: 'Left out when no keyspace is split.' }),
+    .meta({ description: 'Omitted if no keyspace is split.' }),
   keyspaces: z
     .array(
       z.object({
         name: z.string(),
-        replicas: count.meta({ description: 'Nodes that really store each key.' }),
+        replicas: count.meta({ description: 'The number of nodes that actually store each key.' }),
         warning: z.string().nullable().meta({ description: 'Null if the keyspace has all its replicas.' }),
       }),
     )
     .optional()
-    .meta({ description: 'Leaderless and primary keyspaces. Left out when there are none.' }),
+    .meta({ description: 'Leaderless and primary keyspaces. Omitted if there are none.' }),
 }) satisfies z.ZodType<NodeStatus>
 
-const momentMs = count.meta({ description: 'Milliseconds since 1970 by the clock of the node that answers.' })
+const momentMs = count.meta({ description: 'Unix milliseconds, by the clock of the responding node.' })
 
 const stateChange = z.object({
   at_ms: momentMs,
   state: z.enum(['leader', 'candidate', 'follower']),
   term: count,
   leader_id: nodeNumber.nullable(),
-  voted_for: nodeNumber.nullable().meta({ description: 'Whom it voted for in this term.' }),
+  voted_for: nodeNumber.nullable().meta({ description: 'The node that it voted for in this term.' }),
   unreachable: z.array(nodeNumber),
 })
 
 const secondStatistics = z.object({
   at_ms: momentMs,
-  requests: count.meta({ description: 'Answered in this second.' }),
-  failed: count.meta({ description: 'Answered with an error.' }),
+  requests: count.meta({ description: 'Requests completed in this second.' }),
+  failed: count.meta({ description: 'Requests that failed.' }),
   p50_ms: z.number().min(0),
   p99_ms: z.number().min(0),
   commit_index: count,
@@ -109,8 +115,8 @@ const secondStatistics = z.object({
 const blockStatistics = z.object({
   at_ms: momentMs,
   jobs_waiting: count,
-  dead_letters: count.meta({ description: 'Of queues and of groups of readers.' }),
-  events_behind: count.meta({ description: 'Events that groups of readers have not done.' }),
+  dead_letters: count.meta({ description: 'In all queues and consumer groups.' }),
+  events_behind: count.meta({ description: 'Events that consumer groups have not processed.' }),
   locks_held: count,
   locks_waited_for: count,
   sagas_open: count.meta({ description: 'Sagas that have not ended.' }),
@@ -122,21 +128,26 @@ const blockStatistics = z.object({
 export const timeline = z.object({
   node_id: nodeNumber,
   now_ms: momentMs,
-  states: z.array(stateChange).meta({ description: 'The first one is what the range began in.' }),
+  states: z
+    .array(stateChange)
+    .meta({ description: 'The first entry is the state at the start of the range.' }),
   seconds: z.array(secondStatistics),
-  blocks: z
-    .array(blockStatistics)
-    .meta({ description: 'While this node led: all queues, topics and locks together.' }),
+  blocks: z.array(blockStatistics).meta({
+    description: 'Totals over all queues, topics and locks, recorded while this node was the leader.',
+  }),
   lists: z
     .array(z.object({ at_ms: momentMs, changed: z.record(z.string(), z.string().nullable()) }))
     .optional()
-    .meta({ description: 'The lists of blocks, packed. For the page alone: their form may change.' }),
+    .meta({ description: 'The lists of blocks, packed. For the dashboard only: the format may change.' }),
   status: nodeStatus,
 }) satisfies z.ZodType<TimelineJson>
 
 export const copies = z.object({
   copies: z.array(
-    z.object({ node: nodeNumber, version: count.nullable().meta({ description: 'Null for no such key.' }) }),
+    z.object({
+      node: nodeNumber,
+      version: count.nullable().meta({ description: 'Null if the key does not exist.' }),
+    }),
   ),
 })
 
@@ -220,20 +231,24 @@ export const removedMember = z.object({
 })
 
 const version = count.meta({
-  description: 'Of one key; a later write of it has a larger one. The ETag without quotes.',
+  description: 'The version of the key, which increases with each write. It is the ETag without quotes.',
 })
 
 export const written = z.object({ version })
 export const appended = z.object({
-  key: z
-    .string()
-    .meta({ description: 'Of the new row: the key that was appended to, then the number in 16 digits.' }),
-  number: count.meta({ description: 'The last of the numbers that the value was given, from 1 on.' }),
+  key: z.string().meta({
+    description:
+      'The key of the new row: the key that was appended to, followed by the 16-digit sequence number.',
+  }),
+  number: count.meta({ description: 'The last sequence number assigned to the value. Numbers start at 1.' }),
   version,
 })
 export const removed = z.object({ existed: z.boolean() })
 
-const encoding = z.literal('base64').optional().meta({ description: 'Only when it is not UTF-8.' })
+const encoding = z
+  .literal('base64')
+  .optional()
+  .meta({ description: 'Present only if the bytes are not UTF-8.' })
 
 export const page = z.object({
   rows: z.array(
@@ -245,14 +260,17 @@ export const page = z.object({
       version,
     }),
   ),
-  next: z.string().nullable().meta({ description: 'Give it back as `cursor`; null at the end.' }),
+  next: z
+    .string()
+    .nullable()
+    .meta({ description: 'Pass it as `cursor` to get the next page. Null on the last page.' }),
 })
 
 const leaseId = z.string().meta({ description: 'Opaque.' })
 
 export const lease = z.object({
   id: leaseId,
-  token: count.meta({ description: 'The fencing token: grows with every grant.' }),
+  token: count.meta({ description: 'The fencing token: it increases with every grant.' }),
   ttl_ms: count,
 })
 export const keptLease = z.object({ id: leaseId })

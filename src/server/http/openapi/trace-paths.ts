@@ -9,22 +9,24 @@ const tags = ['traces']
 
 const summary = z.object({
   trace_id: z.string(),
-  service: z.string().meta({ description: 'Where it began, as far as this node knows.' }),
+  service: z
+    .string()
+    .meta({ description: 'The service in which the trace started, as far as this node knows.' }),
   name: z.string(),
-  started_ms: z.number().meta({ description: 'Since 1970, by the clock of that service.' }),
+  started_ms: z.number().meta({ description: 'Unix milliseconds, by the clock of that service.' }),
   took_ms: z.number(),
   spans: z.int(),
-  error: z.string().nullable().meta({ description: 'Where something failed first, and with what.' }),
-  finding: z.string().meta({ description: 'Where the error began, or where the time went.' }),
-  found_in: z.string().meta({ description: 'The `span_id` of the part that the finding is about.' }),
+  error: z.string().nullable().meta({ description: 'The location and message of the first failure.' }),
+  finding: z.string().meta({ description: 'Where the error originated, or where the time was spent.' }),
+  found_in: z.string().meta({ description: 'The `span_id` of the span that the finding is about.' }),
   failure: z
     .object({ service: z.string(), message: z.string(), started_ms: z.number(), took_ms: z.number() })
     .optional()
-    .meta({ description: 'The part in which an error began. For a call, `service` is the one called.' }),
+    .meta({ description: 'The span in which the error originated. For a call, `service` is the callee.' }),
 })
 const traces = z.object({
   traces: z.array(summary),
-  dropped_spans: z.int().meta({ description: 'Spans that had to make room, since the node started.' }),
+  dropped_spans: z.int().meta({ description: 'Spans evicted since the node started.' }),
 }) satisfies z.ZodType<TracesJson>
 const trace = summary.extend({
   parts: z.array(
@@ -56,35 +58,38 @@ const accepted = z.object({
   partialSuccess: z.object({ rejectedSpans: z.string(), errorMessage: z.string() }).optional(),
 })
 
-/** What is read of the spans of one node, and by the page of all nodes. */
+/** The read routes, which exist for one node's spans and, for the dashboard, for those of all nodes. */
 const readPaths = (prefix: string, operation: (name: string) => string, whose: string): Paths => ({
   [`${prefix}/traces`]: {
     get: {
       tags,
       operationId: operation('Traces'),
-      summary: `What programs have sent to ${whose}, as far as it is kept.`,
+      summary: `Lists the retained traces that were sent to ${whose}.`,
       parameters: queryParameters(tracesQuery),
-      responses: { 200: json('One line for each trace.', traces), ...localProblems(400) },
+      responses: { 200: json('A summary of each trace.', traces), ...localProblems(400) },
     },
   },
   [`${prefix}/traces/{id}`]: {
     parameters: [
-      pathParameter('id', 'Of the trace, or how it begins.', { type: 'string', pattern: '^[0-9a-f]{1,32}$' }),
+      pathParameter('id', 'The trace id, or a prefix of it.', {
+        type: 'string',
+        pattern: '^[0-9a-f]{1,32}$',
+      }),
     ],
     get: {
       tags,
       operationId: operation('Trace'),
-      summary: 'A trace with all of its spans, and what matters about it.',
-      responses: { 200: json('In the order in which they began.', trace), ...localProblems(404) },
+      summary: 'Returns a trace with all its spans and its finding.',
+      responses: { 200: json('The trace, with spans ordered by start time.', trace), ...localProblems(404) },
     },
   },
   [`${prefix}/service-graph`]: {
     get: {
       tags,
       operationId: operation('ServiceGraph'),
-      summary: `Which service calls which, of all spans that ${whose} was sent.`,
+      summary: `Returns the calls between services, from all spans sent to ${whose}.`,
       parameters: queryParameters(graphQuery),
-      responses: { 200: json('Those with the most calls first.', graph), ...localProblems(400) },
+      responses: { 200: json('Pairs of services, with the most calls first.', graph), ...localProblems(400) },
     },
   },
 })
@@ -98,13 +103,13 @@ export function tracePaths(): Paths {
       post: {
         tags,
         operationId: 'addTraces',
-        summary: 'Takes spans by OTLP over HTTP, in its JSON encoding, or as protobuf.',
+        summary: 'Receives spans over OTLP/HTTP, as JSON or protobuf.',
         requestBody: {
           required: true,
           content: { 'application/json': { schema: schemaOf(exportedTraces, 'input') } },
         },
         responses: {
-          200: json('Taken, but for those that are named.', accepted),
+          200: json('Accepted. `partialSuccess` counts any rejected spans.', accepted),
           ...localProblems(400, 413),
         },
       },

@@ -7,17 +7,21 @@ export const watchPaths = (): Paths => ({
     get: {
       tags: ['keys'],
       operationId: 'watchKeys',
-      summary: 'The changes of keys, in order, without a gap or a repeat.',
+      summary: 'Streams the changes of keys in order, without gaps or duplicates.',
       description: [
-        'Server-sent events: `put` with a value and `delete` without one, each with its cursor as id, and `error` with a Problem',
-        'before the end. It has no end of its own.',
+        'Server-sent events: `put` with a value and `delete` without one, each with its cursor as the id. The stream does not end',
+        'unless it fails, in which case the last event is `error` with a Problem.',
       ].join(' '),
       parameters: [
         ...queryParameters(watchQuery),
-        header('Last-Event-ID', 'As cursor, and before it: what an EventSource sends when it comes back.', {
-          type: 'string',
-          minLength: 1,
-        }),
+        header(
+          'Last-Event-ID',
+          'Takes precedence over `cursor`. An EventSource sends it when it reconnects.',
+          {
+            type: 'string',
+            minLength: 1,
+          },
+        ),
       ],
       responses: { 200: text('Events.', 'text/event-stream'), ...problems(400, 410) },
     },

@@ -19,7 +19,7 @@ export type Palette = Readonly<Record<(typeof names)[number], string>>
 
 let current: Palette | undefined
 
-/** The colours of the style sheet as they are now, light or dark. */
+/** The current colors of the style sheet, light or dark. */
 export function palette(): Palette {
   if (current !== undefined) return current
   const probe = document.createElement('i')
@@ -32,7 +32,7 @@ export function palette(): Palette {
   return (current = Object.fromEntries(colors) as Palette)
 }
 
-/** They have changed. */
+/** Call this after the theme changes. */
 export function forgetPalette(): void {
   current = undefined
 }

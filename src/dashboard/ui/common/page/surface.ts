@@ -2,16 +2,16 @@ import { formatTime, niceStep, type TimeRange, ticks } from '../scale.ts'
 import { palette } from './palette.ts'
 
 export const SANS = 'system-ui, -apple-system, "Segoe UI", Roboto, sans-serif'
-/** So many faults at most are drawn with strong edges. */
+/** With more fault bands than this, their edges are drawn fainter. */
 const BANDS_BOLD = 16
 export const MONO = 'ui-monospace, SFMono-Regular, Menlo, Consolas, monospace'
 
-/** What charts with one axis of time show together. */
+/** The view state that charts with a common time axis share. */
 interface ShownTime {
   readonly range: TimeRange
-  /** That the pointer is at. */
+  /** The time under the pointer. */
   readonly moment: number | undefined
-  /** That is being chosen. */
+  /** The range that the user is selecting. */
   readonly brush: TimeRange | undefined
 }
 
@@ -20,15 +20,15 @@ interface TimeMark {
   readonly label: string
 }
 
-/** When something was broken on purpose. */
+/** The period of an injected fault. */
 interface FaultTime {
   readonly begin: number
   readonly end: number
 }
 
 /**
- * A canvas for what changes with the range of time, and one above it for what changes with the pointer. Both in CSS
- * pixels, whatever the screen has.
+ * Two stacked canvases: one for what changes with the time range, and an overlay for what changes with the pointer.
+ * Both use CSS pixels, whatever the device pixel ratio.
  */
 export class Surface {
   readonly canvas: HTMLCanvasElement
@@ -58,7 +58,7 @@ export class Surface {
   get height(): number {
     return this.#height
   }
-  /** Where time begins: left of it are labels. */
+  /** The x coordinate at which the time axis starts. Labels are to its left. */
   get left(): number {
     return this.#width < 640 ? 64 : 116
   }
@@ -66,7 +66,7 @@ export class Surface {
     return this.#width - 12
   }
 
-  /** Empty, and as wide as its box. */
+  /** Clears the canvas, and resizes it to the width of its container. */
   begin(height: number): CanvasRenderingContext2D {
     this.#height = height
     this.#width = this.#box.clientWidth
@@ -93,7 +93,7 @@ export class Surface {
     context.clip()
   }
 
-  /** Lines from top to bottom at round times, with labels at `labelY`. */
+  /** Draws vertical grid lines at round times, with labels at `labelY`. */
   timeAxis(labelY: number, top: number, bottom: number, marks = this.#roundTimes()): void {
     const { context } = this
     context.font = `11px ${SANS}`
@@ -119,11 +119,11 @@ export class Surface {
     return ticks(range, about).map((time) => ({ time, label: formatTime(time, step) }))
   }
 
-  /** The times of faults as shaded bands. */
+  /** Draws the periods of faults as shaded bands. */
   faultBands(faults: readonly FaultTime[], top: number, bottom: number, range = this.#view.range): void {
     const { context } = this
     const shown = faults.filter(({ begin, end }) => end >= range.from && begin <= range.to)
-    // Many of them must not drown what happened during them.
+    // Fade the bands when there are many, so that they do not hide the data.
     const strength = Math.max(0.35, Math.min(1, BANDS_BOLD / Math.max(1, shown.length)))
     context.save()
     this.clipToTime(context)
@@ -140,7 +140,7 @@ export class Surface {
     context.restore()
   }
 
-  /** The line under the pointer and what is being chosen. */
+  /** Draws the pointer's line, or the range that is being selected. */
   pointer(context: CanvasRenderingContext2D): void {
     const { moment, brush } = this.#view
     context.save()

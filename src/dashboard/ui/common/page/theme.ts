@@ -5,10 +5,10 @@ type Choice = (typeof choices)[number]
 const KEY = 'dure-report-theme'
 
 export interface ThemeOptions {
-  /** In the next frame. */
+  /** Redraws in the next frame. */
   readonly redraw: () => void
   readonly redrawNow: () => void
-  /** In the language of the page; English unless given. */
+  /** The labels in the language of the page (English by default). */
   readonly messages?: () => ThemeMessages
 }
 
@@ -23,7 +23,10 @@ const english: ThemeMessages = {
   label: (choice) => `Colours: ${choice}. Change`,
 }
 
-/** Light or dark as the system has it, until the reader says otherwise; printed it is always light. `tell` names the choice anew. */
+/**
+ * Follows the system's light or dark theme until the user chooses one. Printing always uses light. `notify` refreshes
+ * the label of the button.
+ */
 export function listenToTheme({ redraw, redrawNow, messages = () => english }: ThemeOptions): {
   notify: () => void
 } {
@@ -53,7 +56,7 @@ export function listenToTheme({ redraw, redrawNow, messages = () => english }: T
     showCanvasImages()
   })
   addEventListener('afterprint', () => {
-    for (const dashboardState of document.querySelectorAll('.chart img')) dashboardState.remove()
+    for (const image of document.querySelectorAll('.chart img')) image.remove()
     apply(choice)
   })
   notify()
@@ -61,17 +64,17 @@ export function listenToTheme({ redraw, redrawNow, messages = () => english }: T
   return { notify }
 }
 
-/** What was drawn on a canvas since the last frame does not come out of the printer; a picture of it does. */
+/** Browsers do not print what was drawn on a canvas since the last frame, so insert an image of it. */
 function showCanvasImages(): void {
   for (const canvas of document.querySelectorAll<HTMLCanvasElement>('.chart canvas:not(.overlay)')) {
-    const dashboardState = new Image()
-    dashboardState.src = canvas.toDataURL()
-    dashboardState.alt = canvas.ariaLabel ?? ''
-    canvas.after(dashboardState)
+    const image = new Image()
+    image.src = canvas.toDataURL()
+    image.alt = canvas.ariaLabel ?? ''
+    canvas.after(image)
   }
 }
 
-/** Pages of files may have no storage. */
+/** Pages opened from a file may have no `localStorage`. */
 function remembered(): Choice {
   try {
     const kept = localStorage.getItem(KEY)
@@ -85,6 +88,6 @@ function remember(choice: Choice): void {
   try {
     localStorage.setItem(KEY, choice)
   } catch {
-    // Then it holds for this page alone.
+    // Without storage, the choice lasts only for this page.
   }
 }

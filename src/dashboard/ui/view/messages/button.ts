@@ -1,5 +1,5 @@
-/** What stands on a button, and what is heard of it where its row is not seen. */
+/** A button's visible text, and its accessible name, which includes the context of its row. */
 export const button = <Of>(text: string, label: (of: Of) => string) => ({ text, label })
 
-/** Of a lane; the shorter name is for narrow screens. */
+/** The name of a lane, and a shorter one for narrow screens. */
 export const lane = (name: string, short: string) => ({ name, short })

@@ -1,2 +1,2 @@
-/** A sentence names no more partitions than this. It counts the rest. */
+/** The maximum number of partitions that a sentence lists. Beyond it, the sentence gives their count. */
 export const NAMED_MAX = 5

@@ -35,8 +35,15 @@ test('the page has no text of its own: all of it stands in the words, where each
 })
 
 test('each text is there in Korean', () => {
-  /** Which put together what was said in Korean before, or are a unit. */
-  const asInEnglish = ['condition.missing', 'nodes.since', 'lanes.p99.name', 'lanes.p99.short']
+  /** Messages that only combine other Korean text, or are the same in both languages. */
+  const asInEnglish = [
+    'condition.missing',
+    'nodes.since',
+    'lanes.p99.name',
+    'lanes.p99.short',
+    'services.half',
+    'services.most',
+  ]
   const missing = (english: unknown, korean: unknown, path: string): string[] => {
     if (typeof english === 'object' && english !== null) {
       return Object.entries(english).flatMap(([name, text]) =>

@@ -1,0 +1,30 @@
+import { type Command, Help, type HelpConfiguration } from 'commander'
+import type { Style } from './output/style.ts'
+import { pathOf, storeFlags, storeFlagsUsedBy } from './store-flags.ts'
+
+/** Global options that every command accepts, but that only these commands read. */
+const readBy: Readonly<Record<string, RegExp>> = {
+  keyspace: /^(put|get|delete|list|watch|import|up|link (?!list).+)$/,
+  consistency: /^(get|list|query)$/,
+}
+
+export const helpConfiguration: HelpConfiguration = {
+  showGlobalOptions: true,
+  // Nearly every command has options, and the marker would widen the column by ten characters.
+  subcommandTerm: (command) => new Help().subcommandTerm(command).replace(' [options]', ''),
+  visibleGlobalOptions(command: Command) {
+    const used = storeFlagsUsedBy(command)
+    // A command that only groups others leaves the list to them.
+    if (used === undefined) return []
+    const hidden = ['version', ...storeFlags.filter((flag) => !used.includes(flag))]
+    const all = Object.assign(new Help(), { showGlobalOptions: true }).visibleGlobalOptions(command)
+    return all.filter(
+      (option) => !hidden.includes(option.name()) && (readBy[option.name()]?.test(pathOf(command)) ?? true),
+    )
+  },
+  optionDescription: (option) => new Help().optionDescription(option).replace(' (default: [])', ''),
+}
+
+/** Emphasizes the headings of a help text, including those of the sections that commands add themselves. */
+export const styleHeadings = (help: string, style: Style): string =>
+  help.replace(/^(Usage:|[A-Z].*:$)/gm, (heading) => style('strong', heading))
