@@ -101,8 +101,8 @@ const sentence = (text: string): string =>
     .replace(/^[a-z]/, (first) => first.toUpperCase())
     .replace(/[^.]$/, '$&.')
 
-/** The help puts an explanation beside its command. Above it, as a comment, it fits a narrow page. */
-const examples = (text: string): string => fenced(text.replace(/^(\S.*?) {2,}(\S.*)$/gm, '# $2\n$1'), 'sh')
+/** The help puts an explanation beside or below its command. Above it, as a comment, it fits a narrow page. */
+const examples = (text: string): string => fenced(text.replace(/^(\S.*?)\n? {2,}(\S.*)$/gm, '# $2\n$1'), 'sh')
 
 const fenced = (text: string, language = 'text'): string =>
   text.trim() === '' ? '' : `\`\`\`${language}\n${text.replace(/^\n+|\s+$/g, '')}\n\`\`\``
