@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util'
-import type { Settings } from './benchmarks/benchmark.ts'
+import { type Settings, WORKER_ROWS } from './benchmarks/benchmark.ts'
 
 export const HELP = `npm run bench                              writes and strong reads, etcd and Dure in turn
 npm run bench -- --quick                   the same in a minute, one round each
@@ -15,6 +15,7 @@ Benchmarks
   leases        10,000 leases kept alive
   coordination  locks beside etcd's and Redis', transactions beside plain commits
   queue         jobs added and worked on, beside BullMQ on Redis
+  workers       backlogs drained by 1 to 12 worker processes, beside pg-boss, graphile-worker and BullMQ
   sagas         sagas of three steps on three nodes, beside DBOS on PostgreSQL
   policies      deadline, bulkhead, retries and breaker around a function, beside cockatiel
   spans         processor time of a span, and the memory of a node that collects 2,000 a second
@@ -41,7 +42,8 @@ Options
   --only etcd|dure         measure one of the two alone
   --in-flight 1,64         calls in flight, for speed
   --operations put,get     kinds of call, for speed
-  --rounds N               rounds of each (speed, watch, leases, coordination, queue, postgres, events, verify), kills (failover), seeds (simulator)
+  --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
+  --rounds N               rounds of each (speed, watch, leases, coordination, queue, workers, postgres, events, verify), kills (failover), seeds (simulator)
   --seconds N              length of a round (speed, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs for a first look; the lengths of the written goals
@@ -70,6 +72,7 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
       only: { type: 'string' },
       'in-flight': { type: 'string', default: '1,64,256,1000' },
       operations: { type: 'string', default: 'put,get' },
+      rows: { type: 'string', default: WORKER_ROWS.join() },
       rounds: { type: 'string' },
       seconds: { type: 'string' },
       'etcd-connections': { type: 'string', default: '1' },
@@ -95,6 +98,7 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
         values.only === undefined ? ['etcd', 'dure'] : [oneOf('--only', values.only, ['etcd', 'dure'])],
       inFlight: values['in-flight'].split(',').map((text) => wholeNumber('--in-flight', text)),
       operations: values.operations.split(',').map((text) => oneOf('--operations', text, ['put', 'get'])),
+      rows: values.rows.split(',').map((text) => oneOf('--rows', text, WORKER_ROWS)),
       rounds: values.rounds === undefined ? undefined : wholeNumber('--rounds', values.rounds),
       seconds: values.seconds === undefined ? undefined : wholeNumber('--seconds', values.seconds),
       etcdConnections: wholeNumber('--etcd-connections', values['etcd-connections']),

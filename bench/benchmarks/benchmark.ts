@@ -1,3 +1,7 @@
+/** The parts of the `workers` benchmark. */
+export const WORKER_ROWS = ['postgres', 'scaling', 'slow-jobs', 'cluster', 'backlog', 'keys'] as const
+export type WorkerRow = (typeof WORKER_ROWS)[number]
+
 /** What every benchmark is given. */
 export interface Settings {
   /** Data directories go below it; it is removed at the end. */
@@ -7,6 +11,7 @@ export interface Settings {
   readonly contenders: readonly ('etcd' | 'dure')[]
   readonly inFlight: readonly number[]
   readonly operations: readonly ('put' | 'get')[]
+  readonly rows: readonly WorkerRow[]
   readonly rounds: number | undefined
   readonly seconds: number | undefined
   readonly etcdConnections: number

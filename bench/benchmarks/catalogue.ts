@@ -8,6 +8,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['leases', async () => (await import('./leases.ts')).leases],
   ['coordination', async () => (await import('./coordination.ts')).coordination],
   ['queue', async () => (await import('./queue.ts')).queue],
+  ['workers', async () => (await import('./workers.ts')).workers],
   ['sagas', async () => (await import('./sagas.ts')).sagas],
   ['policies', async () => (await import('./policies.ts')).policies],
   ['spans', async () => (await import('./spans.ts')).spans],

@@ -1,7 +1,7 @@
-import { testPostgres } from '../../src/proof/clusters/postgres/test-postgres.ts'
 import type { PostgresStore, Work } from '../contenders/coordinator.ts'
 import type { JobLibrary } from '../contenders/job-queues.ts'
 import { execute } from '../contenders/postgres/execute.ts'
+import { startPostgres } from '../contenders/postgres/start-postgres.ts'
 import { LoadGenerator } from '../load/load-generator.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
@@ -30,27 +30,16 @@ export async function postgres(settings: Settings): Promise<Report> {
   const figures: Figure[] = []
   for (const library of JOB_LIBRARIES) {
     // A server for each library, so that none pays for the vacuum or the checkpoint of another.
-    await using server = await startServer()
+    await using server = await startPostgres()
     figures.push(...(await measureJobs({ library, url: server.urls[0]! }, settings)))
   }
   figures.push(...(await measureLocksAndSagas(settings)))
   return { benchmark: 'postgres', data: figures, text: formatFigures(figures) }
 }
 
-/** A test server with PostgreSQL's default buffer size, in which a backlog fits. */
-async function startServer() {
-  await using cleanup = new AsyncDisposableStack()
-  const server = cleanup.use(await testPostgres())
-  await execute(server.urls[0]!, "alter system set shared_buffers = '128MB'")
-  await server.stop('1')
-  await server.start('1')
-  cleanup.move()
-  return server
-}
-
 async function measureLocksAndSagas(settings: Settings): Promise<Figure[]> {
   await using cleanup = new AsyncDisposableStack()
-  const url = cleanup.use(await startServer()).urls[0]!
+  const url = cleanup.use(await startPostgres()).urls[0]!
   const subjects: Subject[] = []
   for (const { name, store, work } of COORDINATORS) {
     const database = store.replaceAll('-', '_')

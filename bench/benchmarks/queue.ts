@@ -41,7 +41,7 @@ async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Prom
   // `--only` names one of the others.
   const program = settings.contenders.length > 1 ? findRedis() : undefined
   if (program !== undefined) {
-    const server = await RedisServer.start(program, join(settings.directory, 'redis'), true)
+    const server = await RedisServer.start(program, join(settings.directory, 'redis'), 'everysec')
     cleanup.defer(() => server.stop())
     await add('bullmq', server.pids, { store: 'bullmq', port: server.port })
   } else if (settings.contenders.length > 1) settings.progress(NO_REDIS)

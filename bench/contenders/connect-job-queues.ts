@@ -4,7 +4,10 @@ import type { JobQueues, JobTarget } from './job-queues.ts'
 export async function connectJobQueues({ library, url }: JobTarget): Promise<JobQueues> {
   switch (library) {
     case 'Dure':
-      return (await import('./dure/dure-postgres-queues.ts')).openDureQueues(url)
+    case 'Dure on a cluster':
+      return (await import('./dure/dure-queues.ts')).openDureQueues({ library, url })
+    case 'BullMQ':
+      return (await import('./redis/bullmq-jobs.ts')).connectBullmqQueues(url)
     case 'graphile-worker':
       return (await import('./postgres/graphile-queues.ts')).connectGraphileWorker(url)
     case 'pg-boss':

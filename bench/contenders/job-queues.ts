@@ -1,22 +1,32 @@
 import type pg from 'pg'
 
-export type JobLibrary = 'Dure' | 'graphile-worker' | 'pg-boss'
+export type JobLibrary = 'Dure' | 'graphile-worker' | 'pg-boss' | 'Dure on a cluster' | 'BullMQ'
 
 export interface JobTarget {
   readonly library: JobLibrary
+  /** The URL of PostgreSQL or Redis, or the addresses of a cluster, separated by commas. */
   readonly url: string
 }
 
 /** What a queue is tuned for, where a library has to choose. */
-export type Tuning = 'throughput' | 'latency'
+export type Tuning = 'throughput' | 'latency' | FixedTuning
 
-/** One process's client of a job library on PostgreSQL. */
+/** The same number of jobs in flight per process for every library. */
+export interface FixedTuning {
+  readonly concurrency: number
+  /** How long the handler waits. A library that prefetches jobs does so only if this is undefined. */
+  readonly jobMs?: number
+  /** Dure's option of the same name. */
+  readonly keepMs?: number
+}
+
+/** One process's client of a job library. */
 export interface JobQueues extends AsyncDisposable {
   create(queue: string, tuning: Tuning): Promise<void>
   add(queue: string, data: object): Promise<unknown>
   addMany(queue: string, all: readonly object[]): Promise<unknown>
-  /** Adds a job in the open transaction of `client`. */
+  /** Adds a job in the open transaction of `client`. Only for libraries on PostgreSQL. */
   addInTransaction(client: pg.Client, queue: string, data: object): Promise<unknown>
   /** Disposing of the worker waits until the completions of its jobs are stored. */
-  work(queue: string, tuning: Tuning, handler: () => void): Promise<AsyncDisposable>
+  work(queue: string, tuning: Tuning, handler: () => void | Promise<void>): Promise<AsyncDisposable>
 }

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { JobQueues, Tuning } from '../contenders/job-queues.ts'
 
 /** A monotonic clock that all processes of a machine share. */
@@ -10,7 +11,7 @@ export interface JobProgress {
   readonly lastMs: number
 }
 
-/** Runs one worker at a time, whose handler only counts its calls. */
+/** Runs one worker at a time, whose handler counts its calls, and waits for the tuning's `jobMs`. */
 export class CountingWorker {
   readonly #queues: JobQueues
   #worker: AsyncDisposable | undefined
@@ -27,9 +28,11 @@ export class CountingWorker {
   async start(queue: string, tuning: Tuning): Promise<void> {
     const progress = { count: 0, firstMs: 0, lastMs: 0 }
     this.#progress = progress
+    const jobMs = typeof tuning === 'string' ? undefined : tuning.jobMs
     this.#worker = await this.#queues.work(queue, tuning, () => {
       progress.lastMs = machineTimeMs()
       if (progress.count++ === 0) progress.firstMs = progress.lastMs
+      return jobMs === undefined ? undefined : sleep(jobMs)
     })
   }
 

@@ -78,6 +78,10 @@ export class LoadGenerator implements AsyncDisposable {
     return generator
   }
 
+  get pid(): number {
+    return this.#child.pid!
+  }
+
   async run(load: Load): Promise<LoadResult> {
     const order: Order = { kind: 'run', load, serverPids: this.#contender.pids }
     const answer = await this.#order(order, load.warmUpMs + load.measureMs + GRACE_MS)

@@ -31,14 +31,33 @@ export function threadsCpuTimeMs(pid: number): number | undefined {
   }
 }
 
-function ticksOf(pid: number): number | undefined {
+/** Like `threadsCpuTimeMs`, with the children of the process, running or ended. PostgreSQL has one for each connection. */
+export function treeCpuTimeMs(pid: number): number | undefined {
+  let children: string[]
+  try {
+    children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'latin1').split(' ').filter(Boolean)
+  } catch {
+    // The process has ended, or the system has no `/proc`.
+    return undefined
+  }
+  const [ownMs, endedTicks] = [threadsCpuTimeMs(pid), ticksOf(pid, 'ended children')]
+  if (ownMs === undefined || endedTicks === undefined) return undefined
+  return children.reduce(
+    (sum, child) => sum + (treeCpuTimeMs(Number(child)) ?? 0),
+    ownMs + endedTicks * TICK_MS,
+  )
+}
+
+function ticksOf(pid: number, whose: 'own' | 'ended children' = 'own'): number | undefined {
   let stat: string
   try {
     stat = readFileSync(`/proc/${pid}/stat`, 'latin1')
   } catch {
     return undefined
   }
-  // The second field is the program's name in parentheses and may hold spaces; utime and stime are fields 14 and 15.
+  // The second field is the program's name in parentheses and may hold spaces; utime and stime are fields 14 and 15,
+  // and those of ended children follow.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  return Number(fields[11]) + Number(fields[12])
+  const at = whose === 'own' ? 11 : 13
+  return Number(fields[at]) + Number(fields[at + 1])
 }

@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import type { JobQueues } from '../job-queues.ts'
+import type { JobQueues, Tuning } from '../job-queues.ts'
 
 /** The part of graphile-worker that is used here: the project is type-checked without its types. */
 interface GraphileWorker {
@@ -22,6 +22,14 @@ const SETTINGS = {
   failJobBatchDelay: 0,
 }
 
+function settingsFor(tuning: Tuning): object {
+  if (typeof tuning === 'string') return SETTINGS
+  const { concurrency: concurrentJobs, jobMs } = tuning
+  // The default pool of 10 connections lets twelve processes fit into one server.
+  if (jobMs === undefined) return { ...SETTINGS, concurrentJobs, maxPoolSize: 10, localQueue: { size: 100 } }
+  return { concurrentJobs }
+}
+
 export async function connectGraphileWorker(url: string): Promise<JobQueues> {
   const { Logger, makeWorkerUtils, run } = createRequire(import.meta.url)('graphile-worker') as GraphileWorker
   // The default logger writes a line for each job.
@@ -41,9 +49,10 @@ export async function connectGraphileWorker(url: string): Promise<JobQueues> {
         text: 'select id from graphile_worker.add_job($1, $2)',
         values: [queue, data],
       }),
-    async work(queue, _, handler) {
+    async work(queue, tuning, handler) {
       const taskList = { [queue]: handler }
-      const runner = await run({ ...options, taskList, noHandleSignals: true, parsedCronItems: [] })
+      const preset = { worker: { connectionString: url, ...settingsFor(tuning) } }
+      const runner = await run({ logger, preset, taskList, noHandleSignals: true, parsedCronItems: [] })
       return { [Symbol.asyncDispose]: () => runner.stop() }
     },
     [Symbol.asyncDispose]: () => utils.release(),

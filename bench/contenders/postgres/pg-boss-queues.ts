@@ -16,7 +16,7 @@ interface PgBoss {
 const CONNECTIONS = 25
 /** The shortest interval that pg-boss accepts. */
 const POLLING = { pollingIntervalSeconds: 0.5, notifyPollingIntervalSeconds: 0.5 }
-const WORK: Readonly<Record<Tuning, object>> = {
+const WORK: Readonly<Record<Extract<Tuning, string>, object>> = {
   // Without the burst option, a worker sleeps for the polling interval after each batch.
   throughput: { ...POLLING, batchSize: 1_000, localConcurrency: 2, burstWhenBatchFull: true },
   latency: POLLING,
@@ -41,7 +41,11 @@ export async function connectPgBoss(url: string): Promise<JobQueues> {
         db: { executeSql: (text: string, values: unknown[]) => client.query(text, values) },
       }),
     async work(queue, tuning, handler) {
-      await boss.work(queue, WORK[tuning], async (jobs) => jobs.forEach(handler))
+      const options =
+        typeof tuning === 'string'
+          ? WORK[tuning]
+          : { ...POLLING, batchSize: tuning.concurrency, burstWhenBatchFull: true }
+      await boss.work(queue, options, async (jobs) => void (await Promise.all(jobs.map(handler))))
       return { [Symbol.asyncDispose]: () => boss.offWork(queue, { wait: true }) }
     },
     [Symbol.asyncDispose]: () => boss.stop({ graceful: false }),

@@ -1,13 +1,18 @@
 import { createRequire } from 'node:module'
 import { BegunJobs, type JobData } from '../begun-jobs.ts'
 import type { Coordinator } from '../coordinator.ts'
+import type { JobQueues } from '../job-queues.ts'
 
 /** As much of BullMQ as is used here: the rest of the project is checked without its types. */
 interface Bullmq {
   readonly Queue: new (
     name: string,
     options: object,
-  ) => { add(name: string, data: JobData): Promise<unknown>; close(): Promise<void> }
+  ) => {
+    add(name: string, data: object): Promise<unknown>
+    addBulk(jobs: readonly object[]): Promise<unknown>
+    close(): Promise<void>
+  }
   readonly Worker: new (
     name: string,
     run: (job: { readonly data: JobData }) => Promise<unknown>,
@@ -15,15 +20,16 @@ interface Bullmq {
   ) => { waitUntilReady(): Promise<unknown>; close(): Promise<void> }
 }
 
+const defaultJobOptions = {
+  removeOnComplete: true,
+  attempts: 5,
+  backoff: { type: 'exponential', delay: 1_000 },
+}
+
 /** BullMQ with what it recommends for production: finished jobs are removed, and its worker takes many at a time. */
 export async function connectBullmq(port: number, concurrency: number): Promise<Coordinator> {
   const { Queue, Worker } = createRequire(import.meta.url)('bullmq') as Bullmq
   const connection = { host: '127.0.0.1', port, maxRetriesPerRequest: null }
-  const defaultJobOptions = {
-    removeOnComplete: true,
-    attempts: 5,
-    backoff: { type: 'exponential', delay: 1_000 },
-  }
   const [left, worked] = ['left', 'worked'].map((name) => new Queue(name, { connection, defaultJobOptions }))
   const jobs = new BegunJobs()
   const worker = new Worker('worked', async ({ data }) => jobs.begin(data), { connection, concurrency })
@@ -35,6 +41,30 @@ export async function connectBullmq(port: number, concurrency: number): Promise<
     ),
     async close() {
       await Promise.all([worker.close(), left!.close(), worked!.close()])
+    },
+  }
+}
+
+/** The same settings, for loads that start their own workers. */
+export function connectBullmqQueues(url: string): JobQueues {
+  const { Queue, Worker } = createRequire(import.meta.url)('bullmq') as Bullmq
+  const { hostname: host, port } = new URL(url)
+  const connection = { host, port: Number(port), maxRetriesPerRequest: null }
+  const queues = new Map<string, InstanceType<Bullmq['Queue']>>()
+  return {
+    create: async (name) => void queues.set(name, new Queue(name, { connection, defaultJobOptions })),
+    add: (queue, data) => queues.get(queue)!.add('job', data),
+    addMany: (queue, all) => queues.get(queue)!.addBulk(all.map((data) => ({ name: 'job', data }))),
+    addInTransaction: () => Promise.reject(new Error('BullMQ cannot join an SQL transaction')),
+    async work(queue, tuning, handler) {
+      if (typeof tuning === 'string')
+        throw new Error(`BullMQ has no settings for ${tuning}: give a concurrency`)
+      const worker = new Worker(queue, async () => handler(), { connection, concurrency: tuning.concurrency })
+      await worker.waitUntilReady()
+      return { [Symbol.asyncDispose]: () => worker.close() }
+    },
+    async [Symbol.asyncDispose]() {
+      await Promise.all([...queues.values()].map((queue) => queue.close()))
     },
   }
 }

@@ -16,7 +16,7 @@ export function findRedis(): string | undefined {
     .find(existsSync)
 }
 
-/** One server on this machine. It keeps everything in memory, and writes nothing to the disk unless it `appends`: then it syncs once a second. */
+/** One server on this machine. With `appendfsync`, it writes an append-only file and syncs it that often; by default it writes nothing. */
 export class RedisServer {
   readonly name = 'redis'
   readonly port: number
@@ -27,13 +27,22 @@ export class RedisServer {
     this.#process = process
   }
 
-  static async start(program: string, directory: string, appends = false): Promise<RedisServer> {
+  static async start(
+    program: string,
+    directory: string,
+    appendfsync?: 'everysec' | 'always',
+  ): Promise<RedisServer> {
     mkdirSync(directory, { recursive: true })
     const [port] = (await freePorts(1)) as [number]
     const args = ['--bind', '127.0.0.1', '--port', String(port), '--dir', directory]
     const server = new ServerProcess({
       program,
-      args: [...args, '--save', '', '--appendonly', appends ? 'yes' : 'no'],
+      args: [
+        ...args,
+        '--save',
+        '',
+        ...(appendfsync ? ['--appendonly', 'yes', '--appendfsync', appendfsync] : []),
+      ],
       logPath: join(directory, 'redis.log'),
     })
     await waitFor('redis', START_TIMEOUT_MS, async () => {

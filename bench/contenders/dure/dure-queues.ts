@@ -1,16 +1,17 @@
 import { open } from '../../../src/app/open.ts'
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import { postgres } from '../../../src/engines/postgres/postgres.ts'
-import type { JobQueues } from '../job-queues.ts'
+import type { JobQueues, JobTarget } from '../job-queues.ts'
 
 /** Dure claims jobs only for free slots, so this corresponds to the local queue of graphile-worker. */
 const CONCURRENCY = 500
 
-export async function openDureQueues(url: string): Promise<JobQueues> {
-  const dure = await open({ engine: postgres({ url }) })
+export async function openDureQueues({ library, url }: JobTarget): Promise<JobQueues> {
+  const dure = await open(library === 'Dure' ? { engine: postgres({ url }) } : { connect: url.split(',') })
   const queues = new Map<string, Queue<object>>()
   const queueOf = (name: string): Queue<object> => {
-    if (!queues.has(name)) queues.set(name, dure.queue<object>(name))
+    if (!queues.has(name))
+      queues.set(name, dure.queue<object>(name, { key: (data) => Reflect.get(data, 'tenant') }))
     return queues.get(name)!
   }
   return {
@@ -18,7 +19,10 @@ export async function openDureQueues(url: string): Promise<JobQueues> {
     add: (queue, data) => queueOf(queue).add(data),
     addMany: (queue, all) => queueOf(queue).addMany(all),
     addInTransaction: (tx, queue, data) => queueOf(queue).add(data, { tx }),
-    work: (queue, _, handler) => queueOf(queue).work(handler, { concurrency: CONCURRENCY }),
+    work: (queue, tuning, handler) =>
+      typeof tuning === 'string'
+        ? queueOf(queue).work(handler, { concurrency: CONCURRENCY })
+        : dure.queue(queue, { keepMs: tuning.keepMs }).work(handler, { concurrency: tuning.concurrency }),
     [Symbol.asyncDispose]: () => dure.close(),
   }
 }
