@@ -95,6 +95,13 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     expect(await (await mail.add(1, { idempotencyKey: 'k' })).result()).toBe(2)
     await mail.pause()
     await mail.resume()
+    const keyed = dure.queue<number, number>('mail', {
+      key: String,
+      perKey: { concurrency: 1, perSecond: 500 },
+    })
+    await using _keyedWorker = await keyed.work(({ data }) => data + 1)
+    for (const job of await keyed.addMany([2, 2, 2])) expect(await job.result()).toBe(3)
+    expect([await keyed.replayDeadLetters(), await keyed.discardDeadLetters()]).toEqual([0, 0])
   },
   async 'reader:+queue/mail'(dure) {
     const running = withResolvers<void>()
@@ -103,9 +110,11 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
       running.resolve()
       return finished.promise
     })
-    await node.admin.queue('mail').add(1)
+    await node.admin.queue('mail').addMany([1, 2], { key: 'acme' })
     await running.promise
-    expect(await dure.queue('mail').count().finally(finished.resolve)).toMatchObject({ running: 1 })
+    const counts = await dure.queue('mail').count().finally(finished.resolve)
+    expect(counts).toMatchObject({ running: 1, waiting: 1 })
+    await collect(dure.queue('mail').deadLetters())
   },
   async 'locker:deploy'(dure) {
     await Promise.all([1, 2].map(() => dure.lock('deploy', ignore)))

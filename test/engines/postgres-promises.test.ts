@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
 import { finishShop } from '../promises/data/finish-shop.ts'
+import { mixedWorkers } from '../promises/mixed-workers.ts'
 import { unpackDirectory } from '../promises/packed-directory.ts'
 import { openRelease } from '../promises/release/release.ts'
 import { rollingDeploy } from '../promises/rolling-deploy.ts'
@@ -60,6 +61,7 @@ describe.runIf(requirePostgres())('release df238f8, on PostgreSQL', () => {
     // The release creates the schema.
     await released.cursor()
     await using today = await open({ engine: postgres(options) })
+    await mixedWorkers(released, today)
     await rollingDeploy(released, today)
   })
 })

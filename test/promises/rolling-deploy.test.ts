@@ -1,6 +1,7 @@
 import { test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
+import { mixedWorkers } from './mixed-workers.ts'
 import { openRelease } from './release/release.ts'
 import { rollingDeploy } from './rolling-deploy.ts'
 
@@ -15,6 +16,7 @@ test.concurrent.for([
     await using cluster = await ProcessCluster.start({ nodeCount: 1, programOf: () => program })
     await using released = await (await release.load()).open({ connect: cluster.addresses })
     await using today = await open({ connect: cluster.addresses })
+    await mixedWorkers(released, today)
     await rollingDeploy(released, today)
   },
 )

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import type { Dure, Tx } from '../../src/entries/index.ts'
+import type { Dure, DureError, Tx } from '../../src/entries/index.ts'
 import { eventually, waitMs } from './eventually.ts'
 
 const ITEMS = 24
@@ -21,8 +21,11 @@ export async function rollingDeploy(released: Dure, today: Dure): Promise<void> 
   }
   /** Each saga is paid by the version that did not start it. */
   const pay = async (round: string, apps: readonly Application[]) => {
-    for (let i = 0; i < ITEMS; i++)
-      await apps[(i + 1) % apps.length]!.saga.get(`${round}-${i}`).send('paid', i)
+    for (let i = 0; i < ITEMS; i++) {
+      const app = apps[(i + 1) % apps.length]!
+      const send = () => app.saga.get(`${round}-${i}`).send('paid', i)
+      await (app === old ? whileOverloaded(send) : send())
+    }
   }
   const expectResults = async (round: string, { saga }: Application) => {
     for (let i = 0; i < ITEMS; i++) expect(await saga.get(`${round}-${i}`).result({ waitMs })).toBe(i)
@@ -68,6 +71,17 @@ export async function rollingDeploy(released: Dure, today: Dure): Promise<void> 
   expect(counts).toEqual(Object.fromEntries([...expected].map((name) => [name, 1])))
   for (const { handled } of [old, next])
     expect([...handled].filter((name) => name.startsWith('event together'))).not.toEqual([])
+}
+
+/** `df238f8` refuses a message for as long as a worker of today has claimed the saga; see `mixed-workers.ts`. */
+async function whileOverloaded(send: () => Promise<void>): Promise<void> {
+  for (const untilMs = Date.now() + waitMs; ; ) {
+    try {
+      return await send()
+    } catch (error) {
+      if ((error as DureError).code !== 'overloaded' || Date.now() > untilMs) throw error
+    }
+  }
 }
 
 type Application = ReturnType<typeof application>

@@ -3,7 +3,7 @@ import { Dure } from '../../app/dure.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { type CountedQueue, countQueues } from './inspect.ts'
+import { type CountedQueue, countQueues, sampleQueues } from './inspect.ts'
 
 test('countQueues agrees with queue.count, and a partial count of one queue does not affect the next', async () => {
   const store = new ReferenceStore(new ReferenceModel())
@@ -46,4 +46,26 @@ test('countQueues agrees with queue.count, and a partial count of one queue does
     ['c', 2, false],
   ])
   expect((await read({ limit: 10, after: 'a' })).map(({ name }) => name)).toEqual(['b', 'c'])
+})
+
+test('the bounded counts of the dashboard and the metrics count the jobs of keys, but not their other rows', async () => {
+  const { clock, timer } = nodeTime
+  const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
+  await using dure = new Dure(store)
+  const queue = dure.queue<number>('hooks', { key: (n) => `${n % 4}`, perKey: { concurrency: 1 } })
+  await queue.addMany([0, 1, 2, 3, 4, 5, 6, 7])
+  await queue.add(8, { delayMs: 60_000 })
+  const finished = Promise.withResolvers<void>()
+  await using _worker = await queue.work(() => finished.promise, { concurrency: 10 })
+  using _finish = { [Symbol.dispose]: finished.resolve }
+  const expected = { waiting: 4, delayed: 1, running: 4, failed: 0 }
+  await expect.poll(() => queue.count()).toMatchObject(expected)
+
+  const context = { store, runtime: nodeTime }
+  const limits = { queuesMax: 10, rowsMax: 100, perQueue: { limit: 6, bytesMax: 1e6 } }
+  expect(await sampleQueues(context, limits, {})).toMatchObject([expected])
+  expect((await countQueues(context, { limit: 6 }).next()).value).toMatchObject({
+    ...expected,
+    isPart: false,
+  })
 })

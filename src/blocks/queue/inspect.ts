@@ -3,7 +3,7 @@ import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value
 import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
-import { COUNTED_KINDS, countJobs, type JobCounts, JobTally } from './job-counts.ts'
+import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './job-counts.ts'
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 
@@ -51,6 +51,7 @@ export async function* countQueues(
   })
   let previousKind = ''
   let rows = 0
+  let jobs = 0
   while (from !== undefined) {
     let next: Uint8Array | undefined
     for await (const row of store.range(
@@ -68,15 +69,15 @@ export async function* countQueues(
         }
         previousKind = ''
       }
-      if (kind !== previousKind) rows = 0
+      if (kind !== previousKind) [rows, jobs] = [0, 0]
       previousKind = kind
       const isCounted = COUNTED_KINDS.some((each) => each === kind)
-      if (rows++ === (isCounted ? limit : SEEK_AFTER_ROWS)) {
+      if (jobs === limit || rows++ === (isCounted ? rowsFor(kind, limit) : SEEK_AFTER_ROWS)) {
         if (isCounted) queue.isPart = true
         next = partRange(name, kind as RowKind).to
         break
       }
-      if (isCounted) await queue.tally.add(row)
+      if (isCounted && (await queue.tally.add(row))) jobs++
       if (kind === 'halt') queue.isPaused = true
     }
     from = next

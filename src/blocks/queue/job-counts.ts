@@ -1,11 +1,5 @@
 import { utf8 } from '../../foundation/bytes.ts'
-import type {
-  KeyRange,
-  KeyValueStore,
-  RangeOptions,
-  ReadOptions,
-  StoredRow,
-} from '../../ports/key-value/key-value-store.ts'
+import type { KeyValueStore, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { kindOf, LABEL_BYTES_MAX, partRange, positionOf, rowKey, withoutLabel } from './job-rows.ts'
 
@@ -27,22 +21,35 @@ export const COUNTED_KINDS = ['dead', 'group', 'job', 'run'] as const
 
 /** Limits that apply separately to the scan of each kind. */
 interface ScanLimits {
+  /** Maximum number of jobs or dead letters. */
   readonly limit?: number
   readonly bytesMax?: number
 }
 
-/** Counts the jobs of a queue. With `limits`, it counts only the first ones. */
+/** How many rows a scan for `jobs` jobs may read. Beside its jobs, a key has a row for its state and one for each slot. */
+export const rowsFor = (kind: string, jobs: number): number => (kind === 'group' ? 3 * jobs : jobs)
+
+/** Counts the jobs of a queue. With limits, it counts only the first ones. */
 export async function countJobs(
   { store, runtime }: BlockContext,
   queue: string,
   options?: ReadOptions,
-  limits: ScanLimits = {},
+  { limit, bytesMax = Number.POSITIVE_INFINITY }: ScanLimits = {},
 ): Promise<JobCounts> {
   const tally = new JobTally(store, runtime.clock.wallMs(), options)
   for (const kind of COUNTED_KINDS) {
     const valueBytesMax = kind === 'run' ? LABEL_BYTES_MAX : 0
-    for await (const row of scanWithin(store, partRange(queue, kind), { ...options, valueBytesMax }, limits))
-      await tally.add(row)
+    const rowsMax = limit === undefined ? undefined : rowsFor(kind, limit)
+    let [jobs, sizeBytes] = [0, 0]
+    for await (const row of store.range(partRange(queue, kind), {
+      ...options,
+      valueBytesMax,
+      limit: rowsMax,
+    })) {
+      if (await tally.add(row)) jobs++
+      sizeBytes += row.value.length
+      if (jobs === limit || sizeBytes > bytesMax) break
+    }
   }
   return { ...tally.counts, isPaused: (await store.get(rowKey(queue, 'halt'), options)).exists }
 }
@@ -62,14 +69,17 @@ export class JobTally {
     this.#options = options
   }
 
-  /** `row` is of a counted kind. Of its value, only the label is needed. */
-  async add(row: StoredRow): Promise<void> {
+  /** `row` is of a counted kind. Of its value, only the label is needed. Returns whether it is a job or a dead letter. */
+  async add(row: StoredRow): Promise<boolean> {
     const { counts } = this
     const kind = kindOf(row.key)
-    if (kind === 'dead') return void counts.failed++
+    if (kind === 'dead') {
+      counts.failed++
+      return true
+    }
     const position = positionOf(row.key)
     // The state and the slots of a key are not jobs. Any other malformed row waits for a worker, which dead-letters it.
-    if (position === undefined && kind === 'group') return
+    if (position === undefined && kind === 'group') return false
     const dueAt = position?.dueAt ?? this.#nowMs
     if (kind === 'run' && (await this.#isAlive(withoutLabel(row).holder.session))) counts.running++
     else if (dueAt > this.#nowMs) counts.delayed++
@@ -77,6 +87,7 @@ export class JobTally {
       counts.waiting++
       counts.oldestWaitMs = Math.max(counts.oldestWaitMs, this.#nowMs - dueAt)
     }
+    return true
   }
 
   async #isAlive(session: string): Promise<boolean> {
@@ -85,19 +96,5 @@ export class JobTally {
     const { exists } = await this.#store.get(utf8(session), this.#options)
     this.#isAliveBySession.set(session, exists)
     return exists
-  }
-}
-
-async function* scanWithin(
-  store: KeyValueStore,
-  range: KeyRange,
-  options: RangeOptions,
-  { limit, bytesMax = Number.POSITIVE_INFINITY }: ScanLimits,
-): AsyncGenerator<StoredRow> {
-  let sizeBytes = 0
-  for await (const row of store.range(range, { ...options, limit })) {
-    yield row
-    sizeBytes += row.value.length
-    if (sizeBytes > bytesMax) return
   }
 }

@@ -1,0 +1,73 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
+import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
+import { eventually } from '../promises/eventually.ts'
+import { EMPTY, type Hook, hooksOf, keyed, latch, queueSuite } from './queue-suite.ts'
+
+// `test/engines/queue.test.ts` runs the suite on PostgreSQL and etcd.
+
+const PATIENT = { timeout: 60_000 }
+const directory = mkdtempSync(join(tmpdir(), 'dure-queue-'))
+afterAll(() => rmSync(directory, { recursive: true, force: true }))
+
+describe('in a directory', PATIENT, () => {
+  let dure: Dure
+  beforeAll(async () => {
+    dure = await open({ directory: join(directory, 'suite') })
+  })
+  afterAll(() => dure.close())
+  queueSuite(() => [dure, dure])
+})
+
+describe('on a cluster', PATIENT, () => {
+  const cleanup = new AsyncDisposableStack()
+  let clients: readonly [Dure, Dure]
+  beforeAll(async () => {
+    const { addresses: connect } = cleanup.use(await ProcessCluster.start({ nodeCount: 3 }))
+    clients = [cleanup.use(await open({ connect })), cleanup.use(await open({ connect }))]
+  }, PATIENT.timeout)
+  afterAll(() => cleanup.disposeAsync())
+  queueSuite(() => clients)
+})
+
+test(
+  'a restored backup continues running, waiting and delayed jobs, in the order of their key',
+  PATIENT,
+  async () => {
+    const [file, into] = [join(directory, 'backup'), join(directory, 'restored')]
+    {
+      const gate = latch()
+      await using dure = await open({ directory: join(directory, 'original') })
+      const queue = dure.queue<Hook>('hooks', keyed({ concurrency: 1 }))
+      await queue.addMany([...hooksOf('a', 3), ...hooksOf('b', 2)])
+      await dure.queue<Hook>('hooks').add(['none', 0])
+      await queue.add(['a', 9], { delayMs: 3_600_000 })
+      await using _worker = await queue.work(() => gate.opened, { concurrency: 10 })
+      using _open = gate
+      await eventually(() => queue.count()).toMatchObject({ waiting: 3, delayed: 1, running: 3 })
+      expect((await dure.backup(file)).blocks).toMatchObject([{ kind: 'queues', count: 1, names: ['hooks'] }])
+    }
+    const { code, stderr } = await runInProcess(['restore', file, '--into', into, '--embedded'])
+    expect(code, stderr).toBe(0)
+
+    await using dure = await open({ directory: into })
+    // The worker has no `perKey`, so the limits come from the backup.
+    const queue = dure.queue<Hook>('hooks')
+    const seen: Record<string, string[]> = { a: [], b: [], none: [] }
+    await using _worker = await queue.work(
+      ({ data: [tenant, n], attempt }) => void seen[tenant]!.push(`job ${n}, attempt ${attempt}`),
+      { concurrency: 10 },
+    )
+    const [interrupted, second, third] = ['job 0, attempt 2', 'job 1, attempt 1', 'job 2, attempt 1']
+    await eventually(() => seen).toEqual({
+      a: [interrupted, second, third],
+      b: [interrupted, second],
+      none: [interrupted],
+    })
+    await eventually(() => queue.count()).toMatchObject({ ...EMPTY, delayed: 1 })
+  },
+)

@@ -1,0 +1,90 @@
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { etcd } from '../../src/entries/etcd.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
+import { postgres } from '../../src/entries/postgres.ts'
+import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../blocks/queue-suite.ts'
+import { eventually } from '../promises/eventually.ts'
+import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
+import { PostgresServer, requirePostgres } from './postgres-server.ts'
+
+const PATIENT = { timeout: 60_000 }
+
+describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
+  const cleanup = new AsyncDisposableStack()
+  const server = new PostgresServer()
+  let clients: readonly [Dure, Dure]
+  beforeAll(async () => {
+    await cleanup.use(server).start()
+    const engine = postgres({ url: server.url })
+    clients = [cleanup.use(await open({ engine })), cleanup.use(await open({ engine }))]
+  }, PATIENT.timeout)
+  afterAll(() => cleanup.disposeAsync())
+  queueSuite(() => clients)
+
+  async function inSql(end: 'commit' | 'rollback', run: (tx: pg.Client) => Promise<unknown>): Promise<void> {
+    const tx = new pg.Client(server.url)
+    await tx.connect()
+    try {
+      await tx.query('begin')
+      await run(tx)
+      await tx.query(end)
+    } finally {
+      await tx.end()
+    }
+  }
+
+  test('keyed jobs that are added in SQL transactions run in order, unless they are rolled back', async () => {
+    const [queue, other] = clients.map((dure) => dure.queue<Hook>('staged', keyed({ concurrency: 1 })))
+    const order: string[] = []
+    await using _worker = await other!.work(({ data }) => void order.push(data.join('')), { concurrency: 5 })
+    await inSql('rollback', (tx) => queue!.add(['a', 9], { tx }))
+    await inSql('commit', async (tx) => {
+      await queue!.addMany(hooksOf('a', 3), { tx })
+      await queue!.add(['a', 3], { tx, idempotencyKey: 'three' })
+      // An open transaction blocks neither the producers nor the workers of the same key.
+      await (await other!.add(['a', 8])).result()
+      await queue!.add(['a', 4], { tx })
+    })
+    await eventually(() => order.join(' ')).toEqual('a8 a0 a1 a2 a3 a4')
+    await eventually(() => queue!.count()).toMatchObject(EMPTY)
+  })
+
+  test('a keyed job that is confirmed in an SQL transaction frees its slot only if that commits', async () => {
+    const [dure] = clients
+    await inSql('commit', (tx) => tx.query('create table sent (id serial, n int)'))
+    const queue = dure.queue<Hook>('confirmed', keyed({ concurrency: 1 }))
+    const attempts: number[] = []
+    await queue.addMany(hooksOf('a', 3))
+    await using _worker = await queue.work(
+      async (job) => {
+        const [, n] = job.data
+        const fails = attempts.push(n) === 2
+        await inSql(fails ? 'rollback' : 'commit', async (tx) => {
+          await tx.query('insert into sent (n) values ($1)', [n])
+          await dure.transact((own) => own.confirm(job), { tx })
+        })
+        if (fails) throw new Error('rolled back')
+      },
+      { concurrency: 5 },
+    )
+    await eventually(() => attempts).toEqual([0, 1, 1, 2])
+    await eventually(() => queue.count()).toMatchObject(EMPTY)
+    await inSql('commit', async (tx) =>
+      expect((await tx.query('select n from sent order by id')).rows).toEqual([{ n: 0 }, { n: 1 }, { n: 2 }]),
+    )
+  })
+})
+
+describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
+  const cleanup = new AsyncDisposableStack()
+  const cluster = new EtcdCluster({ program: etcdPrograms[0]!, size: 1 })
+  let clients: readonly [Dure, Dure]
+  beforeAll(async () => {
+    await cleanup.use(cluster).start()
+    const engine = etcd({ endpoints: cluster.endpoints })
+    clients = [cleanup.use(await open({ engine })), cleanup.use(await open({ engine }))]
+  }, PATIENT.timeout)
+  afterAll(() => cleanup.disposeAsync())
+  queueSuite(() => clients)
+})
