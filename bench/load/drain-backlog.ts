@@ -108,7 +108,10 @@ async function drain(
   const workerPids = workers.map(({ pid }) => pid)
   const progress = async () => {
     const all = await Promise.all(workers.map((worker) => worker.jobProgress()))
-    return { count: all.reduce((sum, { count }) => sum + count, 0), lastMs: Math.max(...all.map(({ lastMs }) => lastMs)) }
+    return {
+      count: all.reduce((sum, { count }) => sum + count, 0),
+      lastMs: Math.max(...all.map(({ lastMs }) => lastMs)),
+    }
   }
   const [workersBeforeMs, serversBeforeMs] = [cpuMsOf(workerPids), cpuMsOf(serverPids)]
   const startMs = machineTimeMs()

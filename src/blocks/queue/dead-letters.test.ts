@@ -69,7 +69,7 @@ test('a bulk replay uses few commits, and replays each dead letter once although
     return result
   })
   expect(await dead.queue.replayDeadLetters()).toBe(300)
-  expect(replayed).toBeLessThan(20)
+  expect(replayed).toBeLessThan(30)
   expect(await dead.queue.count()).toMatchObject({ waiting: 300, failed: replayed })
 })
 

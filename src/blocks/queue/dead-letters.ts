@@ -48,6 +48,8 @@ const listNames: Names<DeadLetterOptions> = { after: true, limit: true, ...callN
 /** A page ends at whichever of these it reaches first. */
 const PAGE_ROWS = 256
 const PAGE_BYTES = 4_000_000
+/** Pages start at this size and double, because many callers stop after a few dead letters. */
+const FIRST_PAGE_ROWS = 4
 
 type Action = 'replay' | 'discard'
 
@@ -170,10 +172,15 @@ async function* pagesOf(
   let to = from
   for await (const { key } of store.range(all, { ...options, reverse: true, limit: 1, valueBytesMax: 0 }))
     to = successorOf(key)
-  for (let left = limit; left > 0 && compareBytes(from, to) < 0; ) {
+  let left = limit
+  for (
+    let rows = FIRST_PAGE_ROWS;
+    left > 0 && compareBytes(from, to) < 0;
+    rows = Math.min(2 * rows, PAGE_ROWS)
+  ) {
     const page: StoredRow[] = []
     let sizeBytes = 0
-    for await (const row of store.range({ from, to }, { ...options, limit: Math.min(left, PAGE_ROWS) })) {
+    for await (const row of store.range({ from, to }, { ...options, limit: Math.min(left, rows) })) {
       page.push(row)
       sizeBytes += row.value.length
       if (sizeBytes >= PAGE_BYTES) break

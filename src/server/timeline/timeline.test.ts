@@ -142,6 +142,10 @@ test('a backlog that is too large for one scan does not hide the queues behind i
   const dure = new Dure(store)
   for (let job = 0; job < 12; job++) await dure.queue('films').add('x'.repeat(800_000))
   await dure.queue('mails').add('a job')
+  expect(await readQueueStatistics(store)).toMatchObject([{ waiting: 12 }, { waiting: 1 }])
+  // Counting needs no job data, but a store may ignore that hint.
+  const range = store.range.bind(store)
+  store.range = (keys, options) => range(keys, { ...options, valueBytesMax: undefined })
   expect(await readQueueStatistics(store)).toMatchObject([
     { name: 'films', waiting: 6, failed: 0 },
     { name: 'mails', waiting: 1, failed: 0 },

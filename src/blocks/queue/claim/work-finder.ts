@@ -68,8 +68,8 @@ export class WorkFinder {
   #hasBacklog = false
   #found: Found | undefined
   #isKnownEmpty = false
-  /** Consecutive scans that found nothing, since the last claim. */
-  #emptyScans = 0
+  /** Consecutive scans that found nothing, since the last claim. A new worker expects an empty queue. */
+  #emptyScans = 1
   #isWoken = false
   /** Wake-ups since the last claim that found nothing, because other workers were faster. */
   #emptyWakeUps = 0
