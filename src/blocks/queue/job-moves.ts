@@ -16,7 +16,17 @@ import {
   runKey,
   type StoredJob,
 } from './job-rows.ts'
-import { groupJobKey, hashOf, putNotice, putTurn, slotKey, turnFor, turnKey } from './keys/group-rows.ts'
+import {
+  groupJobKey,
+  hashOf,
+  JOB_SECTIONS,
+  putNotice,
+  putTurn,
+  sectionOf,
+  slotKey,
+  turnFor,
+  turnKey,
+} from './keys/group-rows.ts'
 
 // The operations that move a job between its rows. None of them needs a read, so they also work in staged transactions.
 
@@ -25,8 +35,7 @@ export function enqueue(queue: string, job: JobContent): Operation[] {
   const value = encodeJob(job, job.data)
   if (job.group === undefined) return [{ kind: 'put', key: jobKey(queue, job), value }]
   const hash = hashOf(job.group)
-  const isRetry = job.slot !== undefined || job.begun + (job.spared ?? 0) > 0
-  const put: Operation = { kind: 'put', key: groupJobKey(queue, hash, isRetry, job), value }
+  const put: Operation = { kind: 'put', key: groupJobKey(queue, hash, sectionOf(job), job), value }
   if (job.dueAt === NEVER) return [put]
   return [put, isDue(job, 0) ? putNotice(queue, hash) : putTurn(queue, turnFor(hash, job), true)]
 }
@@ -69,7 +78,7 @@ export const possibleKeys = (queue: string, position: Position, hash: string | u
   runKey(queue, position),
   ...(hash === undefined
     ? [jobKey(queue, position)]
-    : [groupJobKey(queue, hash, false, position), groupJobKey(queue, hash, true, position)]),
+    : JOB_SECTIONS.map((section) => groupJobKey(queue, hash, section, position))),
 ]
 
 /** Records the position of a job whose id does not contain it. The same row marks an idempotency key as used. */

@@ -17,7 +17,11 @@ export interface Processes {
    * Starts a process. `kill` simulates a crash: its functions may keep running, but none of their requests reach the
    * store.
    */
-  start(options?: ConstructorParameters<typeof Dure>[2]): { readonly dure: Dure; readonly store: ReferenceStore; kill(): void }
+  start(options?: ConstructorParameters<typeof Dure>[2]): {
+    readonly dure: Dure
+    readonly store: ReferenceStore
+    kill(): void
+  }
   sleep(delayMs: number): Promise<void>
   /** Polls until `read` returns the expected value. Throws with the last value after a minute of virtual time. */
   eventually<Value>(read: () => Promise<Value>, expected: Value): Promise<void>
@@ -34,8 +38,9 @@ export const slowSchema = (sleep: Processes['sleep']): StandardSchema<unknown> =
 export async function inVirtualTime(
   test: (processes: Processes) => Promise<void>,
   fetch?: NonNullable<BlockRuntime['fetch']>,
+  seed = 1,
 ): Promise<void> {
-  const world = new Simulation({ seed: 1 })
+  const world = new Simulation({ seed })
   let ended: { readonly error?: unknown } | undefined
   world.spawn('test').startNow((own) => {
     const { clock, random } = own

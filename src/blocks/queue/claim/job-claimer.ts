@@ -82,7 +82,7 @@ export class JobClaimer {
   #wastedClaims = 0
 
   constructor(context: BlockContext, session: ClaimSession, options: ClaimerOptions) {
-    const { where, breaker, mayProbe } = options
+    const { where } = options
     const writer = new ClaimWriter(context, session, options)
     this.#context = context
     this.#session = session
@@ -92,7 +92,6 @@ export class JobClaimer {
     this.#returning = new BackgroundTask(context, { where, action: 'return jobs that were claimed early' })
     this.#keys = new KeyScheduler(context, {
       ...{ ...options, session, writer },
-      holdsBack: (job) => breaker.holdsBack({ ...job, counted: job.begun }) && !mayProbe(),
       onWritten: (key) => this.noticeWritten(key),
     })
   }
@@ -161,6 +160,7 @@ export class JobClaimer {
       free: count,
       start: (job) => {
         budget.free--
+        this.#wastedClaims = 0
         this.#options.start(job)
       },
     }
@@ -168,9 +168,8 @@ export class JobClaimer {
     try {
       if (!this.#keys.hasTurns) await this.#claimRows(await this.#session.open(), budget)
       if (this.#keys.hasTurns) {
-        const before = budget.free
         await this.#keys.serve(budget.free, budget.start)
-        this.#wastedClaims = budget.free === before && before > 0 ? this.#wastedClaims + 1 : 0
+        if (count > 0 && budget.free === count) this.#wastedClaims++
       }
     } finally {
       if (budget.free > 0) slots.release(budget.free)
@@ -190,7 +189,7 @@ export class JobClaimer {
     let rows: StoredRow[]
     let frontier: ReturnType<typeof positionOf>
     try {
-      const result = await claimRows(this.#context.store, request)
+      const result = await claimRows(this.#context.store, request, undefined, this.#context.runtime)
       if (!result.committed) return await this.#writer.refused(attempt, result.found)
       rows = result.selected.flatMap((selection) =>
         selection.rows.map(({ key, value }) => ({

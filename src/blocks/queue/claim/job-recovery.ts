@@ -42,6 +42,10 @@ export class JobRecovery {
     return Math.max(0, this.#sweepAtMs - this.#context.runtime.clock.monotonicMs())
   }
 
+  requestSweep(): void {
+    this.#sweepAtMs = Number.NEGATIVE_INFINITY
+  }
+
   /** Requeues the claims whose session has ended. `session` is that of this process. */
   async sweep(
     session: string,

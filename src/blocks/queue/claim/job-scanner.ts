@@ -128,7 +128,7 @@ export class JobScanner {
         from = await this.#scanRange(from, to, scan)
       const endMs = runtime.clock.monotonicMs()
       this.#fullScanAtMs = endMs + Math.max(FULL_SCAN_INTERVAL_MS, FULL_SCAN_COST_FACTOR * (endMs - startMs))
-      if (this.#breaker !== undefined)
+      if (result.probe !== undefined)
         result.rescanInMs = Math.min(result.rescanInMs, this.#fullScanAtMs - endMs)
       return result
     }

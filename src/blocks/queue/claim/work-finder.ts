@@ -73,6 +73,8 @@ export class WorkFinder {
   #isWoken = false
   /** Wake-ups since the last claim that found nothing, because other workers were faster. */
   #emptyWakeUps = 0
+  /** The time of the latest claim, wake-up or check of the whole queue. */
+  #quietSinceMs = 0
 
   constructor(context: BlockContext, dependencies: Dependencies) {
     const { queue, breaker } = dependencies
@@ -108,6 +110,7 @@ export class WorkFinder {
       writer.isPaused = (await store.get(rowKey(queue, 'halt'))).exists
       if (!writer.isPaused) this.#requestFullScans()
     }
+    this.#checkAllIfQuiet(wasWoken)
     const ownSession = text(session.fencingRow.key)
     const swept = this.#recovery.sweepInMs === 0 ? await this.#recovery.sweep(ownSession) : undefined
     if (swept?.hasRequeued) this.#requestFullScans()
@@ -187,6 +190,7 @@ export class WorkFinder {
   foundWork(): void {
     this.#emptyScans = 0
     this.#emptyWakeUps = 0
+    this.#quietSinceMs = this.#context.runtime.clock.monotonicMs()
   }
 
   /** Call this for a row that this worker has written, or that a watch has reported. */
@@ -271,6 +275,20 @@ export class WorkFinder {
     // A change wakes all idle workers, but one is enough. Workers that often found nothing back off.
     const afterMs = backoffMs(EMPTY_WAKE_BACKOFF, this.#emptyWakeUps, runtime.random.next())
     if (this.#emptyWakeUps > 1) await pause(runtime, afterMs, signal)
+  }
+
+  /**
+   * The sweep and the full scans have separate schedules, but a worker may stop polling only after a pass that does all of
+   * them. This arranges such a pass once the queue has been quiet for a while.
+   */
+  #checkAllIfQuiet(wasWoken: boolean): void {
+    const nowMs = this.#context.runtime.clock.monotonicMs()
+    if (!wasWoken) {
+      if (nowMs - this.#quietSinceMs < POLL_INTERVAL_MS) return
+      this.#recovery.requestSweep()
+      this.#requestFullScans()
+    }
+    this.#quietSinceMs = nowMs
   }
 
   #requestFullScans(): void {

@@ -1,15 +1,23 @@
 import { createHash } from 'node:crypto'
 import type { Operation } from '../../../ports/key-value/key-value-store.ts'
-import { encodeJob, encodePosition, type Position, rowKey } from '../job-rows.ts'
+import { encodeJob, encodePosition, type JobMetadata, type Position, rowKey } from '../job-rows.ts'
 
 const NO_BYTES = new Uint8Array()
 const HASH_HALF = 36 ** 6
 
 /**
  * The sections of the rows of one key, in key order, so that one short scan reads all that is needed to start its next
- * job.
+ * job. Retries that occupy a slot come first, because all other jobs may be waiting for that slot.
  */
-export const Section = { state: 'a', slots: 'b', retries: 'c', waiting: 'd' } as const
+export const Section = { state: 'a', slots: 'b', retriesWithSlot: 'c', retries: 'd', waiting: 'e' } as const
+
+export const JOB_SECTIONS = [Section.retriesWithSlot, Section.retries, Section.waiting] as const
+type JobSection = (typeof JOB_SECTIONS)[number]
+
+export function sectionOf({ slot, begun, spared = 0 }: JobMetadata): JobSection {
+  if (slot !== undefined) return Section.retriesWithSlot
+  return begun + spared > 0 ? Section.retries : Section.waiting
+}
 
 /** Stands for a key in rows and ids. It has 12 characters (62 bits), however long the key is. */
 export function hashOf(group: string): string {
@@ -22,8 +30,12 @@ export function hashOf(group: string): string {
 export const groupKey = (queue: string, hash: string, rest = ''): Uint8Array =>
   rowKey(queue, 'group', `${hash}\0${rest}`)
 
-export const groupJobKey = (queue: string, hash: string, isRetry: boolean, position: Position): Uint8Array =>
-  groupKey(queue, hash, `${isRetry ? Section.retries : Section.waiting}\0${encodePosition(position)}`)
+export const groupJobKey = (
+  queue: string,
+  hash: string,
+  section: JobSection,
+  position: Position,
+): Uint8Array => groupKey(queue, hash, `${section}\0${encodePosition(position)}`)
 
 export const slotKey = (queue: string, hash: string, slot: number): Uint8Array =>
   groupKey(queue, hash, `${Section.slots}\0${slot}`)

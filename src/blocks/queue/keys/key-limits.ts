@@ -9,7 +9,7 @@ import { logOf } from '../../core/monitor.ts'
 import { rowKey } from '../job-rows.ts'
 
 /** A worker reads the occupied slots of a key whenever it starts one of its jobs. */
-const CONCURRENCY_MAX = 1_000
+export const CONCURRENCY_MAX = 1_000
 const KEY_CHARACTERS_MAX = 256
 
 /** Limits that apply to each key separately, across all workers. */

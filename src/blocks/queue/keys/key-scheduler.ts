@@ -2,6 +2,7 @@ import { text } from '../../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
 import type { BlockContext } from '../../core/block-context.ts'
+import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import { logOf } from '../../core/monitor.ts'
 import { type ClaimAttempt, type ClaimedJob, type ClaimWriter, hasFailed } from '../claim/claim-writer.ts'
@@ -9,14 +10,16 @@ import type { MalformedRow } from '../claim/job-scanner.ts'
 import { countThatFits } from '../commit-size.ts'
 import { nextMoment } from '../job-id.ts'
 import { putRunning, withoutRepeats } from '../job-moves.ts'
-import { positionOf, type StoredJob } from '../job-rows.ts'
-import { putNotice } from './group-rows.ts'
+import { type Holder, positionOf, type StoredJob } from '../job-rows.ts'
+import { putNotice, putTurn } from './group-rows.ts'
 import { describeLimits, type PerKey, readLimits, type StoredLimits } from './key-limits.ts'
 import { type PlanInput, planTurns, type Visit } from './plan-turns.ts'
 import { readGroup } from './read-group.ts'
 
 /** Keys that are read at the same time. */
 const KEYS_PER_PASS = 128
+/** The session, the pause flag and the limits. */
+const PRECONDITIONS_MAX = 3
 
 interface Dependencies {
   readonly queue: string
@@ -25,7 +28,9 @@ interface Dependencies {
   readonly writer: ClaimWriter
   /** The limits that this worker was started with. */
   readonly perKey: PerKey | undefined
-  readonly holdsBack: (job: StoredJob) => boolean
+  readonly breaker: CircuitBreaker
+  /** Whether a retry that the breaker holds back may start now. */
+  readonly mayProbe: () => boolean
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
   /** Called with the key of each row that a commit has put. */
   readonly onWritten: (key: Uint8Array) => void
@@ -77,11 +82,13 @@ export class KeyScheduler {
    * with this worker, for the next call.
    */
   async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
-    const { queue, writer, holdsBack, onMalformed } = this.#dependencies
+    const { queue, writer, onMalformed } = this.#dependencies
     const limits = this.#limits ?? (await this.#readLimits())
     const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
     const count = Math.max(1, Math.ceil(free / taken.length))
     const { concurrency } = limits
+    const holdsBack = this.#holdsBackAllButProbe()
+    const readAtMs = this.#context.runtime.clock.wallMs()
     const visits = await Promise.all(
       taken.map(async ([hash, keys]): Promise<Visit> => {
         const group = await readGroup(this.#context, { queue, hash, concurrency, count, holdsBack })
@@ -108,16 +115,18 @@ export class KeyScheduler {
           taken: key,
           started,
           comparisons,
-          operations: [{ kind: 'delete', key }, ...operations],
+          operations: [{ kind: 'delete', key }, ...restoreIfEarly(queue, key, readAtMs), ...operations],
         }
       }),
     )
     const commits: Promise<void>[] = []
-    for (let rest = units; rest.length > 0; ) {
-      const attempt = writer.begin(session)
-      const batch = this.#fill(rest, attempt)
-      commits.push(this.#commit(attempt, batch, limits, start))
-      rest = rest.slice(batch.length)
+    const sized = units.map((unit) => ({
+      operations: operationsOf(queue, unit, { session: '', worker: '' }),
+    }))
+    for (let at = 0; at < units.length; ) {
+      const batch = units.slice(at, at + countThatFits(sized.slice(at), PRECONDITIONS_MAX))
+      commits.push(this.#commit(writer.begin(session), batch, limits, start))
+      at += batch.length
     }
     for (const outcome of await Promise.allSettled(commits))
       if (outcome.status === 'rejected') throw outcome.reason
@@ -137,19 +146,15 @@ export class KeyScheduler {
     }
   }
 
-  /** Returns the leading units that fit into one commit, with the `run` rows of their jobs. */
-  #fill(units: readonly Unit[], { holder }: ClaimAttempt): Unit[] {
-    const { queue } = this.#dependencies
-    const sized = units.map(({ operations, started }) => ({
-      operations: [
-        ...operations,
-        ...started.map(({ key, data }) => ({ kind: 'put' as const, key, value: data })),
-      ],
-    }))
-    return units.slice(0, countThatFits(sized, 3)).map((unit) => ({
-      ...unit,
-      operations: [...unit.operations, ...unit.started.map((job) => putRunning(queue, job, holder))],
-    }))
+  /** Returns a predicate for one pass. If a probe may start, it lets the first held-back retry through. */
+  #holdsBackAllButProbe(): (job: StoredJob) => boolean {
+    const { breaker, mayProbe } = this.#dependencies
+    let probe: StoredJob | undefined
+    return (job) => {
+      if (!breaker.holdsBack({ ...job, counted: job.begun })) return false
+      if (mayProbe()) probe ??= job
+      return job !== probe
+    }
   }
 
   async #commit(
@@ -159,11 +164,11 @@ export class KeyScheduler {
     start: (job: ClaimedJob) => void,
   ): Promise<void> {
     const { store } = this.#context
-    const { writer, onWritten } = this.#dependencies
+    const { queue, writer, onWritten } = this.#dependencies
     const jobs = units.flatMap(({ started }) => started)
     const preconditions = attempt.preconditions.slice(0, jobs.length > 0 ? 2 : 1)
     const comparisons = [...preconditions, limits.row, ...units.flatMap((unit) => unit.comparisons)]
-    const operations = withoutRepeats(units.flatMap((unit) => unit.operations))
+    const operations = withoutRepeats(units.flatMap((unit) => operationsOf(queue, unit, attempt.holder)))
     try {
       const result = await store.commit({ comparisons, operations })
       if (!result.committed) {
@@ -175,7 +180,7 @@ export class KeyScheduler {
       if (hasFailed(error)) throw error
       const [written] = await writer.findWritten(attempt)
       // A commit that starts no job leaves no label. Planning its turns again is harmless.
-      if (written === undefined) return
+      if (written === undefined) throw error
       for (const job of jobs) start(writer.claimed(attempt, job, written.version))
     }
     for (const { kind, key } of operations) if (kind === 'put') onWritten(key)
@@ -201,3 +206,18 @@ export class KeyScheduler {
     return limits
   }
 }
+
+/**
+ * Writes the turn of a delayed job again if it was claimed before its time. Only these turns have the order 0. The plan
+ * cannot replace them, because it reads just the head of the key.
+ */
+function restoreIfEarly(queue: string, taken: Uint8Array, nowMs: number): Operation[] {
+  const turn = positionOf(taken)
+  return turn?.order === 0 && turn.dueAt > nowMs ? [putTurn(queue, turn, true)] : []
+}
+
+/** The operations of a unit, with the `run` rows of its jobs. */
+const operationsOf = (queue: string, { operations, started }: Unit, holder: Holder): Operation[] => [
+  ...operations,
+  ...started.map((job) => putRunning(queue, job, holder)),
+]

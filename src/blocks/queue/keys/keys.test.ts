@@ -12,14 +12,16 @@ const hooksOf = (tenant: string, length: number): Hook[] => Array.from({ length 
 const keyed = (perKey?: PerKey) => ({ key: ([tenant]: Hook) => tenant, perKey })
 const names = (hooks: readonly Hook[]): string => hooks.map((hook) => hook.join('')).join(' ')
 
-test.each([undefined, { concurrency: 1 }, { concurrency: 5 }])('with perKey %j, keys are served in turn', (perKey) =>
-  inVirtualTime(async ({ start, sleep, eventually }) => {
-    const queue = start().dure.queue<Hook>('hooks', keyed(perKey))
-    await queue.addMany([...hooksOf('a', 4), ...hooksOf('b', 2), ...hooksOf('c', 3)])
-    const order: Hook[] = []
-    await using _worker = await queue.work(({ data }) => sleep(10).then(() => void order.push(data)))
-    await eventually(async () => names(order), 'a0 b0 c0 a1 b1 c1 a2 c2 a3')
-  }),
+test.each([undefined, { concurrency: 1 }, { concurrency: 5 }])(
+  'with perKey %j, keys are served in turn',
+  (perKey) =>
+    inVirtualTime(async ({ start, sleep, eventually }) => {
+      const queue = start().dure.queue<Hook>('hooks', keyed(perKey))
+      await queue.addMany([...hooksOf('a', 4), ...hooksOf('b', 2), ...hooksOf('c', 3)])
+      const order: Hook[] = []
+      await using _worker = await queue.work(({ data }) => sleep(10).then(() => void order.push(data)))
+      await eventually(async () => names(order), 'a0 b0 c0 a1 b1 c1 a2 c2 a3')
+    }),
 )
 
 test.each([undefined, { concurrency: 2 }, { concurrency: 100 }])(
@@ -29,7 +31,9 @@ test.each([undefined, { concurrency: 2 }, { concurrency: 100 }])(
       const queue = start().dure.queue<Hook>('hooks', keyed(perKey))
       await queue.addMany(hooksOf('a', 500))
       const started: string[] = []
-      await using _worker = await queue.work(({ key }) => sleep(started.push(key!) + 1_000), { concurrency: 2 })
+      await using _worker = await queue.work(({ key }) => sleep(started.push(key!) + 1_000), {
+        concurrency: 2,
+      })
       await sleep(5_500)
       const before = started.length
       await (await start().dure.queue<Hook>('hooks').add(['b', 0], { key: 'b' })).result()
@@ -53,12 +57,15 @@ test('the concurrency limit holds across workers, is used in full, and leaves no
       workers.use(await queue.work(handler, { concurrency: 4 }))
     }
     const { dure, store } = start()
-    const jobs = await dure.queue<Hook>('hooks', keyed()).addMany(['a', 'b', 'c'].flatMap((key) => hooksOf(key, 50)))
+    const jobs = await dure
+      .queue<Hook>('hooks', keyed())
+      .addMany(['a', 'b', 'c'].flatMap((key) => hooksOf(key, 50)))
     for (const job of jobs) await job.result()
     expect([...peaks.values()]).toEqual([3, 3, 3])
     await sleep(2_000)
     const kinds = new Set<string>()
-    for await (const { key } of store.range(prefixRange(utf8('+queue\0')))) kinds.add(text(key).split('\0')[2]!)
+    for await (const { key } of store.range(prefixRange(utf8('+queue\0'))))
+      kinds.add(text(key).split('\0')[2]!)
     expect([...kinds]).toEqual(['end', 'limits'])
   }))
 
@@ -88,7 +95,9 @@ test('the job of a dead worker keeps its place, and its slot is not leaked', () 
     const order: Hook[] = []
     const queue = start().dure.queue<Hook>('hooks', keyed({ concurrency: 1 }))
     await queue.addMany(hooksOf('a', 3))
-    await first.dure.queue<Hook>('hooks', keyed({ concurrency: 1 })).work(({ data }) => new Promise(() => order.push(data)))
+    await first.dure
+      .queue<Hook>('hooks', keyed({ concurrency: 1 }))
+      .work(({ data }) => new Promise(() => order.push(data)))
     await eventually(async () => names(order), 'a0')
     first.kill()
     await using _worker = await queue.work(({ data }) => void order.push(data), { concurrency: 5 })
@@ -137,7 +146,8 @@ test('a delayed job starts on time, and does not block its key until then', () =
     const later = await queue.addMany(hooksOf('a', 30), { delayMs: 60_000, priority: 1 })
     expect((await (await queue.add(['a', 99])).result()) - startMs).toBeLessThan(100)
     expect(await queue.count()).toMatchObject({ waiting: 0, delayed: 30, running: 0 })
-    for (const job of later) expect((await job.result()) - startMs - 60_000).toSatisfy((ms) => ms >= 0 && ms < 200)
+    for (const job of later)
+      expect((await job.result()) - startMs - 60_000).toSatisfy((ms) => ms >= 0 && ms < 200)
   }))
 
 test('jobs without a key are not limited, and share the worker with those that have one', () =>

@@ -167,8 +167,8 @@ function planOf(input: PlanInput, visit: Visit, contender: Contender | undefined
   const turn =
     queued && needed && queued.priority >= needed.priority && queued.dueAt <= needed.dueAt ? queued : needed
   if (turn !== undefined) operations.push(putTurn(queue, turn, turn.dueAt > now.atMs))
-  // A delayed job has a turn already, unless a worker with a faster clock claimed it, or a job that shared it was removed.
-  if (visit.hasNotice || turn === undefined || visit.turns.some(({ dueAt }) => dueAt > now.atMs)) {
+  // A delayed job has a turn already, unless a job that shared it was removed, or the worker that had claimed it died.
+  if (visit.hasNotice || turn === undefined) {
     for (const job of delayed)
       if (job.dueAt !== NEVER) operations.push(putTurn(queue, turnFor(hash, job), true))
   }

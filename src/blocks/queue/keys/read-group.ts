@@ -1,14 +1,17 @@
-import { prefixEnd, text } from '../../../foundation/bytes.ts'
+import { compareBytes, prefixEnd, text } from '../../../foundation/bytes.ts'
 import type { Comparison, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { MalformedRow } from '../claim/job-scanner.ts'
 import { decodeJobOrError, isDue, type Position, rankOf, type StoredJob } from '../job-rows.ts'
 import { groupKey, Section } from './group-rows.ts'
+import { CONCURRENCY_MAX } from './key-limits.ts'
 
 /** Keeps the jobs that one key starts at once within one commit. */
 const JOBS_MAX = 24
 const BYTES_MAX = 400_000
+/** Further slots are read by a request of their own. Otherwise jobs, which may be large, would fill the room for them. */
+const SLOTS_PER_PAGE = 16
 
 /** The row of a key that has work. It is stored as JSON, so the field names are fixed. */
 export interface GroupState {
@@ -47,7 +50,7 @@ interface GroupQuery {
   readonly holdsBack: (job: StoredJob) => boolean
 }
 
-/** Reads the head of a key. That takes one request, and one more for each priority that has only delayed jobs. */
+/** Reads the head of a key. That takes one request, one more for each priority that has only delayed jobs, and two more if many slots are occupied. */
 export async function readGroup({ store, runtime }: BlockContext, query: GroupQuery): Promise<Group> {
   const { queue, hash, concurrency, holdsBack } = query
   const count = Math.min(query.count, JOBS_MAX)
@@ -63,16 +66,19 @@ export async function readGroup({ store, runtime }: BlockContext, query: GroupQu
     malformed: [],
   }
   const nowMs = runtime.clock.wallMs()
-  const limit = 2 + (concurrency ?? 0) + count
+  const pageRows = 2 + Math.min(concurrency ?? 0, SLOTS_PER_PAGE) + Math.min(count, concurrency ?? count)
+  const afterSlots = prefixEnd(groupKey(queue, hash, Section.slots))!
+  let readsSlots = false
   let slotsNeeded = 0
   let sizeBytes = 0
   /** The section and priority whose remaining jobs cannot start. */
   let skipped: string | undefined
   for (let from = prefix; ; ) {
-    const rows: StoredRow[] = []
-    for await (const row of store.range({ from, to: prefixEnd(prefix) }, { limit, pageSize: limit }))
-      rows.push(row)
-    for (const row of rows) {
+    const [to, limit] = readsSlots ? [afterSlots, CONCURRENCY_MAX] : [prefixEnd(prefix), pageRows]
+    let rowCount = 0
+    for await (const row of store.range({ from, to }, { limit, pageSize: limit })) {
+      rowCount++
+      from = Buffer.concat([row.key, Buffer.of(0)])
       const rest = text(row.key.subarray(prefix.length))
       if (skipped !== undefined && rest.startsWith(skipped)) continue
       skipped = undefined
@@ -103,14 +109,13 @@ export async function readGroup({ store, runtime }: BlockContext, query: GroupQu
         return group
       }
       if (isLimited) slotsNeeded++
-      sizeBytes += job.data.length
+      sizeBytes += row.value.length
       group.startable.push(job)
     }
-    if (rows.length < limit) return group
-    from =
-      skipped === undefined
-        ? Buffer.concat([rows.at(-1)!.key, Buffer.of(0)])
-        : prefixEnd(groupKey(queue, hash, skipped))!
+    if (readsSlots) from = afterSlots
+    else if (rowCount < limit) return group
+    else if (skipped !== undefined) from = prefixEnd(groupKey(queue, hash, skipped))!
+    readsSlots = compareBytes(from, afterSlots) < 0
   }
 }
 
