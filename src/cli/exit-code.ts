@@ -35,6 +35,8 @@ const byCode: Readonly<Record<ErrorCode, number>> = {
   forbidden: exitCodes.no,
   forgotten: exitCodes.unavailable,
   invalid: exitCodes.usage,
+  'job-cancelled': exitCodes.no,
+  'job-expired': exitCodes.no,
   'job-failed': exitCodes.no,
   'step-failed': exitCodes.no,
   undone: exitCodes.no,

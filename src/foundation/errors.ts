@@ -22,6 +22,8 @@ export type ErrorCode =
   | 'forbidden' // the caller lacks the required permission
   | 'forgotten' // a known node ID started with an empty data directory, so its Raft vote is lost
   | 'invalid' // the request itself is wrong
+  | 'job-cancelled' // a job was cancelled
+  | 'job-expired' // a job did not start within its expiresInMs
   | 'job-failed' // a job exhausted its attempts
   | 'lease-lost' // the lease expired, was released, or never existed
   | 'not-acquired' // the wait for a lock ended while another holder still had it

@@ -158,7 +158,8 @@ export const pureModules: readonly string[] = [
 
 /** Files that use a part of another module of Node that has no effect on a seeded run. */
 export const pureUses: Readonly<Record<string, string>> = {
-  // It only hashes.
+  // These only hash.
+  'src/blocks/queue/keys/group-rows.ts': 'node:crypto',
   'src/blocks/saga/storage/saga-rows.ts': 'node:crypto',
   // It only follows promises, as `node:async_hooks` does.
   'src/blocks/saga/execution/late-awaits.ts': 'node:v8',
@@ -170,6 +171,7 @@ export const readersOfDates: readonly string[] = [
   'src/blocks/event-store/state-classes.ts',
   'src/blocks/event-store/state-json.ts',
   'src/blocks/keyspace/read-by-schema.ts',
+  'src/blocks/queue/new-jobs.ts',
   'src/blocks/saga/steps.ts',
   'src/blocks/schedule/due-times.ts',
   'src/blocks/schedule/scheduled-run.ts',

@@ -56,7 +56,6 @@ type Action = 'replay' | 'discard'
 interface DeadLetterMetadata extends JobMetadata {
   readonly failedAt: number
   readonly priority: number
-  readonly details?: ErrorDetails
 }
 
 type FailedJob = JobMetadata & Pick<StoredJob, 'priority' | 'data'>
@@ -67,7 +66,7 @@ export function deadLetterOf(
   failedAt: number,
   details: ErrorDetails,
 ): Operation {
-  const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority, group } = job
+  const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority, group, failures } = job
   const metadata: DeadLetterMetadata = {
     id,
     addedAt,
@@ -78,6 +77,7 @@ export function deadLetterOf(
     priority,
     details,
     group,
+    failures,
   }
   const value = Buffer.concat([utf8(`${JSON.stringify(metadata)}\n`), job.data])
   return { kind: 'put', key: rowKey(queue, 'dead', id), value }
@@ -216,11 +216,25 @@ function changeOf(
   const remove: Operation = { kind: 'delete', key: row.key }
   if (action === 'discard') return { comparison, operations: [remove] }
   const { metadata, data } = decodeLetter(row)
-  const { id, errors = ['', ''], priority, isOnce, group } = metadata
+  const { id, errors = ['', ''], priority, isOnce, group, failures } = metadata
   const { atMs, order } = nextMoment(runtime)
-  const job = { id, addedAt: atMs, dueAt: atMs, order, priority, begun: 0, isOnce, errors, group, data }
-  const removeOutcome: Operation = { kind: 'delete', key: rowKey(queue, 'end', id) }
-  return { comparison, operations: [remove, ...enqueue(queue, job), putLocator(queue, job), removeOutcome] }
+  const position = { id, priority, dueAt: atMs, order }
+  const job = { ...position, addedAt: atMs, begun: 0, isOnce, isMoved: true, errors, failures, group, data }
+  const outcome = (['end', 'checkpoint'] as const).map(
+    (kind): Operation => ({ kind: 'delete', key: rowKey(queue, kind, id) }),
+  )
+  return { comparison, operations: [remove, ...enqueue(queue, job), putLocator(queue, job), ...outcome] }
+}
+
+/** Returns false if the row has changed. */
+export async function replayDeadLetter(
+  context: BlockContext,
+  queue: string,
+  row: StoredRow,
+  options?: CallOptions,
+): Promise<boolean> {
+  const { comparison, operations } = changeOf(context, queue, row, 'replay')
+  return (await context.store.commit({ comparisons: [comparison], operations }, options)).committed
 }
 
 function letterOf<Data>(

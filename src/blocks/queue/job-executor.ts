@@ -1,30 +1,36 @@
+import { text } from '../../foundation/bytes.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
-import type { Trouble } from '../../foundation/trouble.ts'
+import type { DureError } from '../../foundation/errors.ts'
 import type { Operation } from '../../ports/key-value/key-value-store.ts'
-import type { BackgroundTask } from '../core/background-task.ts'
+import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import type { CircuitBreaker } from '../core/circuit-breaker.ts'
 import { claimOf } from '../core/claim/claim.ts'
 import { UNRESPONSIVE_CAUSES } from '../core/claim/event-loop-watch.ts'
 import { errorText } from '../core/error-text.ts'
-import { type FailureAction, FailurePolicy } from '../core/failure-policy.ts'
-import { logOf, reportTrouble } from '../core/monitor.ts'
+import { checkDelay, FailurePolicy } from '../core/failure-policy.ts'
+import { HandlerRun } from '../core/handler-run.ts'
+import { logOf } from '../core/monitor.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
-import { deadLetterOf } from './dead-letters.ts'
+import { readDebounced, startDebounced } from './debounce.ts'
 import { JobCompleter } from './job-completer.ts'
+import { type Completion, JobFailures } from './job-failures.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
-import { dequeue, enqueue, putLocator } from './job-moves.ts'
+import { dequeue, enqueue, putProgress, reschedule, withoutRepeats } from './job-moves.ts'
 import {
   completionOperations,
   confirmation,
   type EncodedOutcome,
-  failureOf,
+  expiredOutcome,
   isPending,
   lostResult,
   type Outcomes,
   resultOf,
   resultRow,
 } from './job-outcome.ts'
+import { ProgressWriter } from './job-progress.ts'
+import { isExpired, rowKey } from './job-rows.ts'
+import { attemptName, type RunningJob, RunningJobs } from './running-jobs.ts'
 
 interface Dependencies<Data, Result> {
   readonly task: Task<Data, Result>
@@ -41,63 +47,197 @@ interface Dependencies<Data, Result> {
 /** How the handler ended. */
 type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 
+/** What `job.snooze` throws. */
+class Snooze extends Error {
+  override readonly name = 'Snooze'
+  readonly snoozeMs: number
+
+  constructor(snoozeMs: number) {
+    super('job.snooze() ends the handler by throwing: do not catch this')
+    this.snoozeMs = snoozeMs
+  }
+}
+
+function snooze(delayMs: number): never {
+  checkDelay('the argument of job.snooze', delayMs)
+  throw new Snooze(delayMs)
+}
+
+/** The mutable state of one attempt. */
+interface Attempt extends RunningJob {
+  readonly claimed: ClaimedJob
+  isConfirmed: boolean
+  progress?: ProgressWriter
+  hasEnded?: boolean
+}
+
 /** Runs the handler for a claimed job, and stores the outcome: a result, a retry or a dead letter. */
 export class JobExecutor<Data, Result> {
   readonly #context: BlockContext
   readonly #dependencies: Dependencies<Data, Result>
-  readonly #completer: JobCompleter
   readonly #outcomes: Outcomes
+  readonly #completer: JobCompleter
   readonly #policy: FailurePolicy<Job<Data>>
+  readonly #failures: JobFailures
+  readonly #running: RunningJobs
+  readonly #preparing: BackgroundTask
 
   constructor(context: BlockContext, dependencies: Dependencies<Data, Result>) {
+    const { task, where, background, options } = dependencies
+    const reporting = { where, parent: background, onTrouble: options.onTrouble }
+    const outcomes = { runtime: context.runtime, queue: task.queue, keepMs: task.keepMs }
+    const policy = new FailurePolicy(context, { kind: 'job', where }, options)
     this.#context = context
     this.#dependencies = dependencies
-    const { task, where, background, options } = dependencies
-    this.#outcomes = { runtime: context.runtime, queue: task.queue, keepMs: task.keepMs }
-    this.#completer = new JobCompleter(context, { where, parent: background, onTrouble: options.onTrouble })
-    this.#policy = new FailurePolicy(context, { kind: 'job', where }, options)
+    this.#outcomes = outcomes
+    this.#policy = policy
+    this.#completer = new JobCompleter(context, reporting)
+    this.#failures = new JobFailures(context, { ...dependencies, ...reporting, outcomes, policy })
+    this.#running = new RunningJobs(context, task.queue, reporting)
+    this.#preparing = new BackgroundTask(context, { ...reporting, action: 'prepare jobs for their handler' })
   }
 
   /** Never rejects. `freeSlot` is called once the handler has ended, before its outcome is stored. */
-  async execute(claimed: ClaimedJob, freeSlot: () => void): Promise<void> {
-    const { task } = this.#dependencies
-    const { key, version, lease } = claimed
-    const outcomes = this.#outcomes
-    let isConfirmed = false
-    const claim = claimOf(this.#context.store, [{ key, version }], lease.signal, {
-      get operations() {
-        return task.keepsResults
-          ? confirmation(outcomes, claimed)
-          : dequeue(outcomes.runtime, task.queue, claimed)
-      },
-      confirmed: () => (isConfirmed = true),
-    })
-    const job = Object.assign(claim, {
-      id: claimed.id,
-      key: claimed.group,
-      attempt: claimed.begun,
-      data: undefined as Data,
-    })
+  async execute(found: ClaimedJob, freeSlot: () => void): Promise<void> {
+    const isPlain = found.debounce === undefined && found.expiresAt === undefined && !found.hasProgress
+    const prepared =
+      isPlain && !found.isLost
+        ? found
+        : await this.#preparing.retryUntilStopped(found.lease.signal, () => this.#prepare(found))
+    if (prepared !== undefined && 'key' in prepared) return this.#attempt(prepared, freeSlot)
+    freeSlot()
+    if (prepared !== undefined) await this.#store(found, prepared)
+  }
+
+  /** Interrupts the running handlers, and requeues their jobs without using an attempt. */
+  release(reason: DureError): void {
+    this.#running.release(reason)
+  }
+
+  close(): void {
+    this.#running.close()
+  }
+
+  /** Returns the job as its handler gets it, a completion if the handler is not to run, or undefined if the claim is lost. */
+  async #prepare(found: ClaimedJob): Promise<ClaimedJob | Completion | undefined> {
+    const context = this.#context
+    const { queue, keepsResults } = this.#dependencies.task
+    if (!keepsResults) return found
+    const unstarted = { ...found, begun: found.begun - 1 }
+    if (isExpired(unstarted, context.runtime.clock.wallMs())) {
+      const job =
+        found.debounce === undefined ? unstarted : (await readDebounced(context, queue, unstarted)).job
+      const { where } = this.#dependencies
+      const message = `${where}: job ${job.id} expired before its first attempt`
+      return {
+        operations: completionOperations(this.#outcomes, job, expiredOutcome()),
+        report: () => logOf(context).warn({ event: 'job-expired', where, job: job.id }, message),
+      }
+    }
+    const started = found.debounce === undefined ? found : await startDebounced(context, queue, found)
+    if (started === undefined) return undefined
+    if (typeof started === 'number') {
+      const released = dequeue(context.runtime, queue, found)
+      return {
+        operations: withoutRepeats([
+          ...released,
+          ...reschedule(queue, { ...unstarted, slot: undefined }, started),
+        ]),
+      }
+    }
+    if (!found.hasProgress && !found.isLost) return started
+    return { ...started, progress: (await context.store.get(rowKey(queue, 'checkpoint', found.id))).value }
+  }
+
+  async #attempt(claimed: ClaimedJob, freeSlot: () => void): Promise<void> {
+    const { task, where, options } = this.#dependencies
+    const run = new HandlerRun(this.#context, where, claimed.lease.signal)
+    const attempt: Attempt = { claimed, run, isConfirmed: false }
+    const job = this.#jobOf(attempt)
+    const name = attemptName(claimed.id, claimed.version)
+    if (task.keepsResults) this.#running.add(name, attempt)
+    const control = {
+      trace: claimed.trace,
+      isRetry: claimed.failures !== undefined || claimed.begun > 1,
+      startTimeout: () => run.startTimeout(options.timeoutMs),
+    }
     let outcome: Outcome
     try {
       this.#refuseIfExhausted(claimed)
-      job.data = await task.read(claimed.data)
-      outcome = { value: this.#succeeded(claimed, await task.run(job, claimed.trace)) }
+      // The result is serialized as soon as the handler returns it, before other code can mutate it.
+      const value = await run.run(async () => {
+        if (claimed.progress !== undefined) job.progress = JSON.parse(text(claimed.progress))
+        job.data = await task.read(claimed.data)
+        return this.#encode(claimed, await task.run(job, control))
+      })
+      outcome = { value }
+      this.#closeBreaker()
     } catch (error) {
       outcome = { error }
     }
-    let completion: Completion | undefined
-    if ('value' in outcome)
-      completion = isConfirmed
-        ? undefined
-        : { operations: completionOperations(this.#outcomes, claimed, outcome.value) }
-    else {
-      const requested = await this.#policy.requestedAction(outcome.error, job)
-      if (!isConfirmed) completion = this.#failed(claimed, outcome.error, requested)
-    }
+    this.#running.delete(name)
+    attempt.hasEnded = true
+    attempt.progress?.end()
+    const completion =
+      'value' in outcome
+        ? !attempt.isConfirmed && {
+            operations: completionOperations(this.#outcomes, latest(attempt), outcome.value),
+          }
+        : await this.#afterError(attempt, job, outcome.error)
     freeSlot()
-    if (completion !== undefined && (await this.#store(claimed, completion))) return
+    if (completion === undefined || (completion && (await this.#store(claimed, completion)))) return
     if (task.keepsResults) await this.#completeConfirmed(claimed, outcome)
+  }
+
+  #jobOf(attempt: Attempt): Job<Data> & { data: Data; progress: unknown } {
+    const { store, runtime } = this.#context
+    const { queue, keepsResults } = this.#dependencies.task
+    const outcomes = this.#outcomes
+    const { id, key, version, lease, group, begun } = attempt.claimed
+    const claim = claimOf(store, [{ key, version }], lease.signal, {
+      get operations() {
+        return keepsResults
+          ? confirmation(outcomes, latest(attempt))
+          : dequeue(runtime, queue, attempt.claimed)
+      },
+      confirmed: () => (attempt.isConfirmed = true),
+    })
+    // A saga outlives its handler, and keeps the signal of the lease.
+    if (keepsResults)
+      Object.defineProperty(claim, 'signal', { enumerable: true, get: () => attempt.run.signal })
+    const report = (progress: unknown): Promise<void> => {
+      attempt.progress ??= new ProgressWriter(this.#context, { queue, id, claim: { key, version } })
+      if (attempt.hasEnded) attempt.progress.end()
+      return attempt.progress.report(progress)
+    }
+    const fields = { id, key: group, attempt: begun, data: undefined as Data, progress: undefined as unknown }
+    return Object.assign(claim, fields, { report, snooze })
+  }
+
+  /** False if the job is confirmed, and undefined if it was cancelled. */
+  async #afterError(
+    attempt: Attempt,
+    job: Job<Data>,
+    error: unknown,
+  ): Promise<Completion | false | undefined> {
+    const { queue } = this.#dependencies.task
+    const endedBy = attempt.ended?.reason === error ? attempt.ended?.by : undefined
+    if (endedBy === 'cancelled') return undefined
+    const claimed = latest(attempt)
+    if (endedBy === 'released') {
+      const requeued = enqueue(queue, { ...claimed, begun: claimed.begun - 1, expiresAt: undefined })
+      const operations: Operation[] = [
+        { kind: 'delete', key: claimed.key },
+        ...requeued,
+        ...putProgress(queue, claimed),
+      ]
+      return !attempt.isConfirmed && { operations }
+    }
+    const requested = error instanceof Snooze ? error : await this.#policy.requestedAction(error, job)
+    return (
+      !attempt.isConfirmed &&
+      this.#failures.completionOf({ ...claimed, expiresAt: undefined }, error, requested)
+    )
   }
 
   #refuseIfExhausted({ begun, isLost, errors }: ClaimedJob): void {
@@ -108,13 +248,17 @@ export class JobExecutor<Data, Result> {
     throw new Error(`${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}`)
   }
 
-  #succeeded({ id }: ClaimedJob, result: Result): EncodedOutcome {
-    const { breaker, onBreakerChange, where } = this.#dependencies
+  #closeBreaker(): void {
+    const { breaker, onBreakerChange } = this.#dependencies
     const wasOpen = breaker.isOpen
     breaker.succeeded()
     if (wasOpen) onBreakerChange()
+  }
+
+  #encode({ id }: ClaimedJob, result: Result): EncodedOutcome {
+    const { where, task } = this.#dependencies
     try {
-      return resultOf(result)
+      return resultOf(task.keepMs === 0 ? undefined : result)
     } catch (err) {
       const message = `${where}: job ${id} is done, but its result cannot be stored: ${errorText(err)}`
       logOf(this.#context).warn({ event: 'result-lost', where, job: id, err }, message)
@@ -122,68 +266,20 @@ export class JobExecutor<Data, Result> {
     }
   }
 
-  #failed(claimed: ClaimedJob, error: unknown, requested: FailureAction): Completion {
-    const { task, where } = this.#dependencies
-    const { clock } = this.#context.runtime
-    const last = errorText(error)
-    const decision = this.#policy.decide(requested, { ...claimed, counted: claimed.begun }, () =>
-      this.#recordFailure(claimed, error),
-    )
-    const { counted, ...outage } = decision.counts
-    const job = { ...claimed, ...outage, begun: counted }
-    const errors = [claimed.errors?.[0] ?? last, last] as const
-    const fields = { event: 'job-failed', where, job: claimed.id, attempt: claimed.begun, err: error }
-    const warn = (then: string) => () =>
-      logOf(this.#context).warn(
-        fields,
-        `${where}: attempt ${claimed.begun} of job ${claimed.id} failed, ${then}: ${last}`,
-      )
-    if (decision.action === 'retry') {
-      const retry = {
-        ...job,
-        errors,
-        isLost: false,
-        order: 0,
-        dueAt: Math.ceil(clock.wallMs() + decision.delayMs),
-      }
-      const operations: Operation[] = [
-        { kind: 'delete', key: job.key },
-        ...enqueue(task.queue, retry),
-        putLocator(task.queue, retry),
-      ]
-      return { operations, report: warn('and will be retried') }
-    }
-    const details = errorDetails(error, this.#context.runtime)
-    const operations = completionOperations(this.#outcomes, claimed, failureOf(last, details))
-    if (decision.action === 'skip') return { operations, report: warn('and onError skipped the job') }
-    operations.push(deadLetterOf(task.queue, { ...job, errors }, clock.wallMs(), details))
-    return { operations, report: () => this.#report('dead-letter', claimed, error, 'was dead-lettered') }
-  }
-
-  /** Passes the failure to the circuit breaker, and returns whether that is open. */
-  #recordFailure(claimed: ClaimedJob, error: unknown): boolean {
-    const { breaker, onBreakerChange } = this.#dependencies
-    const wasOpen = breaker.isOpen
-    breaker.failed(claimed.id)
-    if (breaker.isOpen !== wasOpen) onBreakerChange(error)
-    return breaker.isOpen
-  }
-
   /**
    * False if a transaction of the handler has confirmed the job, unknown to this worker: inside an SQL transaction, or
    * without a response.
    */
   async #store(claimed: ClaimedJob, { operations, report }: Completion): Promise<boolean> {
-    const { task, where } = this.#dependencies
+    const { task, where, onKeyReleased } = this.#dependencies
     const { key, version, lease, id } = claimed
     const stored = await this.#completer.write({ claimed: { key, version }, lease, operations })
-    if (claimed.slot !== undefined && stored === 'written') this.#dependencies.onKeyReleased(operations)
+    if (claimed.slot !== undefined && stored === 'written') onKeyReleased(operations)
     if (
       stored !== 'written' &&
       (await this.#completer.read(lease, () => isPending(this.#context, task.queue, claimed)))
-    ) {
+    )
       return false
-    }
     if (stored !== 'refused') report?.()
     else if (lease.signal.aborted) {
       const message = `${where}: the outcome of job ${id} was discarded, because this process lost its claim: ${UNRESPONSIVE_CAUSES}`
@@ -194,14 +290,13 @@ export class JobExecutor<Data, Result> {
 
   /** `tx.confirm` has ended the job and marked its result as pending. This stores the result. */
   async #completeConfirmed(claimed: ClaimedJob, outcome: Outcome): Promise<void> {
-    if ('error' in outcome) {
-      this.#report(
+    if ('error' in outcome)
+      this.#failures.report(
         'handler-error',
         claimed,
         outcome.error,
         'is confirmed and will not be retried, but its handler threw',
       )
-    }
     const value =
       'value' in outcome
         ? outcome.value
@@ -214,21 +309,8 @@ export class JobExecutor<Data, Result> {
       operations: [resultRow(this.#outcomes, claimed, value)],
     })
   }
-
-  #report(kind: Trouble['kind'], { id }: ClaimedJob, error: unknown, what: string): void {
-    const { options, where } = this.#dependencies
-    reportTrouble(this.#context, options.onTrouble, {
-      kind,
-      where,
-      error,
-      summary: `job ${id} ${what}`,
-      fields: { job: id },
-    })
-  }
 }
 
-interface Completion {
-  readonly operations: readonly Operation[]
-  /** Called once the operations are stored. */
-  readonly report?: () => void
-}
+/** The job with the progress that its handler has reported. */
+const latest = ({ claimed, progress }: Attempt): ClaimedJob =>
+  progress?.latest === undefined ? claimed : { ...claimed, progress: progress.latest }

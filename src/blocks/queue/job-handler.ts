@@ -1,5 +1,5 @@
 import type { Claim } from '../core/claim/claim.ts'
-import type { AfterError } from '../core/failure-policy.ts'
+import type { AfterError, BackoffMs } from '../core/failure-policy.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
 import type { PerKey } from './keys/key-limits.ts'
@@ -13,16 +13,29 @@ export interface Job<Data> extends Claim {
   readonly key?: string | undefined
   /** The number of this attempt, starting at 1. An attempt whose worker died counts too. */
   readonly attempt: number
+  /** The latest progress that an earlier attempt reported, so that this one can resume from there. */
+  readonly progress?: unknown
+  /**
+   * Publishes progress, any JSON value of up to 64 KiB, for `queue.get(id)`. Reports are stored at most every 100 ms, and
+   * when the attempt ends; a crash may lose the latest. Rejects with `lease-lost` once the claim is known to have ended.
+   */
+  report(progress: unknown): Promise<void>
+  /** Ends the handler by throwing, and runs the job again after `delayMs`, without using an attempt. */
+  snooze(delayMs: number): never
 }
 
 export interface WorkOptions<Data = unknown> {
   /** Maximum number of jobs that run at a time (default 1). */
   readonly concurrency?: number
-  /**
-   * Maximum attempts before the job is dead-lettered (default 5). Retries use exponential backoff with jitter, capped
-   * at 60 seconds.
-   */
+  /** Maximum attempts before the job is dead-lettered (default 5). */
   readonly attempts?: number
+  /** The delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60. */
+  readonly backoffMs?: BackoffMs | undefined
+  /**
+   * Maximum duration of an attempt (no limit by default). After it, `job.signal` is aborted, the attempt fails with
+   * `timeout`, and its slot is free. The store refuses a later `tx.confirm`.
+   */
+  readonly timeoutMs?: number | undefined
   /**
    * While one job after another fails, the circuit breaker assumes an outage: failures use no attempts, and retries are
    * held back. This option limits how long that protects a job, from its first failure (default one hour). 0 turns the
@@ -31,7 +44,7 @@ export interface WorkOptions<Data = unknown> {
   readonly outageMs?: number
   /** Rate limit in jobs per second, shared by all workers that set it. */
   readonly perSecond?: number
-  /** Called for each failed attempt. It may return `retry` (the default), `dead-letter` or `skip`. */
+  /** Called for each failed attempt. It may return `retry` (the default), `dead-letter`, `skip`, `{ retryInMs }` or `{ snoozeMs }`. */
   readonly onError?:
     | ((error: unknown, job: Job<Data>) => AfterError | Promise<AfterError>)
     | ((error: unknown, job: Job<Data>) => void)
@@ -51,6 +64,17 @@ export interface Task<Data, Result> {
   readonly keepMs?: number | undefined
   readonly perKey?: PerKey | undefined
   readonly read: (bytes: Uint8Array) => Data | Promise<Data>
-  /** Calls the handler. `trace` is the `traceparent` of the span that added the job. */
-  readonly run: (job: Job<Data>, trace: string | undefined) => Result | Promise<Result>
+  /** The number of jobs per call of the handler (default 1). */
+  readonly batchSize?: number
+  /** Calls the handler. */
+  readonly run: (job: Job<Data>, control: AttemptControl) => Result | Promise<Result>
+}
+
+/** What a task needs of an attempt beside its job. */
+export interface AttemptControl {
+  /** The `traceparent` of the span that added the job. */
+  readonly trace: string | undefined
+  readonly isRetry: boolean
+  /** Starts the worker's `timeoutMs`. */
+  startTimeout(): void
 }

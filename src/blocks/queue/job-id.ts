@@ -40,3 +40,19 @@ export function newJobId(
   const position = `${digits(dueAt, 9)}${digits(order, 3)}${digits(priority + PRIORITY_MAX, 1)}`
   return `${position}${digits(random.id() % 36 ** 8, 8)}${hash}`
 }
+
+/** Where a job is: its position, and the hash of its key if it has one. */
+export interface Location extends Position {
+  readonly hash?: string | undefined
+}
+
+/** The inverse of `newJobId`. Returns undefined for an id of any other form. */
+export function locationInId(id: string): Location | undefined {
+  const found = /^([\da-z]{9})([\da-z]{3})([\da-i])[\da-z]{8}([\da-z]{12})?$/.exec(id)
+  if (found === null) return undefined
+  const [dueAt, order, rank] = found.slice(1, 4).map((part) => Number.parseInt(part, 36))
+  return { id, dueAt: dueAt!, order, priority: rank! - PRIORITY_MAX, hash: found[4] }
+}
+
+/** Whether an earlier release may have generated this id: 52 random bits in base 36. */
+export const isEarlierJobId = (id: string): boolean => /^[\da-z]{7,11}$/.test(id)

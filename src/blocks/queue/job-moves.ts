@@ -40,6 +40,23 @@ export function enqueue(queue: string, job: JobContent): Operation[] {
   return [put, isDue(job, 0) ? putNotice(queue, hash) : putTurn(queue, turnFor(hash, job), true)]
 }
 
+/** Moves a job to another due time. It keeps the slot of its key. */
+export function reschedule(queue: string, job: StoredJob, dueAt: number): Operation[] {
+  const moved = { ...job, isMoved: true, order: 0, dueAt: Math.ceil(dueAt) }
+  const operations = [...enqueue(queue, moved), putLocator(queue, moved), ...putProgress(queue, job)]
+  return [{ kind: 'delete', key: job.key }, ...operations]
+}
+
+/** Stores the latest progress, which coalescing may have held back. */
+export const putProgress = (
+  queue: string,
+  { id, progress }: Pick<JobContent, 'id' | 'progress'>,
+  ttlMs?: number,
+): Operation[] =>
+  progress === undefined
+    ? []
+    : [{ kind: 'put', key: rowKey(queue, 'checkpoint', id), value: progress, ttlMs }]
+
 /** Writes a job as running. */
 export const putRunning = (queue: string, job: JobContent, holder: Holder): Operation => ({
   kind: 'put',

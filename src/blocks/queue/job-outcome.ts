@@ -1,4 +1,4 @@
-import { utf8 } from '../../foundation/bytes.ts'
+import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { type ErrorDetails, errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Operation, ReadOptions } from '../../ports/key-value/key-value-store.ts'
@@ -8,8 +8,9 @@ import { type AwaitOptions, awaitRange, rangeOfRow } from '../core/rows/await-ro
 import type { SharedWatch } from '../core/rows/shared-watch.ts'
 import { encodeJson, jsonCodec } from '../keyspace/value-codec.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
-import { dequeue } from './job-moves.ts'
-import { DATA_BYTES_MAX, rowKey, type StoredJob } from './job-rows.ts'
+import { endDebounced } from './debounce.ts'
+import { dequeue, putProgress } from './job-moves.ts'
+import { DATA_BYTES_MAX, type FailedAttempt, rowKey, type StoredJob } from './job-rows.ts'
 
 /** How long the outcome of a job is kept by default, without and with an idempotency key. */
 const OUTCOME_TTL_MS = 60 * 60_000
@@ -25,6 +26,16 @@ interface JobOutcome {
   /** The last error of a job that failed permanently. */
   readonly error?: string
   readonly details?: ErrorDetails | undefined
+  /** Set together with `error`, so that earlier releases read such a job as failed. */
+  readonly ended?: 'cancelled' | 'expired'
+  /** What is kept of the job itself. It is a tuple, because every job stores it. */
+  readonly job?: readonly [
+    addedAt: number,
+    endedAt: number,
+    attempts: number,
+    key?: string | null,
+    failures?: readonly FailedAttempt[] | null,
+  ]
   /** A transaction has confirmed the job, and its handler has not returned yet. */
   readonly pending?: { readonly session: string; readonly token: number }
 }
@@ -32,7 +43,7 @@ interface JobOutcome {
 /** An encoded `JobOutcome`. */
 export type EncodedOutcome = Uint8Array
 
-type CompletedJob = Pick<StoredJob, 'key' | 'id' | 'priority' | 'isOnce' | 'errors' | 'group' | 'slot'>
+type CompletedJob = Partial<StoredJob> & Pick<StoredJob, 'key' | 'id' | 'priority'>
 
 /** Where the outcomes of a queue are stored, and for how long. */
 export interface Outcomes {
@@ -41,6 +52,7 @@ export interface Outcomes {
   readonly keepMs?: number | undefined
 }
 
+const ENDED = utf8('{"hasEnded":true}')
 const outcomeCodec = jsonCodec<JobOutcome>()
 
 /** Throws `invalid` for a result that cannot be stored. */
@@ -56,19 +68,35 @@ export const lostResult = (lost: string, details?: ErrorDetails): EncodedOutcome
 export const failureOf = (error: string, details: ErrorDetails): EncodedOutcome =>
   encodeJson({ error, details })
 
+export const cancelledOutcome = (reason: string): EncodedOutcome =>
+  encodeJson({ error: reason, ended: 'cancelled' })
+
+export const expiredOutcome = (): EncodedOutcome => encodeJson({ error: 'it expired', ended: 'expired' })
+
+export const cancelledMessage = (id: string, reason: string): string =>
+  `the job ${id} was cancelled: ${reason}`
+
+export const expiredError = (id: string): DureError =>
+  new DureError('job-expired', `the job ${id} expired: no worker started it within its expiresInMs`)
+
+const ttlMsOf = ({ keepMs }: Outcomes, { isOnce }: CompletedJob): number =>
+  Math.max(Math.ceil(keepMs ?? (isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS)), limits.ttlMsMin)
+
 /** Stores the outcome of a job, or removes the pending mark if outcomes are not kept. */
-export function resultRow(
-  { queue, keepMs }: Outcomes,
-  { id, isOnce }: CompletedJob,
-  value: EncodedOutcome,
-): Operation {
-  const key = rowKey(queue, 'end', id)
+export function resultRow(outcomes: Outcomes, job: CompletedJob, outcome: EncodedOutcome): Operation {
+  const { runtime, queue, keepMs } = outcomes
+  const key = rowKey(queue, 'end', job.id)
   if (keepMs === 0) return { kind: 'delete', key }
-  const ttlMs = keepMs ?? (isOnce ? IDEMPOTENT_TTL_MS : OUTCOME_TTL_MS)
-  return { kind: 'put', key, value, ttlMs: Math.max(Math.ceil(ttlMs), limits.ttlMsMin) }
+  const { addedAt = 0, begun = 0, group, failures } = job
+  const times = [addedAt, Math.ceil(runtime.clock.wallMs()), begun] as const
+  const kept: JobOutcome['job'] =
+    group === undefined && failures === undefined ? times : [...times, group, failures]
+  // The outcome is encoded already, so the field is spliced into its object.
+  const head = utf8(`{"job":${JSON.stringify(kept)}${outcome.length > 2 ? ',' : ''}`)
+  return { kind: 'put', key, value: concatBytes([head, outcome.subarray(1)]), ttlMs: ttlMsOf(outcomes, job) }
 }
 
-/** The operations that delete the job and store its outcome. They also start the expiry of its idempotency key. */
+/** The operations that end a job in any way, and store its outcome. They also start the expiry of its idempotency key. */
 export function completionOperations(
   outcomes: Outcomes,
   job: CompletedJob,
@@ -81,11 +109,15 @@ export function completionOperations(
     operations.push({
       kind: 'put',
       key: rowKey(queue, 'used', job.id),
-      value: utf8('{}'),
+      value: ENDED,
       ttlMs: IDEMPOTENT_TTL_MS,
     })
-  // A job that has failed before has a locator.
-  else if (job.errors !== undefined) operations.push({ kind: 'delete', key: rowKey(queue, 'used', job.id) })
+  else if (job.isMoved) operations.push({ kind: 'delete', key: rowKey(queue, 'used', job.id) })
+  if (job.progress !== undefined && keepMs !== 0)
+    operations.push(...putProgress(queue, job, ttlMsOf(outcomes, job)))
+  else if (job.progress !== undefined || job.hasProgress)
+    operations.push({ kind: 'delete', key: rowKey(queue, 'checkpoint', job.id) })
+  if (job.debounce !== undefined) operations.push(...endDebounced(queue, job.debounce))
   return operations
 }
 
@@ -121,13 +153,15 @@ export async function awaitResult<Result>(
     if (before?.token !== outcome.pending.token) return poll(call)
     return isGone ? { lost: 'its worker stopped after tx.confirm, before the handler returned' } : undefined
   }
-  const { result, error, lost, details } = await awaitRange(context, rangeOfRow(key), options, {
+  const { result, error, lost, details, ended } = await awaitRange(context, rangeOfRow(key), options, {
     poll,
     listen: shared && (() => shared.listen(key)),
     pollMs: () => (outcome?.pending === undefined ? undefined : PENDING_POLL_MS),
     timeoutMessage: (waitMs) =>
       `the job ${id} of ${queue} has not finished within ${waitMs} ms: call result() again, or check that a worker is running`,
   })
+  if (ended === 'cancelled') throw new DureError('job-cancelled', cancelledMessage(id, error!))
+  if (ended === 'expired') throw expiredError(id)
   const cause = details && errorFromDetails(details)
   if (error !== undefined)
     throw new DureError('job-failed', `the job ${id} failed permanently: ${error}`, { cause })
@@ -144,9 +178,12 @@ async function readOutcome(
   call?: ReadOptions,
 ): Promise<JobOutcome | undefined> {
   const stored = await store.get(rowKey(queue, 'end', id), call)
-  if (!stored.exists) return undefined
+  return stored.value && decodeOutcome(queue, id, stored.value)
+}
+
+export function decodeOutcome(queue: string, id: string, value: Uint8Array): JobOutcome {
   try {
-    return { ...outcomeCodec.decode(stored.value) }
+    return { ...outcomeCodec.decode(value) }
   } catch (cause) {
     throw new DureError('corrupt', `the stored result of job ${id} of ${queue} is not JSON`, { cause })
   }

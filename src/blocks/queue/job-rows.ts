@@ -1,4 +1,5 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -6,7 +7,10 @@ import type { Version } from '../../ports/key-value/version.ts'
 
 /** The key part that gives the kind of a row. `DESIGN.md` describes each kind. */
 export type RowKind =
+  | 'cancel'
+  | 'checkpoint'
   | 'dead'
+  | 'debounce'
   | 'end'
   | 'gate'
   | 'group'
@@ -49,6 +53,15 @@ export interface Position {
   readonly order?: number | undefined
 }
 
+/** An attempt whose handler threw or timed out. */
+export interface FailedAttempt {
+  readonly attempt: number
+  /** In milliseconds since 1970. */
+  readonly failedAtMs: number
+  /** The first 300 characters of the error. */
+  readonly error: string
+}
+
 /** The metadata of a job. It is stored as JSON, so the field names are fixed. */
 export interface JobMetadata {
   readonly id: string
@@ -66,6 +79,25 @@ export interface JobMetadata {
   readonly isLost?: boolean | undefined
   /** The errors of the first and the latest failed attempt. */
   readonly errors?: readonly [first: string, last: string] | undefined
+  /** The latest error, with its stack. */
+  readonly details?: ErrorDetails | undefined
+  readonly failures?: readonly FailedAttempt[] | undefined
+  /** The time after which it must not start its first attempt. */
+  readonly expiresAt?: number | undefined
+  /** Whether it has left the position that its id contains, so that it has a locator. */
+  readonly isMoved?: boolean | undefined
+  /** Whether an earlier attempt has reported progress. One whose claim was lost may have done so without setting this. */
+  readonly hasProgress?: boolean | undefined
+  /** Only `key` and `latestAt`, the limit of its due time, are stored. `debounce.ts` reads the other fields from its rows. */
+  readonly debounce?:
+    | {
+        readonly key: string
+        readonly latestAt: number
+        readonly dueAt?: number
+        readonly isStarted?: boolean
+        readonly sharesData?: boolean
+      }
+    | undefined
   /** The span that added it, as `traceparent`. */
   readonly trace?: string | undefined
   /** What the API calls the job's `key`. */
@@ -77,6 +109,8 @@ export interface JobMetadata {
 /** A job that has yet to be written to a row. */
 export interface JobContent extends JobMetadata, Position {
   readonly data: Uint8Array
+  /** The latest progress, as JSON. It is stored in the `checkpoint` row. */
+  readonly progress?: Uint8Array | undefined
 }
 
 export interface StoredJob extends JobContent {
@@ -130,13 +164,30 @@ export const runKey = (queue: string, position: Position): Uint8Array =>
 export const isDue = ({ dueAt, addedAt }: Pick<JobContent, 'dueAt' | 'addedAt'>, nowMs: number): boolean =>
   dueAt <= Math.max(nowMs, addedAt)
 
+export const isExpired = ({ expiresAt, begun }: JobMetadata, nowMs: number): boolean =>
+  expiresAt !== undefined && begun === 0 && nowMs > expiresAt
+
 /** The value of a job row: the metadata as JSON, a newline, and the encoded data. */
-export function encodeJob(job: JobMetadata, data: Uint8Array): Uint8Array {
-  const { id, addedAt, begun, failedAt, by, errors, trace, group, slot } = job
-  const [spared, isOnce, isLost] = [job.spared || undefined, job.isOnce || undefined, job.isLost || undefined]
-  const metadata: JobMetadata = {
-    ...{ id, addedAt, begun, spared, failedAt, isOnce },
-    ...{ by, isLost, errors, trace, group, slot },
+export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data: Uint8Array): Uint8Array {
+  const metadata: Record<keyof JobMetadata, unknown> = {
+    id: job.id,
+    addedAt: job.addedAt,
+    begun: job.begun,
+    spared: job.spared || undefined,
+    failedAt: job.failedAt,
+    isOnce: job.isOnce || undefined,
+    by: job.by,
+    isLost: job.isLost || undefined,
+    errors: job.errors,
+    details: job.details,
+    failures: job.failures,
+    expiresAt: job.expiresAt,
+    isMoved: job.isMoved,
+    hasProgress: job.hasProgress || job.progress !== undefined || undefined,
+    debounce: job.debounce && { key: job.debounce.key, latestAt: job.debounce.latestAt },
+    trace: job.trace,
+    group: job.group,
+    slot: job.slot,
   }
   return concatBytes([utf8(`${JSON.stringify(metadata)}\n`), data])
 }

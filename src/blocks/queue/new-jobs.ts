@@ -6,8 +6,10 @@ import { type SqlTransaction, stagingOf } from '../../ports/key-value/sql-transa
 import { absent } from '../../ports/key-value/version.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
-import { commitOf } from '../transaction/creations.ts'
+import { checkDelay, DELAY_MS_MAX } from '../core/failure-policy.ts'
+import { commitsOf } from '../transaction/creations.ts'
 import { countThatFits } from './commit-size.ts'
+import { checkDebounce, type Debounce, debounceWrites } from './debounce.ts'
 import { type Moment, newJobId } from './job-id.ts'
 import { enqueue, putLocator, withoutRepeats } from './job-moves.ts'
 import { DATA_BYTES_MAX, type JobContent, PRIORITY_MAX, rowKey } from './job-rows.ts'
@@ -16,6 +18,12 @@ import { hashOf } from './keys/group-rows.ts'
 export interface JobOptions {
   /** Delays the first attempt by this many milliseconds. */
   readonly delayMs?: number
+  /** Delays the first attempt until this time: a `Date`, or milliseconds since 1970. A time in the past means now. */
+  readonly runAt?: Date | number
+  /** Drops the job if its first attempt has not started this long after it became due. */
+  readonly expiresInMs?: number
+  /** Merges this add with others of the same debounce key. All callers get the id and the result of the job that covers them. */
+  readonly debounce?: Debounce
   /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first. */
   readonly priority?: number
   /** Deduplicates jobs: adding a job with the same key has no effect until a day after the first one has finished. */
@@ -24,15 +32,30 @@ export interface JobOptions {
   readonly key?: string
 }
 
-export const jobNames: Names<JobOptions> = { delayMs: true, priority: true, idempotencyKey: true, key: true }
+export const jobNames: Names<JobOptions> = {
+  ...{ delayMs: true, runAt: true, expiresInMs: true, debounce: true },
+  ...{ priority: true, idempotencyKey: true, key: true },
+}
+
+/** Copies the options of a job out of those of a call, so that later changes by the caller have no effect. */
+export function jobOptionsOf<Key>(
+  options: Omit<JobOptions, 'idempotencyKey'> & { readonly idempotencyKey?: Key },
+): Omit<JobOptions, 'idempotencyKey'> & { readonly idempotencyKey?: Key } {
+  const { delayMs, expiresInMs, priority, idempotencyKey, key } = options
+  const runAt = options.runAt instanceof Date ? options.runAt.getTime() : options.runAt
+  const debounce = options.debounce === undefined ? undefined : checkDebounce(options.debounce)
+  return { delayMs, runAt, expiresInMs, debounce, priority, idempotencyKey, key }
+}
 
 /** The operations and the precondition of a commit that adds a job. */
 export interface NewJob {
   readonly id: string
   /** The first one writes the job's row. */
   readonly operations: readonly Operation[]
-  /** Holds if no other job has the same idempotency key. */
+  /** Holds if no other job has the same idempotency key, and none that has yet to start has the same debounce key. */
   readonly unused: Comparison | undefined
+  /** For a debounced add: written whether or not `unused` holds. */
+  readonly always?: Operation
   /** The job as it will be stored. */
   readonly stored: JobContent
 }
@@ -51,14 +74,9 @@ export function newJob(
   { data, moment, group }: Captured,
   options: JobOptions,
 ): NewJob {
-  const { delayMs = 0, priority = 0, idempotencyKey } = options
-  // A string would be concatenated to the time, and the job would never become due.
-  if (!(Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= limits.ttlMsMax)) {
-    refuseArgument(
-      `delayMs is ${described(delayMs)}`,
-      `use a number of milliseconds from 0 to ${limits.ttlMsMax}`,
-    )
-  }
+  const { priority = 0, idempotencyKey, expiresInMs } = options
+  const debounce = options.debounce && checkDebounce(options.debounce)
+  if (expiresInMs !== undefined) checkDelay('expiresInMs', expiresInMs)
   if (!(Number.isInteger(priority) && Math.abs(priority) <= PRIORITY_MAX)) {
     refuseArgument(
       `priority is ${described(priority)}`,
@@ -73,15 +91,50 @@ export function newJob(
   }
   const isOnce = idempotencyKey !== undefined
   const addedAt = moment.atMs
-  // `addedAt` is rounded down, and a delay must not end early.
-  const dueAt = delayMs === 0 ? addedAt : Math.ceil(Math.max(runtime.clock.wallMs(), addedAt) + delayMs)
+  const dueAt = dueTimeOf(runtime, addedAt, options)
   const position = { priority, dueAt, order: moment.order }
   const id = isOnce ? checkKey(idempotencyKey) : newJobId(runtime, position, group && hashOf(group))
-  const stored = { id, ...position, addedAt, begun: 0, isOnce, group, trace: currentTraceParent(), data }
+  const stored: JobContent = {
+    ...{ id, priority, dueAt, order: moment.order, addedAt, begun: 0, isOnce, group, data },
+    trace: currentTraceParent(),
+    expiresAt:
+      expiresInMs === undefined
+        ? undefined
+        : dueAt + (debounce ? debounce.delayMsMax - debounce.delayMs : 0) + expiresInMs,
+    debounce: debounce && { key: debounce.key, latestAt: addedAt + debounce.delayMsMax },
+  }
   const operations = enqueue(queue, stored)
+  if (debounce !== undefined) {
+    const { always, create, unused } = debounceWrites(queue, stored, debounce.key)
+    return { id, operations: [...operations, create], unused, always, stored }
+  }
   if (!isOnce) return { id, operations, unused: undefined, stored }
   const unused = { key: rowKey(queue, 'used', id), version: absent }
   return { id, operations: [...operations, putLocator(queue, stored)], unused, stored }
+}
+
+function dueTimeOf({ clock }: BlockRuntime, addedAt: number, options: JobOptions): number {
+  const { runAt, debounce, idempotencyKey } = options
+  const given = Object.entries({ delayMs: options.delayMs, runAt, debounce }).filter(
+    ([, value]) => value !== undefined,
+  )
+  if (given.length > 1)
+    refuseArgument(`the job has both ${given[0]![0]} and ${given[1]![0]}`, 'use one of them')
+  if (debounce !== undefined && idempotencyKey !== undefined)
+    refuseArgument(
+      'the job has both debounce and idempotencyKey',
+      'use one of them: a duplicate is dropped, but a debounced add replaces the data',
+    )
+  if (runAt !== undefined) {
+    const atMs = runAt instanceof Date ? runAt.getTime() : runAt
+    if (!(typeof atMs === 'number' && atMs - addedAt <= DELAY_MS_MAX))
+      refuseArgument(`runAt is ${described(runAt)}`, 'pass a valid Date, or milliseconds since 1970')
+    return Math.max(addedAt, Math.ceil(atMs))
+  }
+  const { delayMs = 0 } = debounce ?? options
+  checkDelay('delayMs', delayMs)
+  // `addedAt` is rounded down, and a delay must not end early.
+  return delayMs === 0 ? addedAt : Math.ceil(Math.max(clock.wallMs(), addedAt) + delayMs)
 }
 
 /** Adds the jobs in as few commits as possible, and returns those that were duplicates. */
@@ -133,17 +186,18 @@ export async function addJobsInSql(
   for (const batch of batchesOf(jobs)) {
     // A job with an idempotency key is a commit of its own, so that a duplicate skips only that job.
     const commits = batch.some(({ unused }) => unused !== undefined)
-      ? batch.map(commitOf)
+      ? batch.flatMap(commitsOf)
       : [{ operations: operationsOf(batch) }]
     await staging.stage({ commits }, options)
   }
 }
 
-function checkKey(key: string): string {
+/** Validates an idempotency key or an id. */
+export function checkKey(key: string, what = 'the idempotency key'): string {
   const isKey = typeof key === 'string' && key !== '' && !key.includes('\0') && key.isWellFormed()
   if (isKey && key.length <= limits.idempotencyKeyCharactersMax) return key
   return refuseArgument(
-    `the idempotency key is ${described(key)}`,
+    `${what} is ${described(key)}`,
     `use a string of 1 to ${limits.idempotencyKeyCharactersMax} characters`,
   )
 }

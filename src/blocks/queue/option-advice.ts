@@ -14,15 +14,12 @@ const retries: Advice = {
     'retry',
     'maxRetries',
   ),
-  ...advising(
-    'retries always use exponential backoff from 1 to 60 seconds; set "attempts" and "onError" in queue.work',
-    ...['backoff', 'retryDelay', 'retryBackoff'],
-  ),
+  ...advising('pass "backoffMs" to queue.work', ...['backoff', 'retryDelay', 'retryBackoff']),
 }
 
 export const foreignAddOptions: Advice = {
   ...retries,
-  ...advising('use "delayMs", in milliseconds from now', 'startAfter', 'runAt', 'scheduledAt', 'processAt'),
+  ...advising('use "runAt" or "delayMs"', 'startAfter', 'scheduledAt', 'processAt'),
   ...advising(
     'use "idempotencyKey", which is also the id of the job',
     'jobId',
@@ -32,12 +29,17 @@ export const foreignAddOptions: Advice = {
     'deduplication',
   ),
   ...advising('use "tx" to add the job inside a transaction', 'db', 'client', 'trx', 'transaction'),
-  ...advising('use dure.schedule', 'repeat', 'cron'),
+  ...advising('use queue.schedules or dure.schedule', 'repeat', 'cron'),
+  ...advising('use "key"', 'group', 'groupId', 'queueName'),
+  ...advising('pass "timeoutMs" to queue.work', 'expireInSeconds'),
+  ...advising('pass "keepMs" to dure.queue', 'removeOnComplete', 'deleteAfterSeconds'),
 }
 
 export const foreignWorkOptions: Advice = {
   ...retries,
   ...advising('use "concurrency"', 'teamSize', 'teamConcurrency', 'localConcurrency', 'concurrentJobs'),
+  ...advising('use queue.workMany', 'batchSize', 'batch'),
+  ...advising('pass it to dure.queue', 'key', 'perKey', 'keepMs'),
   ...advising('use "perSecond"', 'limiter', 'rateLimit'),
   ...advising('use "livenessTimeoutMs" of open()', 'lockDuration', 'stalledInterval'),
 }

@@ -14,6 +14,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
+import { type Closable, closable } from '../core/graceful-close.ts'
 import type { AwaitOptions } from '../core/rows/await-row.ts'
 import { SharedWatch } from '../core/rows/shared-watch.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
@@ -23,14 +24,19 @@ import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import type { Participant } from '../transaction/participant.ts'
+import { BatchCollector, type BatchHandler, type WorkManyOptions } from './batch-collector.ts'
 import {
   type DeadLetter,
   type DeadLetterOptions,
   readDeadLetters,
   resolveDeadLetters,
 } from './dead-letters.ts'
+import { addDebounced } from './debounce.ts'
+import { clearQueue, removeQueue } from './handle/clear-queue.ts'
+import { awaitUnlessExpired, JobHandle, type QueueAccess } from './handle/job-handle.ts'
+import { type ListedJob, type ListJobsOptions, listJobs } from './handle/list-jobs.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
-import type { Job, WorkOptions } from './job-handler.ts'
+import type { Job, Task, WorkOptions } from './job-handler.ts'
 import { nextMoment } from './job-id.ts'
 import { awaitResult } from './job-outcome.ts'
 import { partRange, rowKey } from './job-rows.ts'
@@ -39,8 +45,10 @@ import {
   addJobs,
   addJobsInSql,
   type Captured,
+  checkKey,
   type JobOptions,
   jobNames,
+  jobOptionsOf,
   type NewJob,
   newJob,
 } from './new-jobs.ts'
@@ -59,7 +67,7 @@ export interface QueueOptions<Data> extends KeyOptions<Data> {
 
 export interface AddOptions extends JobOptions, CallOptions {}
 
-export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey'> {
+export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey' | 'debounce'> {
   /** Returns the idempotency key of each job. */
   readonly idempotencyKey?: (data: Data) => string
 }
@@ -74,11 +82,12 @@ const OWN_WATCHES_MAX = 16
 /** A job that was added. */
 export interface AddedJob<Result> {
   readonly id: string
-  /** True if a job with this idempotency key already existed, so that none was added. */
+  /** True if a job with this idempotency key already existed, so that none was added, or if a debounced add was merged into an earlier job. */
   readonly isDuplicate: boolean
   /**
    * Waits for the handler's return value, which is kept for the queue's `keepMs`.
-   * Rejects with `not-acquired` after `waitMs`, and with `job-failed` and the last error if the job failed permanently.
+   * Rejects with `not-acquired` after `waitMs`, with `job-failed` and the last error if the job failed permanently, and with
+   * `job-cancelled` or `job-expired`.
    */
   result(options?: AwaitOptions): Promise<Result>
 }
@@ -110,11 +119,12 @@ export class Queue<Data, Result = void> {
   readonly #session: ClaimSession
   readonly #schema: StandardSchema<Data> | undefined
   readonly #codec: ValueCodec<Data>
-  /** The workers started through this object. Closed ones are removed lazily. */
+  /** The workers started through this object. */
   readonly #workers = new Set<Worker<Data, Result>>()
   readonly #keys: KeyOptions<Data>
   readonly #keepMs: number | undefined
   readonly #outcomeWatch: SharedWatch
+  readonly #access: QueueAccess<Data, Result>
   #resultWaiters = 0
 
   constructor(context: BlockContext, session: ClaimSession, name: string, options: QueueOptions<Data> = {}) {
@@ -135,6 +145,11 @@ export class Queue<Data, Result = void> {
     this.#schema = schema
     this.#codec = jsonCodec(schema)
     this.#outcomeWatch = new SharedWatch(context, partRange(name, 'end'))
+    this.#access = {
+      ...{ context, queue: name, keepMs },
+      read: (bytes) => this.#read(bytes),
+      awaitResult: (id, wait) => this.result(id, wait),
+    }
   }
 
   /**
@@ -153,7 +168,15 @@ export class Queue<Data, Result = void> {
     return inSpan(this.#context, messageSpan('add', this.name), async () => {
       const job = this.#create(content, rest)
       if (tx !== undefined) return createInSql(this.#context, job, { ...call, tx })
-      if (await this.#addClaimed(job, rest, call)) return this.#added(job, false)
+      if (job.always !== undefined) {
+        const id = await addDebounced(
+          this.#context,
+          { ...job, unused: job.unused!, always: job.always },
+          call,
+        )
+        return this.#added({ ...job, id }, id !== job.id)
+      }
+      if (await this.#addClaimed(job, call)) return this.#added(job, false)
       const duplicates = await addJobs(this.#context, [job], call)
       return this.#added(job, duplicates.has(job))
     })
@@ -191,6 +214,11 @@ export class Queue<Data, Result = void> {
         `idempotencyKey of addMany must be a function that returns the key of each job; got ${described(rest.idempotencyKey)}`,
       )
     }
+    if (rest.debounce !== undefined)
+      refuseArgument(
+        'addMany would merge all its jobs into one, because it has debounce',
+        'call add for each debounce key',
+      )
     const optionsOf = (data: Data): JobOptions => ({ ...rest, idempotencyKey: rest.idempotencyKey?.(data) })
     if (tx !== undefined && isDureTx(tx)) {
       for (const data of all) tx.add(this, data as never, optionsOf(data))
@@ -207,7 +235,20 @@ export class Queue<Data, Result = void> {
     })
   }
 
-  /** Waits for the result of a job by its id. The job may have been added by another process. */
+  /** Returns a handle to the job with this id, which another process may have added. It reads nothing yet. */
+  get(id: string): JobHandle<Data, Result> {
+    return new JobHandle(this.#access, checkKey(id, 'the id of a job'))
+  }
+
+  /**
+   * Lists jobs: running ones first, then waiting and delayed ones in queue order, then those that have ended. It reads
+   * page by page, so a job that changes its state meanwhile may appear twice, or not at all.
+   */
+  list(options: ListJobsOptions = {}): AsyncIterable<ListedJob<Data, Result>> {
+    return listJobs<Data, Result>(this.#access, options)
+  }
+
+  /** Waits for the result of a job by its id. Unlike `get(id).result()`, it also waits for a job that has yet to be added. */
   async result(id: string, options?: AwaitOptions): Promise<Result> {
     if (this.#keepMs === 0)
       refuseArgument(
@@ -223,34 +264,74 @@ export class Queue<Data, Result = void> {
   }
 
   /**
-   * Starts a worker that runs the handler for up to `concurrency` jobs at a time (default 1). Disposing of the worker
-   * stops it and waits for the jobs in flight. Rejects with `forbidden` if the user lacks the required role.
+   * Starts a worker that runs the handler for up to `concurrency` jobs at a time (default 1), until it is closed. Rejects
+   * with `forbidden` if the user lacks the required role.
    */
   async work(
     handler: (job: Job<Data>) => Result | Promise<Result>,
     options: WorkOptions<Data> = {},
-  ): Promise<AsyncDisposable> {
-    if (typeof handler !== 'function') {
-      throw new DureError('invalid', `handler must be a function; got ${described(handler)}`)
-    }
-    checkWorkOptions(this.#context, options)
-    const copied = { ...options }
-    await checkWriteAccess(this.#context, [rowKey(this.name, 'end')])
+  ): Promise<Closable> {
+    checkHandler(handler)
+    checkWorkOptions(this.#context, 'queue.work', options)
+    return this.#startWorker(
+      { ...options },
+      {
+        run: (job, control) => {
+          control.startTimeout()
+          return inSpanOf(this.#context, control.trace, messageSpan('process', this.name, job), async () =>
+            handler(job),
+          )
+        },
+      },
+    )
+  }
+
+  /**
+   * Like `work`, but passes up to `size` jobs to each call of the handler. The jobs of a batch have the same key.
+   *
+   * ```ts
+   * await mails.workMany((jobs) => Promise.allSettled(jobs.map(send)), { size: 50, waitMs: 200 })
+   * ```
+   *
+   * Each job has its own outcome and attempts. If the handler throws, all its jobs fail. A retry runs in a batch of its own.
+   */
+  async workMany(handler: BatchHandler<Data, Result>, options: WorkManyOptions<Data>): Promise<Closable> {
+    checkHandler(handler)
+    checkWorkOptions(this.#context, 'queue.workMany', options, { size: true, waitMs: true })
+    const batches = new BatchCollector(this.#context, handler, options)
+    return this.#startWorker(
+      { ...options },
+      {
+        batchSize: options.size,
+        run: (job, control) =>
+          inSpanOf(this.#context, control.trace, messageSpan('process', this.name, job), () =>
+            batches.add(job, control),
+          ),
+        onStop: () => batches.flush(),
+      },
+    )
+  }
+
+  async #startWorker(
+    options: WorkOptions<Data>,
+    { onStop, ...running }: Pick<Task<Data, Result>, 'run' | 'batchSize'> & { readonly onStop?: () => void },
+  ): Promise<Closable> {
+    const { queue, keepMs, read } = this.#access
     const { perKey } = this.#keys
-    if (perKey !== undefined)
-      await storeLimits(this.#context, { queue: this.name, where: `queue ${this.name}` }, perKey)
-    const task = {
-      queue: this.name,
-      perKey,
-      keepMs: this.#keepMs,
-      keepsResults: true,
-      read: (bytes: Uint8Array) => this.#read(bytes),
-      run: (job: Job<Data>, trace: string | undefined) =>
-        inSpanOf(this.#context, trace, messageSpan('process', this.name, job), async () => handler(job)),
-    }
-    const worker = new Worker<Data, Result>(this.#context, this.#session, task, copied)
+    const where = `queue ${queue}`
+    await checkWriteAccess(this.#context, [rowKey(queue, 'end')])
+    if (perKey !== undefined) await storeLimits(this.#context, { queue, where }, perKey)
+    const task = { queue, perKey, keepMs, keepsResults: true, read, ...running }
+    const worker = new Worker<Data, Result>(this.#context, this.#session, task, options)
     this.#workers.add(worker)
-    return worker
+    return closable(this.#context, where, {
+      stop: () => {
+        this.#workers.delete(worker)
+        onStop?.()
+        return worker[Symbol.asyncDispose]()
+      },
+      release: (reason) => worker.release(reason),
+    })
   }
 
   /** Pauses the queue: once this resolves, no worker claims a job until `resume`. Jobs in flight continue. */
@@ -285,6 +366,19 @@ export class Queue<Data, Result = void> {
     return resolveDeadLetters(this.#context, this.name, 'discard', options)
   }
 
+  /** Cancels all waiting and delayed jobs, and returns how many. Running jobs and dead letters stay. */
+  clear(options?: CallOptions): Promise<number> {
+    return clearQueue(this.#access, options)
+  }
+
+  /**
+   * Deletes everything that is stored for the queue: dead letters, results, idempotency keys, schedules and limits. Throws
+   * `invalid` while it has jobs; `clear` removes those.
+   */
+  remove(options?: CallOptions): Promise<void> {
+    return removeQueue(this.#access, options)
+  }
+
   get [internal](): Participant<Data, JobOptions | undefined> {
     return {
       kind: 'queue',
@@ -296,15 +390,14 @@ export class Queue<Data, Result = void> {
 
   async #createInTx(data: Data, options: JobOptions = {}): Promise<NewJob> {
     checkOptionNames(this.#context, options, { call: 'tx.add', names: jobNames, foreign: foreignAddOptions })
-    const copied = { ...options }
+    const copied = jobOptionsOf(options)
     return this.#create(await this.#capture(data, copied), copied)
   }
 
   /** Adds and claims the job in one commit, if a local worker has a free slot and no job is waiting. */
-  async #addClaimed(job: NewJob, options: JobOptions, call: CallOptions): Promise<boolean> {
-    if (options.delayMs || options.idempotencyKey !== undefined) return false
+  async #addClaimed(job: NewJob, call: CallOptions): Promise<boolean> {
+    if (job.stored.dueAt > job.stored.addedAt || job.unused !== undefined) return false
     for (const worker of this.#workers) {
-      if (worker.isClosed) this.#workers.delete(worker)
       if (await worker.add(job, call)) return true
     }
     return false
@@ -315,9 +408,9 @@ export class Queue<Data, Result = void> {
     options: Omit<AddOptions, 'idempotencyKey'> & Partial<JoinOptions> & { readonly idempotencyKey?: Key },
   ) {
     checkOptionNames(this.#context, options, { call, names: addNames, foreign: foreignAddOptions })
-    const { tx, signal, timeoutMs, delayMs, priority, idempotencyKey, key } = options
+    const { tx, signal, timeoutMs } = options
     validateCallOptions({ signal, timeoutMs })
-    return { tx, call: { signal, timeoutMs }, rest: { delayMs, priority, idempotencyKey, key } }
+    return { tx, call: { signal, timeoutMs }, rest: jobOptionsOf(options) }
   }
 
   /** Serializes the data, and determines the job's key and its order, all before the first `await`. */
@@ -330,8 +423,8 @@ export class Queue<Data, Result = void> {
     return newJob(this.#context.runtime, this.name, captured, options)
   }
 
-  #added({ id }: NewJob, isDuplicate: boolean): AddedJob<Result> {
-    return { id, isDuplicate, result: (options) => this.result(id, options) }
+  #added({ id, stored: { expiresAt } }: NewJob, isDuplicate: boolean): AddedJob<Result> {
+    return { id, isDuplicate, result: (options) => awaitUnlessExpired(this.#access, id, expiresAt, options) }
   }
 
   async #read(bytes: Uint8Array): Promise<Data> {
@@ -343,6 +436,11 @@ export class Queue<Data, Result = void> {
     }
     return this.#schema === undefined ? (stored as Data) : readBySchema(this.#schema, stored)
   }
+}
+
+function checkHandler(handler: unknown): void {
+  if (typeof handler !== 'function')
+    throw new DureError('invalid', `handler must be a function; got ${described(handler)}`)
 }
 
 /**

@@ -152,7 +152,7 @@ test('the options of other queues get one warning that names ours', () =>
     for (const _ of [1, 2]) await queue.add(1, { startAfter: 60, jobId: 'a', attempts: 3 } as object)
     await dure.transact((tx) => tx.add(queue, 1, { singletonKey: 'a' } as object))
     expect(logger.entries.map(({ message }) => message)).toEqual([
-      expect.stringMatching(/^queue.add ignores the option "startAfter": use "delayMs"/),
+      expect.stringMatching(/^queue.add ignores the option "startAfter": use "runAt"/),
       expect.stringMatching(/"jobId": use "idempotencyKey"/),
       expect.stringMatching(/"attempts": pass "attempts" to queue.work/),
       expect.stringMatching(/^tx.add .* use "idempotencyKey"/),

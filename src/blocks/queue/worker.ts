@@ -2,6 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { text } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
+import type { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../core/background-task.ts'
@@ -25,6 +26,8 @@ import { foreignWorkOptions } from './option-advice.ts'
 const workNames: Names<WorkOptions> = {
   concurrency: true,
   attempts: true,
+  backoffMs: true,
+  timeoutMs: true,
   outageMs: true,
   perSecond: true,
   onError: true,
@@ -65,8 +68,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
     task: Task<Data, Result>,
     options: WorkOptions<Data>,
   ) {
-    checkWorkOptions(context, options)
-    const { queue, block = { kind: 'queue', name: queue } } = task
+    checkWorkLimits(options)
+    const { queue, batchSize = 1, block = { kind: 'queue', name: queue } } = task
     const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, outageMs, perSecond, onTrouble } = options
     const where = `${block.kind} ${block.name}`
     const breaker = new CircuitBreaker(context.runtime.clock, { attempts, outageMs })
@@ -76,9 +79,9 @@ export class Worker<Data, Result> implements AsyncDisposable {
     this.#where = where
     this.#breaker = breaker
     this.#background = new BackgroundTask(context, { where, action: 'claim work', worker: block, onTrouble })
-    this.#slots = new ConcurrencySlots(concurrency)
+    this.#slots = new ConcurrencySlots(concurrency * batchSize)
     this.#claimer = new JobClaimer(context, session, {
-      ...{ queue, where, perSecond, breaker, perKey: task.perKey, slots: this.#slots },
+      ...{ queue, where, perSecond, breaker, batchSize, perKey: task.perKey, slots: this.#slots },
       start: (job) => this.#track(this.#work(job)),
       mayProbe: () => !this.#isProbing && breaker.probeInMs === 0,
       onMalformed: (rows) => this.#handleMalformed(rows),
@@ -107,6 +110,12 @@ export class Worker<Data, Result> implements AsyncDisposable {
     await this.#claimLoop
     await this.#claimer.close()
     await Promise.all(this.#inFlight)
+    this.#executor.close()
+  }
+
+  /** Aborts the signals of the running handlers, and requeues their jobs without using an attempt. */
+  release(reason: DureError): void {
+    this.#executor.release(reason)
   }
 
   get isClosed(): boolean {
@@ -216,8 +225,18 @@ export class Worker<Data, Result> implements AsyncDisposable {
   }
 }
 
-export function checkWorkOptions<Data>(context: BlockContext, options: WorkOptions<Data>): void {
-  checkOptionNames(context, options, { call: 'queue.work', names: workNames, foreign: foreignWorkOptions })
+/** `more` names the options that the call has beside those of `queue.work`. */
+export function checkWorkOptions<Data>(
+  context: BlockContext,
+  call: string,
+  options: WorkOptions<Data>,
+  more: object = {},
+): void {
+  checkOptionNames(context, options, { call, names: { ...workNames, ...more }, foreign: foreignWorkOptions })
+  checkWorkLimits(options)
+}
+
+function checkWorkLimits<Data>(options: WorkOptions<Data>): void {
   const { concurrency = 1, attempts = 1, perSecond = 1 } = options
   for (const [name, value] of Object.entries({ concurrency, attempts })) {
     if (Number.isSafeInteger(value) && value > 0 && value <= CONCURRENCY_MAX) continue

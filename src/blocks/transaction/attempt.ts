@@ -170,10 +170,11 @@ export class Attempt implements Tx, Staging {
     return writes as Writes
   }
 
-  confirm(done: Claim): void {
+  confirm(done: Claim | readonly Claim[]): void {
     this.#requireOpen()
     this.#confirmations ??= new Map()
-    this.#confirmations.set(done, confirmationOf(done, this.#store))
+    for (const claim of Array.isArray(done) ? done : [done])
+      this.#confirmations.set(claim, confirmationOf(claim, this.#store))
   }
 
   /** The comparisons that prove that the confirmed events and jobs are still claimed by this process. */

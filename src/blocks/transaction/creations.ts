@@ -7,12 +7,14 @@ import type { Changes, ReadKey, WriteSet } from './participant.ts'
 export interface Creation {
   readonly operations: readonly Operation[]
   readonly unused?: Comparison | undefined
+  /** Written even if it exists already. */
+  readonly always?: Operation | undefined
 }
 
-export const commitOf = ({ operations, unused }: Creation): StagedCommit => ({
-  operations,
-  comparisons: unused === undefined ? [] : [unused],
-})
+export const commitsOf = ({ operations, unused, always }: Creation): StagedCommit[] => [
+  ...(always === undefined ? [] : [{ operations: [always] }]),
+  { operations, comparisons: unused === undefined ? [] : [unused] },
+]
 
 interface CheckedCreation {
   /** Empty if it exists already. */
@@ -44,23 +46,20 @@ export class Creations implements WriteSet {
   }
 
   async toStaged(): Promise<readonly StagedCommit[]> {
-    return (await Promise.all(this.#creations)).map(commitOf)
+    return (await Promise.all(this.#creations)).flatMap(commitsOf)
   }
 
   async addTo(commit: Changes): Promise<void> {
     for (let i = 0; i < this.#creations.length; i++) {
       const { operations, comparison } = await (this.#checked[i] ?? this.#check(this.#creations[i]!))
+      const { always } = await this.#creations[i]!
+      if (always !== undefined) write(commit, always)
       if (comparison !== undefined) {
         // Of several creations under one key, only the first takes effect.
         if (commit.comparisons.some(({ key }) => equalBytes(key, comparison.key))) continue
         commit.comparisons.push(comparison)
       }
-      for (const operation of operations) {
-        // Creations may share a row that only announces them, and a commit may write it only once.
-        const isRepeat =
-          operation.kind === 'put' && commit.operations.some(({ key }) => equalBytes(key, operation.key))
-        if (!isRepeat) commit.operations.push(operation)
-      }
+      for (const operation of operations) write(commit, operation)
     }
   }
 
@@ -71,4 +70,14 @@ export class Creations implements WriteSet {
     const { exists, version } = await this.#read(key)
     return { operations: exists ? [] : operations, comparison: { key, version } }
   }
+}
+
+/** Creations may share a row, but a commit may write it only once. The last put wins. */
+function write({ operations }: Changes, operation: Operation): void {
+  const at =
+    operation.kind === 'put'
+      ? operations.findIndex(({ kind, key }) => kind === 'put' && equalBytes(key, operation.key))
+      : -1
+  if (at === -1) operations.push(operation)
+  else operations[at] = operation
 }

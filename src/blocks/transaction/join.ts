@@ -1,7 +1,7 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { type Creation, commitOf } from './creations.ts'
+import { type Creation, commitsOf } from './creations.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import type { Tx } from './tx.ts'
 
@@ -21,6 +21,8 @@ export async function createInSql(
   { tx, signal, timeoutMs }: CallOptions & { readonly tx: OpenTransaction },
 ): Promise<void> {
   const call = { tx: sqlTransactionOf(tx, store), signal, timeoutMs }
-  const commit = commitOf(creation)
-  await (stagingOf(store).stage?.({ commits: [commit] }, call) ?? store.commit(commit, call))
+  const commits = commitsOf(creation)
+  const staged = stagingOf(store).stage?.({ commits }, call)
+  if (staged !== undefined) await staged
+  else for (const commit of commits) await store.commit(commit, call)
 }

@@ -23,10 +23,10 @@ export interface Tx {
   put<Value>(keyspace: Keyspace<Value>, key: string, value: NotInferred<Value>, options?: TxPutOptions): void
   delete<Value>(keyspace: Keyspace<Value>, key: string): void
   /**
-   * Marks an event or a job as done, atomically with the transaction's writes. If another process has claimed it in the
+   * Marks an event, a job or a batch of jobs as done, atomically with the transaction's writes. If another process has claimed it in the
    * meantime, nothing is written and the transaction fails with `lease-lost`.
    */
-  confirm(done: Claim): void
+  confirm(done: Claim | readonly Claim[]): void
 }
 
 export interface TxPutOptions {

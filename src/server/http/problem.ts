@@ -53,6 +53,8 @@ function httpStatus(code: ErrorCode): number {
     case 'lease-lost':
     case 'deadlock':
     case 'not-acquired':
+    case 'job-cancelled':
+    case 'job-expired':
     case 'job-failed':
     case 'step-failed':
     case 'undone':

@@ -38,6 +38,7 @@ interface ClaimerOptions {
   readonly where: string
   readonly perSecond: number | undefined
   readonly perKey: PerKey | undefined
+  readonly batchSize: number
   readonly breaker: CircuitBreaker
   readonly slots: ConcurrencySlots
   /** Whether a retry that the breaker holds back may start now. */

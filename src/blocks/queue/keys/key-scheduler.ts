@@ -28,6 +28,7 @@ interface Dependencies {
   readonly writer: ClaimWriter
   /** The limits that this worker was started with. */
   readonly perKey: PerKey | undefined
+  readonly batchSize: number
   readonly breaker: CircuitBreaker
   /** Whether a retry that the breaker holds back may start now. */
   readonly mayProbe: () => boolean
@@ -82,10 +83,10 @@ export class KeyScheduler {
    * with this worker, for the next call.
    */
   async serve(free: number, start: (job: ClaimedJob) => void): Promise<void> {
-    const { queue, writer, onMalformed } = this.#dependencies
+    const { queue, writer, batchSize, onMalformed } = this.#dependencies
     const limits = this.#limits ?? (await this.#readLimits())
     const taken = [...this.#taken].slice(0, KEYS_PER_PASS)
-    const count = Math.max(1, Math.ceil(free / taken.length))
+    const count = Math.max(batchSize, Math.ceil(free / taken.length))
     const { concurrency } = limits
     const holdsBack = this.#holdsBackAllButProbe()
     const readAtMs = this.#context.runtime.clock.wallMs()
@@ -101,7 +102,7 @@ export class KeyScheduler {
     const session = await this.#dependencies.session.open()
     if (!this.hasTurns) return
     const plans = planTurns({
-      ...{ queue, visits, limits, frontier: this.#frontier },
+      ...{ queue, visits, limits, batchSize, frontier: this.#frontier },
       free: writer.isPaused ? 0 : free,
       nextMoment: () => nextMoment(this.#context.runtime),
     })

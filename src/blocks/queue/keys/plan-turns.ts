@@ -31,6 +31,8 @@ export interface PlanInput {
   readonly limits: PerKey
   /** The worker's free slots. */
   readonly free: number
+  /** How many jobs a key starts in one round. */
+  readonly batchSize: number
   /** If more work is waiting: the position up to which this worker has claimed. Later work must not be overtaken. */
   readonly frontier: Pick<Position, 'priority' | 'dueAt' | 'order'> | undefined
   readonly nextMoment: () => Moment
@@ -116,7 +118,7 @@ const comparePlaces = (left: Place, right: Place): number =>
   right.priority - left.priority || left.dueAt - right.dueAt || (left.order ?? 0) - (right.order ?? 0)
 
 /** Deals out the free slots by priority, and within a priority one per key and round. */
-function shareSlots(contenders: readonly Contender[], { free, frontier }: PlanInput): void {
+function shareSlots(contenders: readonly Contender[], { free, frontier, batchSize }: PlanInput): void {
   const mayStart = ({ place, jobs, count }: Contender): boolean => {
     if (count === jobs.length) return false
     if (frontier === undefined) return true
@@ -130,8 +132,9 @@ function shareSlots(contenders: readonly Contender[], { free, frontier }: PlanIn
     for (const contender of round) {
       if (remaining === 0) return
       if (priorityOf(contender) !== highest) continue
-      contender.count++
-      remaining--
+      const count = Math.min(batchSize, remaining, contender.jobs.length - contender.count)
+      contender.count += count
+      remaining -= count
     }
   }
 }

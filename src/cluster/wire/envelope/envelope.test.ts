@@ -214,6 +214,8 @@ const errorCodes: Record<ErrorCode, true> = {
   forbidden: true,
   forgotten: true,
   invalid: true,
+  'job-cancelled': true,
+  'job-expired': true,
   'job-failed': true,
   'step-failed': true,
   undone: true,

@@ -153,6 +153,8 @@ const ERROR_CODE_NUMBERS: Readonly<Record<ErrorCode, number>> = {
   undone: 25,
   'unknown-event': 26,
   forbidden: 27,
+  'job-cancelled': 28,
+  'job-expired': 29,
 }
 
 const ERROR_CODES: readonly (ErrorCode | undefined)[] = Object.entries(ERROR_CODE_NUMBERS).reduce(

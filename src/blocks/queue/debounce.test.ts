@@ -1,0 +1,85 @@
+import { expect, test } from 'vitest'
+import { text, utf8 } from '../../foundation/bytes.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+
+const debounce = { key: 'doc-1', delayMs: 2_000, delayMsMax: 5_000 }
+
+test.each([undefined, 'tenant'])(
+  'a burst with the key %s runs once, with the last data, and all callers get its result',
+  (key) =>
+    inVirtualTime(async ({ start, sleep, runtime }) => {
+      const { dure, store } = start()
+      const queue = dure.queue<number, number[]>('index', { perKey: { concurrency: 1 } })
+      const startMs = runtime.clock.wallMs()
+      await using _worker = await queue.work(({ data, attempt }) => [
+        data,
+        attempt,
+        Math.round((runtime.clock.wallMs() - startMs) / 100),
+      ])
+      const added = []
+      for (const data of [1, 2, 3]) {
+        added.push(await queue.add(data, { debounce, key }))
+        await sleep(1_000)
+      }
+      expect(added.map(({ isDuplicate }) => isDuplicate)).toEqual([false, true, true])
+      expect(await queue.get(added[0]!.id).state()).toMatchObject({ state: 'delayed', data: 3 })
+      for (const job of added) expect(await job.result()).toEqual([3, 1, 40])
+      await sleep(1_000)
+      const kinds = []
+      for await (const row of store.range(prefixRange(utf8('+queue\0'))))
+        kinds.push(text(row.key).split('\0')[2])
+      expect(kinds).toEqual(['end', 'limits'])
+    }),
+)
+
+test('under constant adds a job runs every delayMsMax, never beside its predecessor, and last with the last data', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const runs: number[] = []
+    let running = 0
+    const handler = async ({ data }: { data: number }) => {
+      expect(++running).toBe(1)
+      runs.push(data)
+      await sleep(runs.length === 2 ? 12_000 : 100)
+      running--
+    }
+    const open = () => start().dure.queue<number>('index')
+    await using _first = await open().work(handler, { concurrency: 5, attempts: 1 })
+    await using _second = await open().work(handler, { concurrency: 5, attempts: 1 })
+    const queue = open()
+    for (let data = 0; data < 30; data++) await queue.add(data, { debounce }).then(() => sleep(990))
+    await sleep(10_000)
+    expect(runs).toEqual([5, 11, 23, 29])
+  }))
+
+test('adds in one transaction are merged too', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure } = start()
+    const queue = dure.queue<number>('index')
+    const runs: number[] = []
+    await using _worker = await queue.work(({ data }) => void runs.push(data))
+    for (const pair of [
+      [1, 2],
+      [3, 4],
+    ])
+      await dure.transact((tx) => pair.forEach((data) => void tx.add(queue, data, { debounce })))
+    await sleep(10_000)
+    expect(runs).toEqual([4])
+  }))
+
+test('a retry keeps its data and its successor waits; a cancelled job frees the key', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const queue = start().dure.queue<number>('index')
+    const runs: number[] = []
+    await using _worker = await queue.work(
+      ({ data }) => (runs.push(data) === 1 ? Promise.reject(new Error('down')) : undefined),
+      {
+        backoffMs: 10_000,
+      },
+    )
+    await queue.add(1, { debounce })
+    await sleep(3_000)
+    await queue.get((await queue.add(2, { debounce })).id).cancel()
+    await (await queue.add(3, { debounce })).result()
+    expect(runs).toEqual([1, 1, 3])
+  }))

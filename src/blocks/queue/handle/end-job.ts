@@ -1,0 +1,55 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import type { CallOptions, Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { readDebounced } from '../debounce.ts'
+import { withdraw, withoutRepeats } from '../job-moves.ts'
+import { cancelledMessage, cancelledOutcome, completionOperations, expiredOutcome } from '../job-outcome.ts'
+import { isExpired, rowKey } from '../job-rows.ts'
+import { attemptName } from '../running-jobs.ts'
+import type { JobRows } from './find-job.ts'
+import { decodeLive, type QueueReader } from './job-state.ts'
+
+/** Long enough for a worker to reconnect before its lease ends. */
+const CANCEL_NOTICE_TTL_MS = 5 * 60_000
+
+/** A commit, or part of one, that ends a job from outside its worker. */
+export interface Ending {
+  readonly comparisons: readonly Comparison[]
+  readonly operations: readonly Operation[]
+  /** Whether the job ends as expired, because that happened first. */
+  readonly isExpired: boolean
+}
+
+/** Builds the cancellation of a job that has not ended. Deleting a `run` row fences off the handler. */
+export async function cancellationOf(
+  { context, queue, keepMs }: Omit<QueueReader<unknown>, 'read'>,
+  { live, checkpoint }: Pick<JobRows, 'live'> & Partial<JobRows>,
+  reason: string,
+  options?: CallOptions,
+): Promise<Ending> {
+  const { runtime } = context
+  const { job: stored, session } = decodeLive(live!)
+  const debounced = stored.debounce && (await readDebounced(context, queue, stored, options))
+  const job = { ...(debounced?.job ?? stored), progress: checkpoint?.value }
+  const hasExpired = isExpired(job, runtime.clock.wallMs())
+  // A report may commit between the read and this cancellation, so its row is deleted if the read did not find it.
+  const hasProgress = job.hasProgress || job.isLost || session !== undefined
+  const outcome = hasExpired ? expiredOutcome() : cancelledOutcome(reason)
+  // The slot of a key is freed below.
+  const operations = completionOperations(
+    { runtime, queue, keepMs },
+    { ...job, hasProgress, slot: undefined },
+    outcome,
+  )
+  operations.push(...withdraw(runtime, queue, job))
+  if (session !== undefined) {
+    const key = rowKey(queue, 'cancel', attemptName(job.id, job.version))
+    operations.push({
+      kind: 'put',
+      key,
+      value: utf8(cancelledMessage(job.id, reason)),
+      ttlMs: CANCEL_NOTICE_TTL_MS,
+    })
+  }
+  const comparisons = [{ key: job.key, version: job.version }, ...(debounced ? [debounced.running] : [])]
+  return { comparisons, operations: withoutRepeats(operations), isExpired: hasExpired }
+}

@@ -1,0 +1,79 @@
+import { text } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { CallOptions, Stored, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { isEarlierJobId, type Location, locationInId } from '../job-id.ts'
+import { possibleKeys } from '../job-moves.ts'
+import { partRange, positionOf, rowKey } from '../job-rows.ts'
+
+/** The rows of one job, from one snapshot. */
+export interface JobRows {
+  /** The row of a job that has not ended. */
+  readonly live: StoredRow | undefined
+  readonly dead: StoredRow | undefined
+  readonly end: StoredRow | undefined
+  readonly checkpoint: Stored
+}
+
+/** Finds a job by its id, with one read, or with two if the id does not contain the job's position. */
+export async function findJob(
+  context: BlockContext,
+  queue: string,
+  id: string,
+  options?: CallOptions,
+): Promise<JobRows> {
+  const fixed = (['used', 'dead', 'end', 'checkpoint'] as const).map((kind) => rowKey(queue, kind, id))
+  let location = locationInId(id)
+  let locatorVersion: number | undefined
+  let scans = 0
+  for (;;) {
+    const keys = [...fixed, ...(location === undefined ? [] : possibleKeys(queue, location, location.hash))]
+    const stored = await getMany(context.store, keys, options)
+    const [used, dead, end, , ...candidates] = stored.map(
+      ({ value, version }, at): StoredRow | undefined => value && { key: keys[at]!, value, version },
+    )
+    const live = candidates.find((row) => row !== undefined)
+    const rows = { live, dead, end, checkpoint: stored[3]! }
+    if (live !== undefined) return rows
+    const locator = used && decodeLocator(used)
+    if (locator?.location !== undefined && used!.version !== locatorVersion) {
+      location = locator.location
+      locatorVersion = used!.version
+      continue
+    }
+    const mayBeUnindexed = locator === undefined ? isEarlierJobId(id) : !locator.hasEnded
+    if (dead !== undefined || end !== undefined || !mayBeUnindexed || scans++ === 2) return rows
+    location = await scanFor(context, queue, id, options)
+  }
+}
+
+function decodeLocator({ value }: StoredRow): { readonly location?: Location; readonly hasEnded?: boolean } {
+  try {
+    const { at, hash, hasEnded } = JSON.parse(text(value)) as {
+      at?: string
+      hash?: string
+      hasEnded?: boolean
+    }
+    const position = at === undefined ? undefined : positionOf(Buffer.from(`\0${at}`))
+    return { location: position && { ...position, hash }, hasEnded }
+  } catch {
+    // The job is then searched for like one of an earlier release, which has no locator either.
+    return {}
+  }
+}
+
+/** Earlier releases do not record where a job is, so this reads the keys of the queue. */
+async function scanFor(
+  { store }: BlockContext,
+  queue: string,
+  id: string,
+  options?: CallOptions,
+): Promise<Location | undefined> {
+  for (const kind of ['job', 'run'] as const) {
+    for await (const { key } of store.range(partRange(queue, kind), { ...options, valueBytesMax: 0 })) {
+      const position = positionOf(key)
+      if (position?.id === id) return position
+    }
+  }
+  return undefined
+}

@@ -1,0 +1,182 @@
+import { isDeepStrictEqual } from 'node:util'
+import { described } from '../../../foundation/described.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { validateCallOptions } from '../../../ports/key-value/validation.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import { aborted } from '../../core/block-context.ts'
+import { type AwaitOptions, rangeOfRow } from '../../core/rows/await-row.ts'
+import { waitForChange } from '../../core/rows/wait-for-change.ts'
+import { replayDeadLetter } from '../dead-letters.ts'
+import { reschedule, withdraw, withoutRepeats } from '../job-moves.ts'
+import { expiredError } from '../job-outcome.ts'
+import { isDue, rowKey } from '../job-rows.ts'
+import { cancellationOf } from './end-job.ts'
+import { findJob, type JobRows } from './find-job.ts'
+import { decodeLive, hasEnded, type JobState, type QueueReader, stateOf } from './job-state.ts'
+
+const REASON_CHARACTERS_MAX = 2_000
+/** No row changes when a worker dies or a job expires. */
+const WATCH_POLL_MS = 5_000
+
+export interface QueueAccess<Data, Result> extends QueueReader<Data> {
+  /** Waits for the outcome of a job. */
+  readonly awaitResult: (id: string, options?: AwaitOptions) => Promise<Result>
+}
+
+/**
+ * A job, by its id. It works in any process, and holds no state of its own.
+ *
+ * ```ts
+ * const job = exports.get(id)
+ * for await (const { state, progress } of job.watch()) console.log(state, progress)
+ * ```
+ */
+export class JobHandle<Data = unknown, Result = unknown> {
+  readonly id: string
+  readonly #queue: QueueAccess<Data, Result>
+
+  constructor(queue: QueueAccess<Data, Result>, id: string) {
+    this.id = id
+    this.#queue = queue
+  }
+
+  /** Returns undefined if there is no such job, or if it ended longer ago than the queue's `keepMs`. */
+  async state(options?: CallOptions): Promise<JobState<Data, Result> | undefined> {
+    return stateOf(this.#queue, this.id, await this.#find(options), options)
+  }
+
+  /**
+   * Waits for the handler's return value.
+   *
+   * Errors: `job-failed`, `job-cancelled` or `job-expired` if the job ended in that way, `not-acquired` after `waitMs`,
+   * and `invalid` if there is no such job.
+   */
+  async result(options?: AwaitOptions): Promise<Result> {
+    const { live, dead, end } = await this.#find({ signal: options?.signal })
+    if (live === undefined && end === undefined) {
+      const state = dead && (await this.state())
+      if (state === undefined) throw this.#unknown()
+      throw new DureError('job-failed', `the job ${this.id} failed permanently: ${state.error}`)
+    }
+    return awaitUnlessExpired(this.#queue, this.id, live && decodeLive(live).job.expiresAt, options)
+  }
+
+  /**
+   * Yields the job's state now, and again whenever its state or its progress has changed, until it has ended. States that
+   * last only briefly may be skipped. Throws `invalid` if there is no such job.
+   */
+  async *watch(
+    options: { readonly signal?: AbortSignal } = {},
+  ): AsyncGenerator<JobState<Data, Result>, void> {
+    const { context, queue } = this.#queue
+    const { signal = new AbortController().signal } = options
+    const task = new BackgroundTask(context, { where: `queue ${queue}`, action: `watch job ${this.id}` })
+    for (let previous: JobState<Data, Result> | undefined; ; ) {
+      const { from, rows, state } = await task.retry(signal, async () => {
+        const cursor = await context.store.cursor({ signal })
+        const found = await this.#find({ signal })
+        return {
+          from: cursor,
+          rows: found,
+          state: await stateOf<Data, Result>(this.#queue, this.id, found, { signal }),
+        }
+      })
+      if (state === undefined) throw this.#unknown()
+      if (!isDeepStrictEqual(state, previous)) yield state
+      if (hasEnded(state.state)) return
+      previous = state
+      const dueInMs =
+        state.state === 'delayed' ? state.dueAtMs! - context.runtime.clock.wallMs() : WATCH_POLL_MS
+      const changed = new AbortController()
+      const wait = {
+        from,
+        waitMs: Math.min(Math.max(dueInMs, 1), WATCH_POLL_MS),
+        signal,
+        leaseSignal: changed.signal,
+      }
+      const waits = [rows.live!.key, rowKey(queue, 'checkpoint', this.id)].map((key) =>
+        // After a failed watch the next read finds the changes, or reports the error.
+        waitForChange(context, rangeOfRow(key), wait).catch(() => undefined),
+      )
+      await Promise.race(waits)
+      changed.abort()
+      if (signal.aborted) throw aborted(signal)
+    }
+  }
+
+  /**
+   * Cancels the job, and returns false if it does not exist or has ended. If the job is running, its signal is aborted,
+   * and from now on the store refuses its `tx.confirm` and its writes with `holding`.
+   */
+  async cancel(reason = 'no reason was given', options?: CallOptions): Promise<boolean> {
+    if (typeof reason !== 'string') refuseArgument(`the reason is ${described(reason)}`, 'pass a string')
+    const short = reason.slice(0, REASON_CHARACTERS_MAX).toWellFormed()
+    for (;;) {
+      const rows = await this.#find(options)
+      if (rows.live === undefined) return false
+      const { isExpired, ...commit } = await cancellationOf(this.#queue, rows, short, options)
+      if ((await this.#queue.context.store.commit(commit, options)).committed) return !isExpired
+    }
+  }
+
+  /**
+   * Replays a dead letter with all its attempts, or makes a delayed job due now, such as one that waits for its backoff.
+   * Returns false if the job is in any other state.
+   */
+  async retry(options?: CallOptions): Promise<boolean> {
+    const { context, queue } = this.#queue
+    for (;;) {
+      const { live, dead } = await this.#find(options)
+      if (live === undefined) {
+        if (dead === undefined) return false
+        if (await replayDeadLetter(context, queue, dead, options)) return true
+        continue
+      }
+      const { job, session } = decodeLive(live)
+      const nowMs = context.runtime.clock.wallMs()
+      if (session !== undefined || isDue(job, nowMs)) return false
+      const debounce = job.debounce && { ...job.debounce, latestAt: 0 }
+      const operations = withoutRepeats([
+        ...withdraw(context.runtime, queue, { ...job, slot: undefined }),
+        ...reschedule(queue, { ...job, debounce }, Math.floor(nowMs)),
+      ])
+      const comparisons = [{ key: job.key, version: job.version }]
+      if ((await context.store.commit({ comparisons, operations }, options)).committed) return true
+    }
+  }
+
+  #find(options: CallOptions | undefined): Promise<JobRows> {
+    if (options !== undefined) validateCallOptions(options)
+    return findJob(this.#queue.context, this.#queue.queue, this.id, options)
+  }
+
+  #unknown(): DureError {
+    return new DureError(
+      'invalid',
+      `the queue ${this.#queue.queue} has no job ${JSON.stringify(this.id)}: it was never added, or it ended longer ago than the queue's keepMs`,
+    )
+  }
+}
+
+/** Waits for the result of a job. A job that expires while no worker reaches it changes no row, so its state is checked then. */
+export async function awaitUnlessExpired<Data, Result>(
+  queue: QueueAccess<Data, Result>,
+  id: string,
+  expiresAt: number | undefined,
+  options: AwaitOptions = {},
+): Promise<Result> {
+  const { clock } = queue.context.runtime
+  const { waitMs = Number.POSITIVE_INFINITY } = options
+  const expiresInMs = expiresAt === undefined ? Number.NaN : Math.max(0, expiresAt + 1 - clock.wallMs())
+  if (!(expiresInMs <= waitMs)) return queue.awaitResult(id, options)
+  try {
+    return await queue.awaitResult(id, { ...options, waitMs: expiresInMs })
+  } catch (error) {
+    if (!(error instanceof DureError && error.code === 'not-acquired')) throw error
+  }
+  if ((await new JobHandle(queue, id).state({ signal: options.signal }))?.state === 'expired')
+    throw expiredError(id)
+  return queue.awaitResult(id, { ...options, waitMs: waitMs - expiresInMs })
+}

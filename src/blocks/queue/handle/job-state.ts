@@ -1,0 +1,179 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import type { ErrorDetails } from '../../../foundation/error-details.ts'
+import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { readDeadLetterData } from '../../core/dead-letter.ts'
+import { readDebounced } from '../debounce.ts'
+import { decodeOutcome } from '../job-outcome.ts'
+import {
+  decodeJob,
+  decodeMetadata,
+  type FailedAttempt,
+  isDue,
+  isExpired,
+  type JobMetadata,
+  kindOf,
+  type StoredJob,
+  withoutLabel,
+} from '../job-rows.ts'
+import type { JobRows } from './find-job.ts'
+
+/**
+ * - `waiting`: due, and waits for a worker or for the limits of its key.
+ * - `delayed`: not due yet. This includes jobs that wait for a retry.
+ * - `failed`: dead-lettered, or skipped by `onError`.
+ * - `expired`: not started within its `expiresInMs`.
+ */
+export type JobPhase = 'waiting' | 'delayed' | 'running' | 'done' | 'failed' | 'cancelled' | 'expired'
+
+export const JOB_PHASES: readonly JobPhase[] = [
+  'waiting',
+  'delayed',
+  'running',
+  'done',
+  'failed',
+  'cancelled',
+  'expired',
+]
+
+export const hasEnded = (phase: JobPhase): boolean => JOB_PHASES.indexOf(phase) >= JOB_PHASES.indexOf('done')
+
+/** A job at one point in time. Times are in milliseconds since 1970. */
+export interface JobState<Data = unknown, Result = unknown> {
+  readonly id: string
+  readonly state: JobPhase
+  readonly key?: string
+  /** Kept until the job ends, and for as long as it is a dead letter. */
+  readonly data?: Data
+  readonly priority?: number
+  /** The number of attempts that have started and count toward the limit. */
+  readonly attempts: number
+  /** The first failed attempt, and up to nine of the latest. */
+  readonly failures: readonly FailedAttempt[]
+  /** The latest error, or the reason of a cancellation. */
+  readonly error?: string
+  /** The latest error, with its stack and its causes. */
+  readonly errorDetails?: ErrorDetails
+  /** The latest value of `job.report`. */
+  readonly progress?: unknown
+  readonly result?: Result
+  readonly addedAtMs?: number
+  readonly dueAtMs?: number
+  readonly endedAtMs?: number
+}
+
+/** What is needed to read the jobs of a queue. */
+export interface QueueReader<Data> {
+  readonly context: BlockContext
+  readonly queue: string
+  readonly keepMs: number | undefined
+  /** Decodes job data as a worker does. */
+  readonly read: (bytes: Uint8Array) => Promise<Data>
+}
+
+/** Decodes a `job`, `group` or `run` row. `session` is that of the worker that has claimed it. */
+export function decodeLive(row: StoredRow): {
+  readonly job: StoredJob
+  readonly session: string | undefined
+} {
+  if (kindOf(row.key) !== 'run') {
+    const job = decodeJob(row)
+    return { job, session: job.by?.session }
+  }
+  const claimed = withoutLabel(row)
+  const job = decodeJob(claimed.row)
+  return { job: { ...job, begun: job.begun + 1 }, session: claimed.holder.session }
+}
+
+/** Returns undefined if the job has no row. */
+export async function stateOf<Data, Result>(
+  reader: QueueReader<Data>,
+  id: string,
+  { live, dead, end, checkpoint }: JobRows,
+  options?: CallOptions,
+): Promise<JobState<Data, Result> | undefined> {
+  const state = live
+    ? await liveState(reader, live, options)
+    : dead
+      ? await deadState(reader, dead)
+      : end && endState(reader, id, end)
+  if (state === undefined) return undefined
+  const progress: unknown = checkpoint.value && JSON.parse(text(checkpoint.value))
+  const fields = Object.entries({ ...state, progress }).filter(([, value]) => value !== undefined)
+  return Object.fromEntries(fields) as unknown as JobState<Data, Result>
+}
+
+async function liveState<Data>(
+  reader: QueueReader<Data>,
+  row: StoredRow,
+  options?: CallOptions,
+): Promise<JobState<Data>> {
+  const { context, queue } = reader
+  const { job: stored, session } = decodeLive(row)
+  const job =
+    stored.debounce === undefined ? stored : (await readDebounced(context, queue, stored, options)).job
+  const dueAt = Math.max(job.dueAt, job.debounce?.dueAt ?? 0)
+  const nowMs = context.runtime.clock.wallMs()
+  const isRunning = session !== undefined && (await context.store.get(utf8(session), options)).exists
+  const waits = isExpired(job, nowMs) ? 'expired' : isDue({ ...job, dueAt }, nowMs) ? 'waiting' : 'delayed'
+  return {
+    ...(await commonState(reader, job, job.data)),
+    state: isRunning ? 'running' : waits,
+    priority: job.priority,
+    dueAtMs: dueAt,
+  }
+}
+
+async function deadState<Data>(reader: QueueReader<Data>, row: StoredRow): Promise<JobState<Data>> {
+  const { metadata, data } = decodeMetadata<JobMetadata & { readonly priority: number }>(row)
+  const endedAtMs = metadata.failedAt && Math.ceil(metadata.failedAt)
+  return {
+    ...(await commonState(reader, metadata, data)),
+    state: 'failed',
+    priority: metadata.priority,
+    endedAtMs,
+  }
+}
+
+async function commonState<Data>(
+  { read }: QueueReader<Data>,
+  job: JobMetadata,
+  data: Uint8Array,
+): Promise<Omit<JobState<Data>, 'state'>> {
+  const {
+    id,
+    group: key,
+    begun: attempts,
+    failures = [],
+    errors,
+    details: errorDetails,
+    addedAt: addedAtMs,
+  } = job
+  return {
+    id,
+    key,
+    data: await readDeadLetterData(data, read),
+    attempts,
+    failures,
+    error: errors?.[1],
+    errorDetails,
+    addedAtMs,
+  }
+}
+
+function endState({ queue }: QueueReader<unknown>, id: string, row: StoredRow): JobState<never> {
+  const { result, error, lost, details, ended, job } = decodeOutcome(queue, id, row.value)
+  const [addedAtMs, endedAtMs, attempts = 0, key, failures] = job ?? []
+  return {
+    ...{ id, state: ended ?? (error === undefined ? 'done' : 'failed'), key: key ?? undefined },
+    ...{
+      attempts,
+      failures: failures ?? [],
+      error: error ?? lost,
+      errorDetails: details,
+      result,
+      addedAtMs,
+      endedAtMs,
+    },
+  }
+}

@@ -1,0 +1,163 @@
+import { text } from '../../../foundation/bytes.ts'
+import { checkNames, type Names } from '../../../foundation/check-names.ts'
+import { described } from '../../../foundation/described.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { CallOptions, KeyRange, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { callNames } from '../../../ports/key-value/names.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import { kindOf, partRange, positionOf, type RowKind, rowKey } from '../job-rows.ts'
+import { groupKey, hashOf } from '../keys/group-rows.ts'
+import { keyOf } from '../keys/key-limits.ts'
+import { JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } from './job-state.ts'
+
+const KEYS_PER_PAGE = 500
+/** Bounds the memory for job data. */
+const JOBS_PER_READ = 32
+
+export interface ListJobsOptions extends CallOptions {
+  /** By default, jobs in all states are listed. */
+  readonly state?: JobPhase | undefined
+  readonly key?: string | undefined
+  readonly limit?: number | undefined
+  /** Continues after the job with this `cursor`. */
+  readonly after?: string | undefined
+}
+
+export interface ListedJob<Data = unknown, Result = unknown> extends JobState<Data, Result> {
+  readonly cursor: string
+}
+
+const listNames: Names<ListJobsOptions> = { state: true, key: true, limit: true, after: true, ...callNames }
+
+/** The kinds of rows in the order of a listing, with the states that they can have. */
+const KINDS: readonly (readonly [RowKind, readonly JobPhase[]])[] = [
+  ['run', ['running', 'waiting']],
+  ['job', ['waiting', 'delayed', 'expired']],
+  ['group', ['waiting', 'delayed', 'expired']],
+  ['dead', ['failed']],
+  ['end', ['done', 'failed', 'cancelled', 'expired']],
+]
+
+/** Lists jobs page by page, without holding a snapshot. A job that changes its state meanwhile may appear twice, or not at all. */
+export async function* listJobs<Data, Result>(
+  reader: QueueReader<Data>,
+  options: ListJobsOptions,
+): AsyncGenerator<ListedJob<Data, Result>, void> {
+  const { context, queue } = reader
+  checkNames('the options of queue.list', options, listNames, {
+    status: { meant: 'state' },
+    cursor: { meant: 'after' },
+  })
+  const { state, key, limit = Number.POSITIVE_INFINITY, after, signal, timeoutMs } = options
+  if (state !== undefined && !JOB_PHASES.includes(state))
+    refuseArgument(`state is ${described(state)}`, `use one of ${JOB_PHASES.join(', ')}`)
+  if (options.limit !== undefined && !(Number.isInteger(limit) && limit >= 0))
+    refuseArgument(`limit is ${described(limit)}`, 'use an integer from 0')
+  const group = keyOf({}, undefined, key)
+  const call = { signal, timeoutMs }
+  const start = after === undefined ? undefined : decodeCursor(queue, after)
+  let remaining = limit
+  for (const [kind, phases] of KINDS.slice(start?.at ?? 0)) {
+    if ((state !== undefined && !phases.includes(state)) || (group !== undefined && kind === 'job')) continue
+    const whole =
+      group !== undefined && kind === 'group'
+        ? prefixRange(groupKey(queue, hashOf(group)))
+        : partRange(queue, kind)
+    const range = start !== undefined && kindOf(start.from) === kind ? { ...whole, from: start.from } : whole
+    for await (const page of pagesOfKeys(context, range, call)) {
+      const nowMs = context.runtime.clock.wallMs()
+      const keys = page.filter((each) => mayMatch(each, kind, state, nowMs))
+      for (let at = 0; at < keys.length; at += JOBS_PER_READ) {
+        for (const job of await readJobs<Data, Result>(reader, keys.slice(at, at + JOBS_PER_READ), call)) {
+          if ((state !== undefined && job.state !== state) || (group !== undefined && job.key !== group))
+            continue
+          if (remaining-- === 0) return
+          yield job
+          if (remaining === 0) return
+        }
+      }
+    }
+  }
+}
+
+/** Reads the keys of a range in pages that share no snapshot. */
+export async function* pagesOfKeys(
+  { store }: Pick<BlockContext, 'store'>,
+  { from: first, to }: KeyRange,
+  call: CallOptions | undefined,
+): AsyncGenerator<Uint8Array[]> {
+  const options = { ...call, limit: KEYS_PER_PAGE, pageSize: KEYS_PER_PAGE, valueBytesMax: 0 }
+  for (let from = first; ; ) {
+    const keys: Uint8Array[] = []
+    for await (const { key } of store.range({ from, to }, options)) keys.push(key)
+    yield keys
+    if (keys.length < KEYS_PER_PAGE) return
+    from = Buffer.concat([keys.at(-1)!, Buffer.of(0)])
+  }
+}
+
+/** Filters by the key of a row, so that the data of other jobs is not fetched. */
+function mayMatch(key: Uint8Array, kind: RowKind, state: JobPhase | undefined, nowMs: number): boolean {
+  if (kind !== 'job' && kind !== 'group') return true
+  const position = positionOf(key)
+  if (position === undefined) return kind === 'job' && state !== 'delayed'
+  // A second of margin allows for clocks that differ. The state of the job decides.
+  if (state === 'delayed') return position.dueAt > nowMs
+  return state === undefined || position.dueAt <= nowMs + 1_000
+}
+
+async function readJobs<Data, Result>(
+  reader: QueueReader<Data>,
+  keys: readonly Uint8Array[],
+  call: CallOptions,
+): Promise<ListedJob<Data, Result>[]> {
+  const { context, queue } = reader
+  const ids = keys.map((key) => text(key).split('\0').at(-1)!)
+  const related = (kind: RowKind): Uint8Array[] => ids.map((id) => rowKey(queue, kind, id))
+  const kind = kindOf(keys[0]!)
+  const stored = await getMany(
+    context.store,
+    [...keys, ...related('checkpoint'), ...(kind === 'end' ? related('dead') : [])],
+    call,
+  )
+  const jobs = keys.map(async (key, at): Promise<ListedJob<Data, Result>[]> => {
+    const { value, version } = stored[at]!
+    // A dead letter also has an outcome, and is listed once.
+    if (value === undefined || stored[2 * keys.length + at]?.exists) return []
+    const row: StoredRow = { key, value, version }
+    const [dead, end] = [kind === 'dead' ? row : undefined, kind === 'end' ? row : undefined]
+    const rows = { live: dead || end ? undefined : row, dead, end, checkpoint: stored[keys.length + at]! }
+    const cursor = Buffer.from(key.subarray(queuePrefix(queue).length)).toString('base64url')
+    try {
+      return [{ ...(await stateOf<Data, Result>(reader, ids[at]!, rows, call))!, cursor }]
+    } catch (error) {
+      // A malformed row is listed with its error, so that it does not hide the others.
+      if (!hasCode(error, 'corrupt')) throw error
+      return [
+        {
+          id: ids[at]!,
+          state: rows.live ? 'waiting' : 'failed',
+          attempts: 0,
+          failures: [],
+          error: errorText(error),
+          cursor,
+        },
+      ]
+    }
+  })
+  return (await Promise.all(jobs)).flat()
+}
+
+const queuePrefix = (queue: string): Uint8Array => Buffer.from(`+queue\0${queue}\0`)
+
+function decodeCursor(queue: string, cursor: string): { readonly at: number; readonly from: Uint8Array } {
+  const rest = typeof cursor === 'string' ? Buffer.from(cursor, 'base64url') : Buffer.of()
+  const at = KINDS.findIndex(([kind]) => rest.toString('latin1').startsWith(`${kind}\0`))
+  if (at === -1)
+    refuseArgument(`after is ${described(cursor)}`, 'pass the cursor of a job that queue.list returned')
+  return { at, from: Buffer.concat([queuePrefix(queue), rest, Buffer.of(0)]) }
+}

@@ -1,0 +1,107 @@
+import { errorDetails } from '../../foundation/error-details.ts'
+import type { Trouble } from '../../foundation/trouble.ts'
+import type { Operation } from '../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import type { CircuitBreaker } from '../core/circuit-breaker.ts'
+import { errorText } from '../core/error-text.ts'
+import type { FailureAction, FailurePolicy } from '../core/failure-policy.ts'
+import { logOf, reportTrouble } from '../core/monitor.ts'
+import type { OnTrouble } from '../core/trouble.ts'
+import { deadLetterOf } from './dead-letters.ts'
+import { reschedule } from './job-moves.ts'
+import { completionOperations, failureOf, type Outcomes } from './job-outcome.ts'
+import type { FailedAttempt, StoredJob } from './job-rows.ts'
+
+/** A job keeps its first failure and its latest ones. */
+const FAILURES_MAX = 10
+const FAILURE_CHARACTERS_MAX = 300
+
+/** The writes that end an attempt. */
+export interface Completion {
+  readonly operations: readonly Operation[]
+  /** Called once the operations are stored. */
+  readonly report?: () => void
+}
+
+interface Dependencies {
+  readonly where: string
+  readonly outcomes: Outcomes
+  readonly policy: Pick<FailurePolicy<never>, 'decide'>
+  readonly breaker: CircuitBreaker
+  /** Called when the breaker has opened, with the error that opened it. */
+  readonly onBreakerChange: (error?: unknown) => void
+  readonly onTrouble: OnTrouble | undefined
+}
+
+/** Turns a failed attempt into a retry, a snooze, a dead letter or a skipped job. */
+export class JobFailures {
+  readonly #context: BlockContext
+  readonly #dependencies: Dependencies
+
+  constructor(context: BlockContext, dependencies: Dependencies) {
+    this.#context = context
+    this.#dependencies = dependencies
+  }
+
+  /** `claimed` counts the attempt that has failed. */
+  completionOf(claimed: StoredJob, error: unknown, requested: FailureAction): Completion {
+    const { where, outcomes, policy } = this.#dependencies
+    const { runtime } = this.#context
+    const nowMs = runtime.clock.wallMs()
+    const decision = policy.decide(requested, { ...claimed, counted: claimed.begun }, () =>
+      this.#record(claimed, error),
+    )
+    const { counted: begun, spared, failedAt } = decision.counts
+    const counted = { ...claimed, begun, spared, failedAt, isLost: false }
+    if (decision.action === 'retry' && decision.isSnoozed)
+      return { operations: reschedule(outcomes.queue, counted, nowMs + decision.delayMs) }
+    const last = errorText(error)
+    const details = errorDetails(error, runtime)
+    const failure = { attempt: claimed.begun, failedAtMs: Math.ceil(nowMs), error: last }
+    const errors = [claimed.errors?.[0] ?? last, last] as const
+    const job = { ...counted, errors, details, failures: withFailure(claimed.failures, failure) }
+    const fields = { event: 'job-failed', where, job: claimed.id, attempt: claimed.begun, err: error }
+    const warn = (then: string) => () =>
+      logOf(this.#context).warn(
+        fields,
+        `${where}: attempt ${claimed.begun} of job ${claimed.id} failed, ${then}: ${last}`,
+      )
+    if (decision.action === 'retry')
+      return {
+        operations: reschedule(outcomes.queue, job, nowMs + decision.delayMs),
+        report: warn('and will be retried'),
+      }
+    const operations = completionOperations(outcomes, job, failureOf(last, details))
+    if (decision.action === 'skip') return { operations, report: warn('and onError skipped the job') }
+    operations.push(deadLetterOf(outcomes.queue, job, nowMs, details))
+    return { operations, report: () => this.report('dead-letter', claimed, error, 'was dead-lettered') }
+  }
+
+  report(kind: Trouble['kind'], { id }: StoredJob, error: unknown, what: string): void {
+    const { onTrouble, where } = this.#dependencies
+    reportTrouble(this.#context, onTrouble, {
+      kind,
+      where,
+      error,
+      summary: `job ${id} ${what}`,
+      fields: { job: id },
+    })
+  }
+
+  /** Passes the failure to the circuit breaker, and returns whether that is open. */
+  #record({ id }: StoredJob, error: unknown): boolean {
+    const { breaker, onBreakerChange } = this.#dependencies
+    const wasOpen = breaker.isOpen
+    breaker.failed(id)
+    if (breaker.isOpen !== wasOpen) onBreakerChange(error)
+    return breaker.isOpen
+  }
+}
+
+function withFailure(failures: readonly FailedAttempt[] = [], failure: FailedAttempt): FailedAttempt[] {
+  const all = [
+    ...failures,
+    { ...failure, error: failure.error.slice(0, FAILURE_CHARACTERS_MAX).toWellFormed() },
+  ]
+  return all.length > FAILURES_MAX ? all.toSpliced(1, 1) : all
+}

@@ -1,0 +1,89 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { Comparison } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { type BlockContext, pause } from '../core/block-context.ts'
+import { errorText } from '../core/error-text.ts'
+import { logOf } from '../core/monitor.ts'
+import { encodeJson } from '../keyspace/value-codec.ts'
+import { rowKey } from './job-rows.ts'
+
+const PROGRESS_BYTES_MAX = 64 << 10
+const WRITE_INTERVAL_MS = 100
+
+interface ReportingJob {
+  readonly queue: string
+  readonly id: string
+  readonly claim: Comparison
+}
+
+/**
+ * Stores the progress of one attempt. It has a row of its own, because rewriting the job's row would change its fencing
+ * token. Frequent reports are coalesced.
+ */
+export class ProgressWriter {
+  /** The latest report. The commit that ends the attempt stores it. */
+  latest: Uint8Array | undefined
+  readonly #context: BlockContext
+  readonly #job: ReportingJob
+  readonly #ended = new AbortController()
+  #isWriting = false
+  #isLost = false
+
+  constructor(context: BlockContext, job: ReportingJob) {
+    this.#context = context
+    this.#job = job
+  }
+
+  /** Throws `invalid` at once for a value that cannot be stored. */
+  report(progress: unknown): Promise<void> {
+    const value = encodeJson(progress)
+    if (value.length > PROGRESS_BYTES_MAX)
+      refuseArgument(`the progress has ${value.length} bytes`, `at most ${PROGRESS_BYTES_MAX} are accepted`)
+    if (!this.#ended.signal.aborted) this.latest = value
+    const reported = this.#report(value)
+    // A handler need not await its reports. Its signal, or the next commit under its claim, reports a lost claim too.
+    reported.catch(() => undefined)
+    return reported
+  }
+
+  /** Later reports are refused. */
+  end(): void {
+    this.#ended.abort()
+  }
+
+  async #report(value: Uint8Array): Promise<void> {
+    if (!this.#isWriting && !this.#ended.signal.aborted) {
+      this.#isWriting = true
+      await this.#write(value)
+      void this.#writeLater(value)
+    }
+    if (!this.#isLost && !this.#ended.signal.aborted) return
+    throw new DureError(
+      'lease-lost',
+      `the progress of job ${this.#job.id} was not stored, because this attempt has ended`,
+    )
+  }
+
+  async #writeLater(first: Uint8Array): Promise<void> {
+    for (let written = first; ; ) {
+      await pause(this.#context.runtime, WRITE_INTERVAL_MS, this.#ended.signal)
+      if (this.latest === written || this.#ended.signal.aborted || this.#isLost) break
+      written = this.latest!
+      await this.#write(written)
+    }
+    this.#isWriting = false
+  }
+
+  /** An outage of the store must not fail the job, so an error is only logged. */
+  async #write(value: Uint8Array): Promise<void> {
+    const { queue, id, claim } = this.#job
+    const operations = [{ kind: 'put', key: rowKey(queue, 'checkpoint', id), value } as const]
+    try {
+      this.#isLost = !(await this.#context.store.commit({ comparisons: [claim], operations })).committed
+    } catch (err) {
+      const where = `queue ${queue}`
+      const message = `${where}: the progress of job ${id} could not be stored: ${errorText(err)}`
+      logOf(this.#context).warn({ event: 'progress-lost', where, job: id, err }, message)
+    }
+  }
+}
