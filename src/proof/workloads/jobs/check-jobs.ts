@@ -3,75 +3,142 @@ import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
-import { isConfirmed } from './job-process.ts'
+import { isConfirmed, KEY_LOG, limitOf, SEQUENCE_LENGTH } from './job-process.ts'
 
-/**
- * Judges what stands in the end, once the queue says that nothing is in line: the story of each job, the dead letters, and what was changed together
- * with a job.
- */
+const ANOMALIES = [
+  'lost-job',
+  'starved-job',
+  'failed-job',
+  'repeated-effect',
+  'begun-after-its-end',
+  'token-went-back',
+  'torn-transaction',
+  'exceeded-limit',
+  'overtaken-job',
+  'starved-key',
+] as const
+
+/** Round-robin lets at most one job of the other key go first. */
+const JOBS_AHEAD_MAX = 1
+
+type Report = (name: (typeof ANOMALIES)[number], explanation: string, call?: number) => void
+type Calls = ReturnType<typeof operationsOf>
+/** The result of the `drain` operation: the logs of jobs and keys, and the lists `dead`, `changed` and `left`. */
+type FinalState = ReadonlyMap<string, readonly number[]>
+
+/** Checks the final state against the calls that added jobs. */
 export function checkJobs(history: RecordedHistory): CheckResult {
-  const anomalies = new AnomalyList(
-    [
-      'lost-job',
-      'failed-job',
-      'repeated-effect',
-      'begun-after-its-end',
-      'token-went-back',
-      'torn-transaction',
-    ],
-    {},
-  )
+  const anomalies = new AnomalyList(ANOMALIES, {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')
-  const calls = operationsOf(history, ['add', 'change', 'once'])
-  const found = (drain?.answer ?? new Map()) as HistoryValue as ReadonlyMap<string, readonly number[]>
+  const calls = operationsOf(history, ['add', 'change', 'once', 'sequence'])
+  const found = (drain?.answer ?? new Map()) as HistoryValue as FinalState
+  const report: Report = (name, explanation, call) =>
+    anomalies.add(name, () => ({ explanation, events: [call, drain?.call].filter((at) => at !== undefined) }))
   const dead = new Set(found.get('dead'))
-  const changed = new Set(found.get('changed'))
-  const seenAt = drain === undefined ? [] : [drain.call]
-
-  const mayExist = new Set(
-    calls.flatMap(({ outcome, value }) => (outcome === 'failed' ? [] : [value as number])),
+  const jobLogs = [...found].filter(([name]) => Number.isInteger(Number(name)))
+  const keyLogs = [...found].filter(([name]) => name.startsWith(KEY_LOG))
+  const sequenced = new Set(
+    calls.filter(({ f, outcome }) => f === 'sequence' && outcome === 'ok').flatMap(jobsOf),
   )
-  for (const { f, outcome, value, call } of drain === undefined ? [] : calls) {
-    const job = value as number
-    const story = found.get(`${job}`)
-    const exists = story !== undefined || dead.has(job)
-    const tell = (explanation: string) => () => ({ explanation, events: [call, ...seenAt] })
-    if (outcome === 'ok' && !dead.has(job) && !story?.some((what) => what < 0))
-      anomalies.add(
-        'lost-job',
-        tell(`Job ${job} was acknowledged by operation ${call}. It was not done, and is no dead letter.`),
-      )
-    if (exists && !mayExist.has(job))
-      anomalies.add('failed-job', tell(`Operation ${call} failed, and its job ${job} was begun.`))
-    if (f === 'change' && exists !== changed.has(job))
-      anomalies.add(
-        'torn-transaction',
-        tell(
-          `Of the transaction of operation ${call} there is only the ${exists ? `job ${job}` : 'change'}.`,
-        ),
-      )
-  }
-  let jobs = 0
-  for (const [name, story] of found) {
-    if (name === 'dead' || name === 'changed') continue
-    jobs++
-    const told = `Job ${name} was begun with the tokens ${story.map((what) => (what < 0 ? `${-what} (done)` : what)).join(', ')}`
-    const tell = (explanation: string) => () => ({ explanation: `${told}: ${explanation}.`, events: seenAt })
-    const tokens = story.filter((what) => what > 0)
-    if (tokens.some((token, at) => at > 0 && token <= tokens[at - 1]!))
-      anomalies.add('token-went-back', tell('each has to be larger than the one before'))
-    if (!isConfirmed(Number(name))) continue
-    const end = story.findIndex((what) => what < 0)
-    if (end === -1) continue
-    if (story.some((what, at) => at > end && what < 0))
-      anomalies.add('repeated-effect', tell('its effect and its confirmation are one, and happened twice'))
-    else if (end < story.length - 1 || dead.has(Number(name)))
-      anomalies.add('begun-after-its-end', tell('nothing may become of it once it is confirmed'))
+
+  if (drain !== undefined) checkCalls(calls, found, report)
+  for (const [name, log] of jobLogs) checkJobLog(Number(name), log, dead, report)
+  for (const [name, log] of keyLogs) checkKeyLog(name.slice(KEY_LOG.length), log, sequenced, report)
+  for (const { outcome, answer, call } of operationsOf(history, ['flood'])) {
+    if (outcome === 'ok' && typeof answer === 'number' && answer > JOBS_AHEAD_MAX)
+      report('starved-key', `In operation ${call}, a job waited for ${answer} jobs of one other key.`, call)
   }
   return conclude(anomalies, {
     subject: 'The queue',
-    unknown: drain === undefined ? 'Nothing can be said of the queue: nobody saw its end.' : undefined,
-    valid: `${counted(jobs, 'job')}, each of which was done or is one of ${counted(dead.size, 'dead letter')}.`,
-    spent: spentOn(calls.length, jobs),
+    unknown: drain === undefined ? 'The queue cannot be checked: no client read its final state.' : undefined,
+    valid: `${counted(jobLogs.length, 'job')}, each of which was done or is one of ${counted(dead.size, 'dead letter')}.`,
+    spent: spentOn(calls.length, jobLogs.length),
   })
+}
+
+const jobsOf = ({ f, value }: Calls[number]): number[] =>
+  Array.from({ length: f === 'sequence' ? SEQUENCE_LENGTH : 1 }, (_, at) => (value as number) + at)
+
+/** An acknowledged job has ended, a refused one does not exist, and a transaction has all of its writes or none. */
+function checkCalls(calls: Calls, found: FinalState, report: Report): void {
+  const dead = new Set(found.get('dead'))
+  const changed = new Set(found.get('changed'))
+  const mayExist = new Set(calls.filter(({ outcome }) => outcome !== 'failed').flatMap(jobsOf))
+  const [left = 0] = found.get('left') ?? []
+  // The jobs that are left would also look lost.
+  if (left > 0) {
+    report('starved-job', `The workers stopped making progress with ${counted(left, 'job')} left.`)
+    return
+  }
+  for (const operation of calls) {
+    const { f, outcome, call } = operation
+    for (const job of jobsOf(operation)) {
+      const log = found.get(`${job}`)
+      const exists = log !== undefined || dead.has(job)
+      if (outcome === 'ok' && !dead.has(job) && !log?.some((entry) => entry < 0))
+        report(
+          'lost-job',
+          `Operation ${call} added job ${job}, which is neither done nor a dead letter.`,
+          call,
+        )
+      if (exists && !mayExist.has(job))
+        report('failed-job', `Operation ${call} failed, but its job ${job} was started.`, call)
+      if (f === 'change' && exists !== changed.has(job)) {
+        const stored = exists ? `job ${job}` : 'change'
+        report('torn-transaction', `The transaction of operation ${call} stored only the ${stored}.`, call)
+      }
+    }
+  }
+}
+
+/** Tokens increase, and nothing follows a confirmation. */
+function checkJobLog(job: number, log: readonly number[], dead: ReadonlySet<number>, report: Report): void {
+  const attempts = `Job ${job} was started with the tokens ${log.map((entry) => (entry < 0 ? `${-entry} (done)` : entry)).join(', ')}`
+  const tokens = log.filter((entry) => entry > 0)
+  if (tokens.some((token, at) => at > 0 && token <= tokens[at - 1]!))
+    report('token-went-back', `${attempts}: each must be larger than the one before.`)
+  const end = log.findIndex((entry) => entry < 0)
+  if (!isConfirmed(job) || end === -1) return
+  if (log.some((entry, at) => at > end && entry < 0))
+    report(
+      'repeated-effect',
+      `${attempts}: its effect is committed with its confirmation, but happened twice.`,
+    )
+  else if (end < log.length - 1 || dead.has(job))
+    report('begun-after-its-end', `${attempts}: a confirmed job must not be retried or dead-lettered.`)
+}
+
+/**
+ * A job occupies a slot of its key at least from its first entry in the log to its last one. The `sequenced` jobs of a key
+ * were added one after another, in the order of their values.
+ */
+function checkKeyLog(
+  key: string,
+  log: readonly number[],
+  sequenced: ReadonlySet<number>,
+  report: Report,
+): void {
+  const lastEntries = new Map(log.map((job, at) => [job, at]))
+  const active = new Set<number>()
+  let latest = Number.NEGATIVE_INFINITY
+  for (const [at, job] of log.entries()) {
+    if (!active.has(job)) {
+      if (active.add(job).size > limitOf(key)) {
+        const jobs = [...active].join(', ')
+        report(
+          'exceeded-limit',
+          `The key "${key}" has the limit ${limitOf(key)}, but the jobs ${jobs} overlapped.`,
+        )
+      }
+      if (sequenced.has(job)) {
+        if (job < latest)
+          report(
+            'overtaken-job',
+            `Job ${job} of the key "${key}" was added before job ${latest}, but started after it.`,
+          )
+        latest = Math.max(latest, job)
+      }
+    }
+    if (lastEntries.get(job) === at) active.delete(job)
+  }
 }

@@ -4,28 +4,41 @@ import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import type { Job } from '../../../blocks/queue/job-handler.ts'
 import { Queue } from '../../../blocks/queue/queue.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
+import type { Tx } from '../../../blocks/transaction/tx.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
+import { probeFairness } from './probe-fairness.ts'
 
-/** Of the jobs, how many never succeed: one in so many. */
+/** One job in this many never succeeds. */
 const HOPELESS_ONE_IN = 20
 /**
- * Of their tries, after how many `onError` gives them up. While nothing else is left in line the worker takes it for an outage: it rests, and these tries count for
- * nothing.
+ * The share of the attempts of these jobs that `onError` dead-letters. When only such jobs are left, the circuit breaker
+ * opens, and their failures use no attempts.
  */
-const GIVEN_UP_RATE = 0.5
-/** Of the tries, how many end with an error before their effect, and how many after it. */
+const DEAD_LETTER_RATE = 0.5
+/** Keeps the time for which the circuit breaker holds back a retry well below the time that counts as starvation. */
+const OUTAGE_MS = 10_000
+/** The shares of the attempts that fail before and after their effect. */
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40
-/** Some take so long that another process begins them again when theirs is taken for dead, and they go on. */
+/** Some attempts take so long that they are still running when another process has taken over their job. */
 const LONG_WORK_MS_MAX = 3_000
 const LONG_RATE = 0.1
 const DELAY_MS_MAX = 500
-/** Of a transaction of a job, which is tried again later. */
-const TRY_MS = 2_000
+/** The timeout of a handler's transaction. The job is retried afterwards. */
+const TRANSACTION_MS = 2_000
+const TENANTS = 7
+const TENANT = 'tenant '
 
-/** Whether the effect of a job stands in one transaction with its confirmation. Else it may happen again. */
+/** The number of jobs that one `sequence` operation adds. They have consecutive values. */
+export const SEQUENCE_LENGTH = 3
+
+/** The `perKey.concurrency` of the queue that has this key. */
+export const limitOf = (key: string): number => (key.startsWith(TENANT) ? 2 : 1)
+
+/** Whether the job is confirmed in the same transaction as its effect. Otherwise the effect may be repeated. */
 export const isConfirmed = (value: number): boolean => value % 2 === 0
 
 const isHopeless = (value: number): boolean => value % HOPELESS_ONE_IN === 7
@@ -37,34 +50,52 @@ interface JobData {
 
 const OVERWRITTEN = 1e9
 
-/** A process that adds jobs and works on them. What happens to a job is noted in its story: the token of each try, and less than 0 where it had its effect. */
+/** A third of the jobs have no key. */
+const tenantOf = ({ value }: JobData): string | undefined =>
+  value % 3 === 0 ? undefined : `${TENANT}${Math.abs(value) % TENANTS}`
+
+/** Begins the names of the logs of keys. */
+export const KEY_LOG = 'key '
+
+/**
+ * A process that adds jobs, and runs three workers. Handlers write two kinds of logs. That of a job has the token of each
+ * attempt, and the negated token for each effect. That of a key has the value of a job at the start and at the end of each
+ * attempt, written only while the claim holds.
+ */
 export class JobProcess {
   readonly #context: WorkerContext
   readonly #session: ClaimSession
   readonly #transactions: Transactions
   readonly #queue: Queue<JobData, void>
-  readonly #stories: Keyspace<readonly number[]>
+  /** Its jobs run one at a time for each key, and so in order. */
+  readonly #ordered: Queue<JobData, void>
+  readonly #logs: Keyspace<readonly number[]>
   readonly #changed: Keyspace<boolean>
-  #worker: Promise<AsyncDisposable> | undefined
+  readonly #workers: WorkerGroup
+  readonly #place: string
 
   constructor(context: WorkerContext, place: string) {
     const { store } = context
     this.#context = context
+    this.#place = place
     this.#session = new ClaimSession(context)
     this.#transactions = new Transactions(context)
-    this.#queue = new Queue(context, this.#session, `${place}jobs`)
-    this.#stories = new Keyspace(store, `${place}stories`)
+    this.#queue = new Queue(context, this.#session, `${place}jobs`, {
+      key: tenantOf,
+      perKey: { concurrency: limitOf(TENANT) },
+    })
+    this.#ordered = new Queue(context, this.#session, `${place}ordered`, { perKey: { concurrency: 1 } })
+    this.#logs = new Keyspace(store, `${place}stories`)
     this.#changed = new Keyspace(store, `${place}changed`)
+    this.#workers = new WorkerGroup(context.runtime, [
+      () => this.#work(this.#queue, 7),
+      () => this.#work(this.#queue, 1),
+      () => this.#work(this.#ordered, 3),
+    ])
   }
 
   work(): void {
-    const { random } = this.#context.runtime
-    this.#worker ??= this.#queue.work((job) => this.#do(job), {
-      concurrency: 8,
-      attempts: 4,
-      onError: (_, { data }) =>
-        isHopeless(data.value - OVERWRITTEN) && random.next() < GIVEN_UP_RATE ? 'dead-letter' : 'retry',
-    })
+    this.#workers.start()
   }
 
   async add(f: string, value: number, timeoutMs: number): Promise<void> {
@@ -91,55 +122,89 @@ export class JobProcess {
     )
   }
 
-  /** What it works on passes to others, and it does not know that yet. */
+  /** Adds jobs that must start in order. Each client has its own key, because the order follows the producer's clock. */
+  async addSequence(first: number, timeoutMs: number): Promise<void> {
+    const all = Array.from({ length: SEQUENCE_LENGTH }, (_, at) => ({ value: first + at }))
+    await this.#ordered.addMany(all, { key: `client ${this.#context.worker}`, timeoutMs })
+  }
+
+  probeFairness(number: number, timeoutMs: number): Promise<number | undefined> {
+    const queue = new Queue<null>(this.#context, this.#session, `${this.#place}flood-${number}`, {
+      keepMs: 0,
+    })
+    return probeFairness(this.#context.runtime, queue, timeoutMs)
+  }
+
+  /** Ends the session. The jobs of this process pass to others, while its handlers keep running. */
   die(): Promise<void> {
+    this.#workers.stopStarting()
     return this.#session.close()
   }
 
   async close(): Promise<void> {
-    await (await this.#worker)?.[Symbol.asyncDispose]()
+    await this.#workers.close()
     await this.#session.close()
   }
 
-  /** What is there once nothing is in line any more. */
-  async drained(timeoutMs: number): Promise<Map<string, readonly number[]>> {
-    const { waiting, delayed, running } = await this.#queue.count({ timeoutMs })
-    const left = waiting + delayed + running
-    if (left > 0) throw new DureError('unavailable', `${left} jobs are not done yet`)
+  /** Returns the final state. Throws while jobs are left, unless `isStalled` says that they will never end. */
+  async drained(
+    timeoutMs: number,
+    isStalled: (left: number) => boolean,
+  ): Promise<Map<string, readonly number[]>> {
+    const queues = [this.#queue, this.#ordered]
+    const counts = await Promise.all(queues.map((queue) => queue.count({ timeoutMs })))
+    const left = counts.reduce((sum, { waiting, delayed, running }) => sum + waiting + delayed + running, 0)
+    // Waiting for a retry is not a stall. NaN differs from every count, and so restarts the detector.
+    const isWaiting = counts.some(({ delayed }) => delayed > 0)
+    if (left > 0 && !isStalled(isWaiting ? Number.NaN : left))
+      throw new DureError('unavailable', `${left} jobs are not done yet`)
     const found = new Map<string, readonly number[]>()
-    for await (const { key, value } of this.#stories.list({ timeoutMs })) found.set(key, value)
+    for await (const { key, value } of this.#logs.list({ timeoutMs })) found.set(key, value)
     const changed: number[] = []
     for await (const { key } of this.#changed.list({ timeoutMs })) changed.push(Number(key))
     const dead: number[] = []
-    for await (const { data } of this.#queue.deadLetters({ timeoutMs })) dead.push(data.value)
-    return found.set('changed', changed).set('dead', dead)
+    for (const queue of queues)
+      for await (const { data } of queue.deadLetters({ timeoutMs })) dead.push(data.value)
+    return found.set('changed', changed).set('dead', dead).set('left', [left])
   }
 
-  async #do(job: Job<JobData>): Promise<void> {
+  #work(queue: Queue<JobData, void>, concurrency: number): Promise<AsyncDisposable> {
+    const { random } = this.#context.runtime
+    return queue.work((job) => this.#handle(job), {
+      concurrency,
+      attempts: 4,
+      outageMs: OUTAGE_MS,
+      onError: (_, { data }) =>
+        isHopeless(data.value - OVERWRITTEN) && random.next() < DEAD_LETTER_RATE ? 'dead-letter' : 'retry',
+    })
+  }
+
+  async #handle(job: Job<JobData>): Promise<void> {
     const { runtime } = this.#context
-    const { token } = job
+    const { token, key } = job
     const { value } = job.data
     job.data.value += OVERWRITTEN
-    await this.#transactions.run((tx) => this.#note(tx, value, token), { holding: job, timeoutMs: TRY_MS })
+    const log = (tx: Tx, entry: number) =>
+      Promise.all([
+        this.#append(tx, `${value}`, entry),
+        key !== undefined && this.#append(tx, `${KEY_LOG}${key}`, value),
+      ])
+    await this.#transactions.run((tx) => log(tx, token), { holding: job, timeoutMs: TRANSACTION_MS })
     if (isHopeless(value) || runtime.random.next() < FAILS_BEFORE) throw new Error('before the effect')
     const workMs = runtime.random.next() < LONG_RATE ? LONG_WORK_MS_MAX : WORK_MS_MAX
     await sleep(runtime, runtime.random.integer(0, workMs))
     await this.#transactions.run(
       async (tx) => {
-        await this.#note(tx, value, -token)
+        await log(tx, -token)
         if (isConfirmed(value)) tx.confirm(job)
       },
-      { timeoutMs: TRY_MS },
+      { timeoutMs: TRANSACTION_MS, ...(key !== undefined && !isConfirmed(value) && { holding: job }) },
     )
     if (runtime.random.next() < FAILS_AFTER) throw new Error('after the effect')
   }
 
-  async #note(
-    tx: Parameters<Parameters<Transactions['run']>[0]>[0],
-    value: number,
-    what: number,
-  ): Promise<void> {
-    const { value: before = [] } = await tx.get(this.#stories, `${value}`)
-    tx.put(this.#stories, `${value}`, [...before, what])
+  async #append(tx: Tx, name: string, entry: number): Promise<void> {
+    const { value: before = [] } = await tx.get(this.#logs, name)
+    tx.put(this.#logs, name, [...before, entry])
   }
 }

@@ -1,17 +1,21 @@
 import { ok } from '../client.ts'
 import { limit, mix, repeat, retried, stagger } from '../generator/combinators.ts'
+import { StallDetector } from '../stall-detector.ts'
 import type { Workload } from '../workload.ts'
 import { checkJobs } from './check-jobs.ts'
-import { JobProcess } from './job-process.ts'
+import { JobProcess, SEQUENCE_LENGTH } from './job-process.ts'
 
-/** So many calls in a row add the job under one idempotency key, each by another worker as a rule. */
+/** This many consecutive calls add a job with the same idempotency key, usually from different clients. */
 const REPETITIONS = 3
-/** Between two calls: each makes a job, which takes several commits and leaves some rows. */
+/** The mean time between two calls. Each adds a job, which takes several commits and leaves some rows. */
 const MEAN_MS = 60
+/** After the faults have ended, some job must end within this time. It exceeds the lease of a dead process. */
+const STALL_MS_MAX = 30_000
 
 /**
- * Jobs are added alone, together with a change of state, and several times under one key. Each client is a process that works on them too, and dies now
- * and then. In the end every job that exists was done or is a dead letter.
+ * Adds jobs with and without keys: alone, together with a change of state, repeatedly with one idempotency key, and in
+ * sequences that must stay in order. Each client is a process that also runs workers, and occasionally dies. In the end,
+ * every job must be done or dead-lettered, and no key may have exceeded its limit.
  */
 export const jobs: Workload = {
   name: 'jobs',
@@ -19,20 +23,26 @@ export const jobs: Workload = {
   plan({ prefix }) {
     let count = 0
     let repeated = 0
+    let floods = 0
+    const stall = new StallDetector(STALL_MS_MAX)
     const add = repeat(() => ({ f: 'add', value: count++ }))
     const change = repeat(() => ({ f: 'change', value: count++ }))
     const once = repeat(() => ({ f: 'once', value: -1 - Math.floor(repeated++ / REPETITIONS) }))
+    const sequence = repeat(() => ({ f: 'sequence', value: (count += SEQUENCE_LENGTH) - SEQUENCE_LENGTH }))
+    const flood = repeat(() => ({ f: 'flood', value: floods++ }))
     const die = repeat(() => ({ f: 'die', value: null }))
+    const calls = [...Array(11).fill([add, change, once]).flat(), sequence, sequence, flood, die, die]
     return {
-      load: stagger(MEAN_MS, mix([...Array(6).fill([add, change, once]).flat(), die])),
+      load: stagger(MEAN_MS, mix(calls)),
       finalReads: retried(
         limit(
           1,
           repeat(() => ({ f: 'drain', value: null })),
         ),
       ),
-      atLeast: { add: 10, change: 10, once: 10 },
+      atLeast: { add: 10, change: 10, once: 10, sequence: 1 },
       open(context) {
+        const { clock } = context.runtime
         const place = prefix.replaceAll('/', '-')
         let living = new JobProcess(context, place)
         return {
@@ -44,9 +54,20 @@ export const jobs: Workload = {
               return ok(null)
             }
             living.work()
-            if (f === 'drain') return ok(await living.drained(timeoutMs))
-            await living.add(f, value as number, timeoutMs)
-            return ok(value)
+            switch (f) {
+              case 'drain':
+                return ok(
+                  await living.drained(timeoutMs, (left) => stall.isReached(left, clock.monotonicMs())),
+                )
+              case 'flood':
+                return ok((await living.probeFairness(value as number, timeoutMs)) ?? 'inconclusive')
+              case 'sequence':
+                await living.addSequence(value as number, timeoutMs)
+                return ok(value)
+              default:
+                await living.add(f, value as number, timeoutMs)
+                return ok(value)
+            }
           },
           close: () => living.close(),
         }

@@ -8,36 +8,38 @@ import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
+import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
 
-/** Of the tries, how many end with an error before their effect, and how many after it. */
+/** The shares of the attempts that fail before and after their effect. */
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40
-/** Some take so long that another process begins them again when theirs is taken for dead, and they go on. */
+/** Some steps take so long that they are still running when another process has taken over their saga. */
 const LONG_WORK_MS_MAX = 3_000
 const LONG_RATE = 0.1
 const RESULT_MAX = 1_000_000
 const MUTATION = 10_000_000
 const TRY_MS = 2_000
 const AGAIN_MS = 100
-/** What ends a list that a saga collects. */
+/** The message that ends the list that a saga collects. */
 const STOP = -1
 /** Begins the ids of sagas that collect numbers. */
 const LIST = 'list '
 const UNAWARE_MS = 5_000
+const TENANTS = 7
 
 /** Whether a step was given a result that had been mutated. */
 export const isMutated = (given: number): boolean => given >= MUTATION
 
-/** Steps that have effects, in the order in which they are done. */
+/** Steps that have effects, in the order in which they run. */
 export const steps = ['room', 'seat', 'pay'] as const
 type StepName = (typeof steps)[number]
 
-/** Of each effect outside the saga: which step it was, whether it was taken back, and what the step was given by the one before. */
+/** An effect outside the saga: its step, whether it is a compensation, and the result of the previous step. */
 export type Effect = readonly [step: StepName, kind: 'do' | 'undo', given: number]
 
-/** What sagas and their callers exchange. Everyone who has passed or received one mutates it, which must not change any outcome. */
+/** The data that sagas and their callers exchange. Both sides mutate it after use, which must not change any outcome. */
 interface Box {
   value: number
 }
@@ -57,61 +59,75 @@ function pass<Result>(value: number, call: (box: Box) => Result): Result {
   return result
 }
 
-/** Its last step always fails, or its function throws before that step. */
+/** Whether the saga's last step always fails, or its function throws before that step. */
 export const alwaysFails = (value: number): boolean => value % 5 === 3
 
-/** A process that starts sagas and works on them. Their effects are noted in a story that the sagas know nothing of, as by services that they call. */
+/** A third of the bookings have no key. The lists share one, so that messages wake sagas that have a key. */
+function tenantOf(input: Box | null): string | undefined {
+  if (input === null) return 'lists'
+  return input.value % 3 === 0 ? undefined : `tenant ${input.value % TENANTS}`
+}
+
+/** A process that starts sagas and runs a worker. Steps record their effects in a separate keyspace, as external services would. */
 export class SagaProcess {
   readonly #context: WorkerContext
   readonly #session: ClaimSession
   readonly #transactions: Transactions
   readonly #stories: Keyspace<readonly Effect[]>
-  /** A number makes a trip, nothing a list. */
+  /** With a number as its input, the saga books a trip. With null, it collects a list. */
   readonly #sagas: Saga<Box | null, number | readonly number[]>
-  #worker: Promise<AsyncDisposable> | undefined
+  readonly #workers: WorkerGroup
 
   constructor(context: WorkerContext, place: string) {
     this.#context = context
     this.#session = new ClaimSession(context)
     this.#transactions = new Transactions(context)
     this.#stories = new Keyspace(context.store, `${place}effects`)
-    this.#sagas = new Saga(context, this.#session, `${place}sagas`, async (all, value) =>
-      value === null ? collect(all) : this.#travel(all, unpack(value)),
+    this.#sagas = new Saga(
+      context,
+      this.#session,
+      `${place}sagas`,
+      async (all, value) => (value === null ? collect(all) : this.#travel(all, unpack(value))),
+      { key: tenantOf, perKey: { concurrency: 2 } },
     )
+    this.#workers = new WorkerGroup(context.runtime, [() => this.#sagas.work()])
   }
 
   work(): void {
-    this.#worker ??= this.#sagas.work()
+    this.#workers.start()
   }
 
   async start(value: number, timeoutMs: number): Promise<void> {
     await pass(value, (box) => this.#sagas.start(box, { id: `${value}`, timeoutMs }))
   }
 
-  /** Answers whether there was something to undo. */
+  /** Returns whether the saga could still be cancelled. */
   cancel(value: number, timeoutMs: number): Promise<boolean> {
     return this.#sagas.get(`${value}`).cancel('cancelled', { timeoutMs })
   }
 
-  /** Sends a number to one of the lists, twice: it counts once. */
+  /** Sends a number to one of the lists twice, with the same idempotency key. */
   async tell(list: number, value: number, timeoutMs: number): Promise<void> {
     const run = await this.#sagas.start(null, { id: `${LIST}${list}`, timeoutMs })
     for (const _ of [1, 2])
       await pass(value, (box) => run.send('number', box, { idempotencyKey: `${value}`, timeoutMs }))
   }
 
-  /** What it works on passes to others, and it does not know that for a while. */
+  /** Ends the session. The sagas of this process pass to others, while its worker keeps running for a while. */
   async die(): Promise<void> {
     await this.#session.close()
     void sleep(this.#context.runtime, UNAWARE_MS).then(() => this.close())
   }
 
   async close(): Promise<void> {
-    await (await this.#worker)?.[Symbol.asyncDispose]()
+    await this.#workers.close()
     await this.#session.close()
   }
 
-  /** What there is in the end: how each saga ended, its effects, and what each list has. All have to have ended, unless `isLate` says of so many that they never will. */
+  /**
+   * Returns the final state of each saga, its effects, and the lists. Throws while sagas are left, unless `isLate` says that
+   * they will never end.
+   */
   async ended(timeoutMs: number, isLate: (left: number) => boolean): Promise<HistoryValue> {
     const states = new Map<string, string>()
     const lists = new Map<string, readonly number[]>()
@@ -150,7 +166,7 @@ export class SagaProcess {
     return effect('pay', seat)
   }
 
-  /** Comes out differently each time: what the saga keeps of it is what the next step is given. */
+  /** Returns a different result in each attempt. The next step must receive the one that the journal has. */
   async #act(value: number, name: StepName, given: number, { signal }: Step): Promise<Box> {
     const { random } = this.#context.runtime
     if ((name === 'pay' && alwaysFails(value)) || random.next() < FAILS_BEFORE) throw new Error('no effect')
@@ -166,7 +182,7 @@ export class SagaProcess {
     await this.#note(value, [name, 'undo', 0], new AbortController().signal)
   }
 
-  /** Through failures of the store: the services that a saga calls have their own. */
+  /** Retries errors of the store, because an external service would not depend on it. */
   async #note(value: number, effect: Effect, signal: AbortSignal): Promise<void> {
     const [name, kind] = effect
     while (!signal.aborted) {
@@ -175,7 +191,7 @@ export class SagaProcess {
           async (tx) => {
             const { value: before = [] } = await tx.get(this.#stories, `${value}`)
             const isTakenBack = before.some(([other, what]) => other === name && what === 'undo')
-            // A service remembers the keys that were taken back, and does not do them later.
+            // A service remembers a compensation, and refuses an action that arrives after it.
             if (kind === 'do' && isTakenBack) throw new Error('too late')
             if (!isTakenBack) tx.put(this.#stories, `${value}`, [...before, effect])
           },

@@ -6,17 +6,17 @@ import type { Workload } from '../workload.ts'
 import { checkSagas } from './check-sagas.ts'
 import { SagaProcess } from './saga-process.ts'
 
-/** Once everything is mended some saga has to end within this: their pauses are shorter, and so is the lease of a process that died. */
+/** After the faults have ended, some saga must end within this time. It exceeds their sleeps, and the lease of a dead process. */
 const END_MS_MAX = 30_000
-/** Between two calls: each makes a saga, which takes many commits. */
+/** The mean time between two calls. Most start a saga, which takes many commits. */
 const MEAN_MS = 150
 const LISTS = 3
-/** Clients that work on sagas, too; the others start them. */
+/** The number of clients that also run a worker. */
 const WORKING = 3
 
 /**
- * Sagas are started, cancelled and sent messages. Each client is a process that works on them, too, and dies now and then. In the end each saga has all of its effects, or
- * none that was not taken back.
+ * Starts sagas with and without keys, cancels them, and sends them messages. Each client is a process that occasionally
+ * dies. In the end, each saga must have all of its effects, or have compensated all of them.
  */
 export const sagas: Workload = {
   name: 'sagas',
@@ -26,7 +26,7 @@ export const sagas: Workload = {
     let numbers = 0
     const standstill = new StallDetector(END_MS_MAX)
     const start = repeat(() => ({ f: 'start', value: count++ }))
-    // Those that were started last are still under way.
+    // The latest sagas are probably still running.
     const recent = ({ random }: Asking) => Math.max(0, count - 1 - random.integer(0, 4))
     const cancel = repeat((asking) => ({ f: 'cancel', value: recent(asking) }))
     const tell = repeat(() => ({ f: 'tell', value: numbers++ }))
