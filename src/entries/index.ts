@@ -81,7 +81,7 @@ export {
   type QueueOptions,
 } from '../blocks/queue/queue.ts'
 export type { Reserving } from '../blocks/reservation/reservations.ts'
-export type { SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
+export type { ListSagasOptions, SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
 export {
   Saga,
   type SagaOptions,

@@ -105,13 +105,13 @@ export class FailurePolicy<Item> {
     const verdict = await callHook(this.#context, { hook: 'onError', where }, () =>
       this.#options.onError?.(error, item),
     )
-    if (kind === 'step') return verdict === 'fail' ? 'fail' : 'retry'
-    if (verdict === 'skip') return 'skip'
+    if (verdict === 'skip' && kind !== 'step') return 'skip'
     for (const name of ['snoozeMs', 'retryInMs'] as const) {
       const delayMs: unknown = (verdict as Partial<Record<typeof name, unknown>> | null | undefined)?.[name]
       if (delayMs !== undefined && this.#isDelay(delayMs, `${name} from onError`))
         return { [name]: delayMs } as RetryLater
     }
+    if (kind === 'step') return verdict === 'fail' ? 'fail' : 'retry'
     // Job data that cannot be decoded now will fail every retry. An event is decoded before its handler is called.
     return verdict === 'dead-letter' || (kind === 'job' && hasCode(error, 'corrupt')) ? 'fail' : 'retry'
   }

@@ -21,7 +21,7 @@ export interface Closable extends AsyncDisposable {
 }
 
 /** The two stages of a worker's shutdown. Each is called at most once, and `stop` first. */
-interface Shutdown {
+export interface Shutdown {
   /** Stops claiming. Resolves when the work in flight has ended or was released. */
   stop(): Promise<void>
   /** Aborts the signals of the running handlers with this reason, and starts to release their work. */

@@ -1,12 +1,23 @@
 import { text } from '../../foundation/bytes.ts'
+import type { Names } from '../../foundation/check-names.ts'
+import { described } from '../../foundation/described.ts'
 import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
-import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  KeyValueStore,
+  ReadOptions,
+  StoredRow,
+} from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { traceIdOf } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
+import { checkOptionNames } from '../core/check-option-names.ts'
 import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { countJobs } from '../queue/job-counts.ts'
+import { keyOf } from '../queue/keys/key-limits.ts'
 import {
   logRange,
   NEVER,
@@ -25,6 +36,10 @@ export interface SagaSummary {
   readonly saga: string
   readonly id: string
   readonly version: number
+  /** The key for round-robin and the `perKey` limits. */
+  readonly key?: string
+  /** How often the saga has continued as new, if it has. */
+  readonly generation?: number
   /**
    * `waiting`: the saga is suspended, while running or compensating. `undoing` and `undone`: being compensated, and
    * compensated.
@@ -62,22 +77,85 @@ export interface StepState {
   readonly dueAtMs?: number
 }
 
-/** Lists all sagas with this name, ordered by id. A saga whose row is malformed is listed as `stuck`. */
+export const SAGA_STATES: readonly SagaSummary['state'][] = [
+  'running',
+  'waiting',
+  'undoing',
+  'done',
+  'undone',
+  'stuck',
+]
+const PAGE_ROWS = 500
+
+/** Selects a page of sagas, which are sorted by id. */
+export interface ListSagasOptions extends CallOptions {
+  readonly state?: SagaSummary['state'] | undefined
+  /** Lists only the sagas with this key. */
+  readonly key?: string | undefined
+  /** Starts after this id, which need not exist any more. */
+  readonly after?: string | undefined
+  /** Maximum number of sagas (default: all). */
+  readonly limit?: number | undefined
+}
+
+const listOptionNames: Names<ListSagasOptions> = {
+  state: true,
+  key: true,
+  after: true,
+  limit: true,
+  ...callNames,
+}
+
+/**
+ * Lists the sagas with this name, ordered by id. A saga whose row is malformed is listed as `stuck`. Each page is a read
+ * of its own, so the caller's loop may take any time.
+ */
 export async function* listSagas(
-  { store, runtime }: BlockContext,
+  context: BlockContext,
   saga: string,
-  options?: CallOptions,
+  options: ListSagasOptions = {},
 ): AsyncGenerator<SagaSummary> {
-  for await (const row of store.range(prefixRange(rowKey(saga, 'run')), options)) {
-    const id = text(row.key).split('\0')[3]!
-    let record: RunRecord
-    try {
-      record = readRun(row, `the saga ${saga}/${id}`)
-    } catch (error) {
-      const stuck = { phase: 'running', reason: errorText(error), errorDetails: errorDetails(error) } as const
-      record = { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck }
+  checkListOptions(context, options)
+  const { state, key, after, limit = Number.POSITIVE_INFINITY, signal, timeoutMs } = options
+  let range = prefixRange(rowKey(saga, 'run'))
+  if (after !== undefined) range = { ...range, from: rowKey(saga, 'run', after, '') }
+  const pageRows = state === undefined && key === undefined ? Math.min(limit, PAGE_ROWS) : PAGE_ROWS
+  for (let left = limit; ; ) {
+    const page: StoredRow[] = []
+    for await (const row of context.store.range(range, { signal, timeoutMs, limit: pageRows })) page.push(row)
+    const nowMs = context.runtime.clock.wallMs()
+    for (const row of page) {
+      const id = text(row.key).split('\0')[3]!
+      const summary = summaryOf(saga, id, readOrStuck(row, `the saga ${saga}/${id}`), nowMs)
+      if ((state !== undefined && summary.state !== state) || (key !== undefined && summary.key !== key))
+        continue
+      yield summary
+      if (--left === 0) return
     }
-    yield summaryOf(saga, id, record, runtime.clock.wallMs())
+    if (page.length < pageRows) return
+    range = { ...range, from: Uint8Array.of(...page.at(-1)!.key, 0) }
+  }
+}
+
+function checkListOptions(context: BlockContext, options: ListSagasOptions): void {
+  const misplaced = { status: { meant: 'state' }, cursor: { meant: 'after' } }
+  checkOptionNames(context, options, { call: 'saga.list', names: listOptionNames, misplaced })
+  const { state, key, after, limit } = options
+  if (state !== undefined && !SAGA_STATES.includes(state))
+    refuseArgument(`state is ${described(state)}`, `use one of ${SAGA_STATES.join(', ')}`)
+  keyOf({}, undefined, key)
+  if (after !== undefined && typeof after !== 'string')
+    refuseArgument(`after is ${described(after)}`, 'pass the id of the last saga of the previous page')
+  if (limit !== undefined && !(Number.isSafeInteger(limit) && limit > 0))
+    refuseArgument(`limit is ${described(limit)}`, 'use a positive integer')
+}
+
+function readOrStuck(row: StoredRow, what: string): RunRecord {
+  try {
+    return readRun(row, what)
+  } catch (error) {
+    const stuck = { phase: 'running', reason: errorText(error), errorDetails: errorDetails(error) } as const
+    return { version: 0, phase: 'stuck', startedAt: 0, dueAt: NEVER, stuck }
   }
 }
 
@@ -140,7 +218,7 @@ export async function readSaga(
   const steps: (readonly [string, StepRecord])[] = []
   for await (const row of store.range(logRange(saga, id), options)) {
     const name = stepOf(row.key)
-    if (name === '') continue
+    if (name === '' || record.hasStaleSteps) continue
     try {
       steps.push([name, readStep(row, `the step ${name}`)])
     } catch (error) {
@@ -159,7 +237,7 @@ export async function readSaga(
 }
 
 function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): SagaSummary {
-  const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck } = record
+  const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck, group, generation } = record
   const error = stuck?.reason ?? record.error
   const details = (stuck ?? record).errorDetails
   const trace = traceIdOf(record.trace)
@@ -169,6 +247,8 @@ function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): 
     saga,
     id,
     version,
+    ...(group !== undefined && { key: group }),
+    ...(generation !== undefined && { generation }),
     state: isWaiting ? 'waiting' : phase,
     startedAtMs: startedAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
@@ -202,10 +282,10 @@ function stepStateOf(name: string, record: StepRecord, nowMs: number, hasSagaEnd
   }
 }
 
-function stateOf({ end, undo, untilMs, failures = 0 }: StepRecord, isWaiting: boolean): StepState['state'] {
+function stateOf({ end, undo, untilMs, failures }: StepRecord, isWaiting: boolean): StepState['state'] {
   if (undo === 'done') return 'undone'
   if (end !== undefined) return 'failed' in end ? 'failed' : 'done'
   if (isWaiting) return 'waiting'
   // The end of a sleep is not always recorded: it is done once its time has passed.
-  return untilMs !== undefined && failures === 0 ? 'done' : 'running'
+  return untilMs !== undefined && failures === undefined ? 'done' : 'running'
 }

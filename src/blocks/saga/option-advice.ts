@@ -66,6 +66,7 @@ export const foreignWorkOptions: Advice = {
 export const foreignStepOptions: Advice = {
   ...advise('use `attempts`', ...RETRIES),
   ...advise('use `timeoutMs`', 'startToCloseTimeout', 'scheduleToCloseTimeout'),
+  ...advise('use `backoffMs`', 'backoff', 'retryDelay', 'retryBackoff', 'intervalSeconds', 'backoffRate'),
   ...advise('use `undo`', 'compensate', 'compensation', 'rollback'),
 }
 

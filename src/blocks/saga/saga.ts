@@ -12,6 +12,7 @@ import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
+import { type Closable, closable, type Shutdown } from '../core/graceful-close.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
@@ -22,9 +23,11 @@ import { Worker } from '../queue/worker.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx } from '../transaction/open-transaction.ts'
+import type { SagaSummary } from './inspect.ts'
+import { type ListSagasOptions, listSagas } from './inspect.ts'
 import { foreignSagaOptions, foreignStartOptions, foreignWorkOptions } from './option-advice.ts'
 import { SagaRun } from './saga-run.ts'
-import { newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
+import { encodeInput, newSaga, type SagaHandle, type SagaStart, type SagaType, startSaga } from './start.ts'
 import type { Steps } from './steps.ts'
 import { checkSagaId, endedQueueOf, queueOf, rowKey } from './storage/saga-rows.ts'
 import { SagaRunner } from './worker/saga-runner.ts'
@@ -227,12 +230,20 @@ export class Saga<Input = unknown, Result = unknown> {
   }
 
   /**
-   * Runs the sagas of this version, including those that other processes left, until it is disposed. Disposal waits for
-   * the steps that are running.
+   * Lists the sagas of all versions, sorted by id, including ended ones that are still kept. A filter reads the state of
+   * every saga until `limit` of them have matched.
+   */
+  list(options?: ListSagasOptions): AsyncIterable<SagaSummary> {
+    return listSagas(this.#context, this.name, options)
+  }
+
+  /**
+   * Runs the sagas of this version, including those that other processes left, until it is closed. Closing waits for the
+   * steps that are running; after its `timeoutMs` it aborts them, and releases their sagas without using an attempt.
    *
    * Errors: `forbidden` when the user lacks the role for this saga.
    */
-  async work(provided: SagaWorkOptions = {}): Promise<AsyncDisposable> {
+  async work(provided: SagaWorkOptions = {}): Promise<Closable> {
     checkOptionNames(this.#context, provided, {
       call: 'saga.work',
       names: workOptionNames,
@@ -248,7 +259,7 @@ export class Saga<Input = unknown, Result = unknown> {
     const { perKey } = this.#type.keys
     if (perKey !== undefined)
       await storeLimits(this.#context, { queue: queues[0]!, where: `saga ${this.name}` }, perKey)
-    return this.#startWorker(options)
+    return closable(this.#context, `saga ${this.name}`, this.#startWorker(options))
   }
 
   get [internal](): SagaHandle<Input> {
@@ -258,15 +269,12 @@ export class Saga<Input = unknown, Result = unknown> {
       store: this.#context.store,
       stage: (attempt, input, options) =>
         attempt.writeSet(Creations).add(newSaga(this.#type, { input, id: options?.id, key: options?.key })),
-      workInBackground: () => this.#startWorker({}),
+      // `dure.close` does not wait for it: the application has not asked for this worker.
+      workInBackground: () => ({ [Symbol.asyncDispose]: this.#startWorker({}).stop }),
     }
   }
 
-  #startWorker({
-    concurrency = CONCURRENCY,
-    onTrouble,
-    replayEachStep = false,
-  }: SagaWorkOptions): AsyncDisposable {
+  #startWorker({ concurrency = CONCURRENCY, onTrouble, replayEachStep = false }: SagaWorkOptions): Shutdown {
     const task = {
       queue: queueOf(this.name, this.#version),
       block: { kind: 'saga', name: this.name } as const,
@@ -286,11 +294,13 @@ export class Saga<Input = unknown, Result = unknown> {
         this.#schema === undefined
           ? this.#body(steps, input as Input)
           : Promise.resolve(readBySchema(this.#schema, input)).then((read) => this.#body(steps, read)),
+      encodeInput: (input) => encodeInput(this.#type, input),
       onTrouble,
     })
     this.#workers.set(runner, worker)
     return {
-      [Symbol.asyncDispose]: async () => {
+      release: (reason) => runner.release(reason),
+      stop: async () => {
         this.#workers.delete(runner)
         runner.stop()
         await worker[Symbol.asyncDispose]()

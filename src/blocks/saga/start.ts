@@ -65,10 +65,9 @@ export async function newSaga(
 ): Promise<SagaStart> {
   checkSagaId(id)
   const moment = nextMoment(context.runtime)
-  const encoding = input === undefined && schema === undefined ? undefined : jsonCodec(schema).encode(input)
-  const { data, group } = await withKey(encoding, () => keyOf(keys, input as never, explicitKey))
-  const json = toJson(data === undefined ? {} : { input: JSON.parse(text(data)) })
-  checkDataSize(json, `the input of the saga ${name}`)
+  const { data: encoded, group } = await withKey(encodeInput({ name, schema }, input), () =>
+    keyOf(keys, input as never, explicitKey),
+  )
   const startedAt = Math.ceil(context.runtime.clock.wallMs())
   const trace = currentTraceParent()
   const run: RunRecord = {
@@ -78,13 +77,23 @@ export async function newSaga(
     ...(trace && { trace }),
   }
   const key = rowKey(name, 'run', id)
-  const encoded = utf8(json)
   const operations: Operation[] = [
     ...enqueueSaga(name, id, run, Math.max(startedAt, run.dueAt)),
     { kind: 'put', key, value: utf8(JSON.stringify(run)) },
     { kind: 'put', key: rowKey(name, 'log', id, ''), value: encoded },
   ]
   return { id, run, input: encoded, unused: { key, version: absent }, operations }
+}
+
+/** Validates an input, and returns the value of its row. */
+export async function encodeInput(
+  { name, schema }: Pick<SagaType, 'name' | 'schema'>,
+  input: unknown,
+): Promise<Uint8Array> {
+  const data = input === undefined && schema === undefined ? undefined : await jsonCodec(schema).encode(input)
+  const json = toJson(data === undefined ? {} : { input: JSON.parse(text(data)) })
+  checkDataSize(json, `the input of the saga ${name}`)
+  return utf8(json)
 }
 
 /** Converts a start into a job that a worker can add and claim in one commit. `data` is empty. */

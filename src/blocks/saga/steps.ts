@@ -1,4 +1,5 @@
 import type { Claim } from '../core/claim/claim.ts'
+import type { BackoffMs, RetryLater } from '../core/failure-policy.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 
 /**
@@ -15,6 +16,9 @@ export interface Step extends Claim {
   readonly attempt: number
 }
 
+/** What `onError` of a step may return. */
+type AfterStepError = 'fail' | 'retry' | RetryLater | undefined
+
 export interface StepOptions<Result = unknown> {
   /**
    * The compensation: reverses the step when the saga fails or is cancelled. It also runs when it is unknown whether
@@ -22,13 +26,21 @@ export interface StepOptions<Result = unknown> {
    * of failures the saga is `stuck`.
    */
   readonly undo?: (step: Step) => unknown
-  /** Maximum attempts before the step fails (default 5). Retries use exponential backoff from 1 to 60 seconds. */
+  /** Maximum attempts before the step fails (default 5). */
   readonly attempts?: number
+  /**
+   * The delay before a retry: milliseconds, or a function of the attempt that has failed. The default is exponential
+   * backoff with jitter, from 1 to 60 seconds, which `undo` always uses.
+   */
+  readonly backoffMs?: BackoffMs | undefined
   /** Timeout of one attempt of the step, and of one attempt of its `undo` (default 30,000). */
   readonly timeoutMs?: number
-  /** Called after each failed attempt. Return `fail` to skip the remaining attempts; by default the step is retried. */
+  /**
+   * Called after each failed attempt. Return `fail` to skip the remaining attempts, `{ retryInMs }` to choose the time
+   * of the retry, or `{ snoozeMs }` to retry without using an attempt. By default the step is retried with backoff.
+   */
   readonly onError?:
-    | ((error: unknown, step: Step) => 'fail' | 'retry' | undefined | Promise<'fail' | 'retry' | undefined>)
+    | ((error: unknown, step: Step) => AfterStepError | Promise<AfterStepError>)
     | ((error: unknown, step: Step) => void)
   /**
    * Decodes the stored result, on the first run and on every replay, so that a `Date` comes back as a `Date`. A result
@@ -111,4 +123,15 @@ export interface Steps {
     name: string,
     branches: Branches,
   ): Promise<Winner<Branches>>
+  /**
+   * Restarts the saga under the same id, with a new input and an empty journal, so that it can loop forever. Messages
+   * that were not received move along. The steps so far can no longer be compensated. The promise never resolves.
+   *
+   * ```ts
+   * return steps.continueAsNew({ after: last })
+   * ```
+   *
+   * Errors: `invalid` for an input that `start` would refuse, and inside a step, a race or a lock.
+   */
+  continueAsNew(input?: unknown): Promise<never>
 }

@@ -1,4 +1,5 @@
 import { listSagas as readSagas, type SagaSummary, sagaNames } from '../../blocks/saga/inspect.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -9,24 +10,32 @@ import { describeStatus, formatAgo, formatIso, tones } from './format-saga.ts'
 
 export interface ListSagasOptions extends GlobalOptions {
   readonly state?: SagaSummary['state']
+  readonly key?: string
+  readonly after?: string
   readonly limit: number
 }
 
-/** `dure saga list`: those of all names or of one, in any state or in one. */
+/** `dure saga list`: lists the sagas of one name or of all. */
 export async function listSagas(
   context: CommandContext,
   only: string | undefined,
   options: ListSagasOptions,
 ): Promise<void> {
+  if (options.after !== undefined && only === undefined)
+    refuseArgument('--after needs the name of a saga', 'for example: dure saga list trip --after o-17')
   const found: SagaSummary[] = []
   let count = 0
   await withStore(context, options, 'saga list', async (store) => {
-    const { timeoutMs, state, json, limit } = options
+    const { timeoutMs, state, key, after, json, limit } = options
     for await (const name of only === undefined ? sagaNames(store, { timeoutMs }) : [only]) {
-      for await (const saga of readSagas({ store, runtime: nodeTime }, name, { timeoutMs })) {
-        if (state !== undefined && saga.state !== state) continue
+      for await (const saga of readSagas({ store, runtime: nodeTime }, name, {
+        timeoutMs,
+        state,
+        key,
+        after,
+      })) {
         if (count++ >= limit) continue
-        // One after the other: there may be many.
+        // JSON lines are streamed, because there may be many.
         if (json) await writeJson(context, sagaToJson(saga))
         else found.push(saga)
       }

@@ -2,6 +2,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { callChild } from '../step/call-child.ts'
 import { checkDelay, timeOf } from '../step/check-steps.ts'
 import type { Compensation } from '../step/compensation.ts'
+import { type Continuation, continueAsNew } from '../step/continue-as-new.ts'
 import { raceStep } from '../step/race-step.ts'
 import { receiveStep } from '../step/receive-step.ts'
 import { runStep } from '../step/run-step.ts'
@@ -18,8 +19,11 @@ import { type ExecutionOptions, StepScheduler } from './step-scheduler.ts'
  */
 export class Execution implements Steps {
   readonly #scheduler: StepScheduler
+  readonly #encodeInput: ExecutionOptions['encodeInput']
+  #continuation: Continuation | undefined
 
-  constructor(context: BlockContext, journal: Journal, options: ExecutionOptions = {}) {
+  constructor(context: BlockContext, journal: Journal, options: ExecutionOptions) {
+    this.#encodeInput = options.encodeInput
     this.#scheduler = new StepScheduler(context, journal, options)
   }
 
@@ -51,7 +55,8 @@ export class Execution implements Steps {
     if (outcome.kind === 'threw' && !this.#scheduler.isReplayOnly)
       await this.#scheduler.calls.interrupt(outcome.error)
     this.#scheduler.calls.end()
-    return outcome
+    if (outcome.kind !== 'returned' || this.#continuation === undefined) return outcome
+    return { kind: 'returned', result: this.#continuation }
   }
 
   /** Resolves when the function has registered the compensations of all steps in the option `replayed`. */
@@ -120,5 +125,13 @@ export class Execution implements Steps {
     functions: Branches,
   ): Promise<Winner<Branches>> {
     return raceStep(this.#scheduler, name, functions)
+  }
+
+  continueAsNew(input?: unknown): Promise<never> {
+    return continueAsNew(
+      this.#scheduler,
+      () => this.#encodeInput(input),
+      (continuation) => (this.#continuation ??= continuation),
+    )
   }
 }

@@ -24,6 +24,8 @@ export interface ExecutionOptions {
   readonly isStepwise?: boolean
   /** Whether an error that is thrown before the end of the journal suspends the saga, instead of failing it. */
   readonly isRetried?: (error: unknown) => boolean
+  /** Validates and encodes the input of `continueAsNew`. */
+  readonly encodeInput: (input: unknown) => Promise<Uint8Array>
 }
 
 /**
@@ -56,7 +58,7 @@ export class StepScheduler {
   constructor(
     context: BlockContext,
     journal: Journal,
-    { replayed, isStepwise = false, isRetried }: ExecutionOptions = {},
+    { replayed, isStepwise = false, isRetried }: ExecutionOptions,
   ) {
     this.context = context
     this.journal = journal
@@ -154,7 +156,10 @@ export class StepScheduler {
       )
     }
     if (this.compensations.size >= STEPS_MAX) {
-      refuseArgument(`the saga has more than ${STEPS_MAX} steps`, 'split it into several sagas')
+      refuseArgument(
+        `the saga has more than ${STEPS_MAX} steps`,
+        'use steps.continueAsNew, or split it into several sagas',
+      )
     }
     if (undo !== undefined && frame.handler !== undefined) {
       const problem = `the step ${name} is nested inside the step ${frame.handler.step}, so it cannot be compensated after a suspension or a restart`

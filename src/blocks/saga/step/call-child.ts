@@ -6,7 +6,15 @@ import { SagaRun } from '../saga-run.ts'
 import type { SagaHandle } from '../start.ts'
 import { newSaga, type SagaType, startSaga } from '../start.ts'
 import { endMessage, isEndReference } from '../storage/inbox.ts'
-import { childId, NEVER, readEnd, rowKey, type StepEnd, type StepRecord } from '../storage/saga-rows.ts'
+import {
+  childId,
+  NEVER,
+  type Parent,
+  readEnd,
+  rowKey,
+  type StepEnd,
+  type StepRecord,
+} from '../storage/saga-rows.ts'
 import { compensationOf } from './check-steps.ts'
 import { compensateChild } from './compensate-child.ts'
 import { awaitMessage } from './receive-step.ts'
@@ -21,7 +29,7 @@ export function callChild<Input, Result>(
 ): Promise<Result> {
   return scheduler.track(name, async (call) => {
     const kind = participantOf(saga, 'saga', 'steps.call') as SagaHandle
-    const child = new SagaRun(scheduler.context, kind.name, childId(scheduler.journal.claimed.id, name), true)
+    const child = new SagaRun(scheduler.context, kind.name, childId(parentOf(scheduler, name)), true)
     const existing = scheduler.register(
       call,
       compensationOf({ undo: () => compensateChild(scheduler.context, kind.name, child) }),
@@ -35,6 +43,11 @@ export function callChild<Input, Result>(
   })
 }
 
+function parentOf({ journal }: StepScheduler, step: string): Parent {
+  const { saga, id } = journal.claimed
+  return { saga, id, step, generation: journal.run.generation }
+}
+
 async function startChild(
   scheduler: StepScheduler,
   call: PendingCall,
@@ -42,8 +55,9 @@ async function startChild(
   kind: SagaType,
   input: unknown,
 ): Promise<StepRecord> {
-  const { saga, id, claim } = scheduler.journal.claimed
-  const child = { id: childId(id, call.name), input, parent: { saga, id, step: call.name } }
+  const { claim } = scheduler.journal.claimed
+  const parent = parentOf(scheduler, call.name)
+  const child = { id: childId(parent), input, parent }
   const fields = { undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
   const creating = Promise.allSettled([newSaga(kind, child)])
   if (scheduler.isReplayOnly) return never()

@@ -3,6 +3,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { inSpanOf, recordError, type SpanDescriptor } from '../../../tracing/in-span.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { claimOf } from '../../core/claim/claim.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Step } from '../steps.ts'
@@ -33,7 +34,10 @@ export const stepSpan = (what: 'step' | 'undo', saga: string, id: string, name: 
   attributes: { 'dure.saga.name': saga, 'dure.saga.id': id, 'dure.saga.step': name },
 })
 
-/** Calls a step's handler or its compensation once. Returns at the timeout, even if the handler ignores its signal. */
+/**
+ * Calls a step's handler or its compensation once. Returns at the timeout, and when a closing worker releases the saga,
+ * even if the handler ignores its signal.
+ */
 export function callHandler<Result>(
   context: BlockContext,
   claimed: ClaimedSaga,
@@ -59,7 +63,14 @@ async function callWithTimeout<Result>(
   const controller = new AbortController()
   const step: Step = Object.assign(claimOf(store, [claimed.claim], controller.signal), { key, attempt })
   const sources = [claimed.signal, ...(signal === undefined ? [] : [signal])]
-  const abort = (): void => controller.abort(sources.find(({ aborted }) => aborted)?.reason)
+  let giveUp = (_: unknown): void => {}
+  const isReleased = (): boolean => hasCode(claimed.signal.reason, 'closed')
+  if (isReleased()) return { error: claimed.signal.reason, step }
+  const abort = (): void => {
+    // This comes first, so that whatever the handler returns after the abort is discarded.
+    if (isReleased()) giveUp(claimed.signal.reason)
+    controller.abort(sources.find(({ aborted }) => aborted)?.reason)
+  }
   for (const source of sources) source.addEventListener('abort', abort, { once: true })
   if (sources.some(({ aborted }) => aborted)) abort()
   let end = (): void => {}
@@ -73,6 +84,7 @@ async function callWithTimeout<Result>(
         reject(error)
       })
       end = () => timer.cancel()
+      giveUp = reject
     })
     return { result: await Promise.race([(async () => run(step))(), timedOut]) }
   } catch (error) {

@@ -4,6 +4,7 @@ import { described } from '../../../foundation/described.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { checkOptionNames } from '../../core/check-option-names.ts'
+import { checkFailureOptions, DELAY_MS_MAX } from '../../core/failure-policy.ts'
 import { jsonCodec } from '../../keyspace/value-codec.ts'
 import { foreignReceiveOptions, foreignStepOptions } from '../option-advice.ts'
 import type { ReceiveOptions, StepOptions, Steps } from '../steps.ts'
@@ -14,6 +15,7 @@ import type { Compensation } from './compensation.ts'
 const stepOptionNames: Names<StepOptions> = {
   undo: true,
   attempts: true,
+  backoffMs: true,
   timeoutMs: true,
   onError: true,
   schema: true,
@@ -42,6 +44,7 @@ export function checkStep(context: BlockContext, name: string, run: unknown, opt
     if (value === undefined || typeof value === 'function') continue
     refuseArgument(`${what} of the step ${name} is ${described(value)}`, 'pass a function')
   }
+  checkFailureOptions({ backoffMs: options.backoffMs })
   // The codec rejects anything that is not a schema.
   if (schema !== undefined) jsonCodec(schema)
 }
@@ -71,10 +74,10 @@ export function checkReceive<Message>(context: BlockContext, options: ReceiveOpt
 }
 
 export function checkDelay(delayMs: number): number {
-  if (Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= limits.ttlMsMax) return delayMs
+  if (Number.isFinite(delayMs) && delayMs >= 0 && delayMs <= DELAY_MS_MAX) return delayMs
   return refuseArgument(
     `delayMs is ${described(delayMs)}`,
-    `use milliseconds from 0 to ${limits.ttlMsMax}, or steps.sleepUntil for a point in time`,
+    'use milliseconds from 0, up to 1,000 years, or steps.sleepUntil for a point in time',
   )
 }
 

@@ -38,8 +38,9 @@ export async function compensateSteps(
     if (undo === undefined) return { kind: 'stuck', step: name, reason: missingCompensation(name, record) }
     const { sinceMs: firstMs, count } = record.undoFailures ?? { sinceMs: nowMs(), count: 0 }
     const sinceMs = Math.max(firstMs, journal.run.retriedAt ?? 0)
+    const key = stepKey(saga, id, name, journal.run.generation)
     const call = {
-      ...{ key: stepKey(saga, id, name), attempt: count + 1, timeoutMs: undo.timeoutMs },
+      ...{ key, attempt: count + 1, timeoutMs: undo.timeoutMs },
       ...{ span: stepSpan('undo', saga, id, name), trace: journal.run.trace },
     }
     const called = await callHandler(context, journal.claimed, undo.run, call)

@@ -33,7 +33,7 @@ export async function attemptStep(
   const { clock } = context.runtime
   const where = `saga ${saga}/${id}`
   const call = {
-    ...{ key: stepKey(saga, id, name), attempt: failures + 1, timeoutMs, signal },
+    ...{ key: stepKey(saga, id, name, journal.run.generation), attempt: failures + 1, timeoutMs, signal },
     ...{ span: stepSpan('step', saga, id, name), trace: journal.run.trace },
   }
   const logFailure = (err: unknown): StepEnd => {
@@ -71,9 +71,10 @@ export async function attemptStep(
   const policy = new FailurePolicy(context, { kind: 'step', where }, options)
   const decision = policy.decide(await policy.requestedAction(error, step), { counted: call.attempt })
   const { message, details } = failureOf(context, error)
-  const next = { ...rest, failures: call.attempt, error: message }
+  const next = { ...rest, failures: decision.counts.counted, error: message }
   if (decision.action !== 'retry') return { ...next, end: logFailure(error), endedAt: clock.wallMs() }
-  logRetry(context, journal.claimed, { what: 'step', name, attempt: call.attempt, error })
+  if (!decision.isSnoozed)
+    logRetry(context, journal.claimed, { what: 'step', name, attempt: call.attempt, error })
   const untilMs = Math.ceil(clock.wallMs() + decision.delayMs)
   return { ...next, errorDetails: details, untilMs }
 }

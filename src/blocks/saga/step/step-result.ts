@@ -1,10 +1,12 @@
 import { errorFromDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { toJson } from '../../../foundation/to-json.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { readBySchema } from '../../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../../keyspace/standard-schema.ts'
+import { checkDataSize } from '../storage/journal.ts'
 import type { StepEnd } from '../storage/saga-rows.ts'
 import { withoutIds } from './call-handler.ts'
 
@@ -41,6 +43,21 @@ export async function resultOf<Result>(
     throw new DureError('corrupt', `the result of the step ${name} cannot be read: ${errorText(cause)}`, {
       cause,
     })
+  }
+}
+
+/** The result of a saga function, encoded for its `end` row, or the error that prevents storing it. */
+export type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
+
+export function encodeReturned(context: BlockContext, saga: string, returned: unknown): Returned {
+  try {
+    const json = toJson(returned === undefined ? {} : { result: returned })
+    checkDataSize(json, 'the result of the saga')
+    const { result } = JSON.parse(json) as { readonly result?: unknown }
+    warnIfTypeChanges(context, { saga, returned, decoded: result })
+    return { json, result }
+  } catch (error) {
+    return { error }
   }
 }
 

@@ -60,7 +60,7 @@ export function readInbox(saga: string, id: string, stored: Stored): StoredInbox
   return { key: rowKey(saga, 'in', id), version: stored.version, inbox }
 }
 
-export const putInbox = ({ key }: Comparison, inbox: Inbox): Operation => ({
+export const putInbox = ({ key }: Pick<Comparison, 'key'>, inbox: Inbox): Operation => ({
   kind: 'put',
   key,
   value: utf8(JSON.stringify(inbox)),

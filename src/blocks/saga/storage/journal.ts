@@ -10,6 +10,7 @@ import type { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { retry } from '../../core/retry.ts'
+import { deleteRows } from './delete-rows.ts'
 import {
   emptyInbox,
   type Inbox,
@@ -39,7 +40,7 @@ export interface ClaimedSaga {
   readonly claim: Comparison
   /** Returns the operations that end the claim, and free the slot of the saga's key. */
   readonly leave: () => readonly Operation[]
-  /** Aborts when the claim may have been lost. */
+  /** Aborts when the claim may have been lost, or with a `closed` error when the worker gives it up. */
   readonly signal: AbortSignal
   /** Reports failures of the store, for all sagas of the worker. */
   readonly task: BackgroundTask
@@ -107,6 +108,7 @@ export class Journal {
       { record, version: run!.version },
       readInbox(saga, id, inbox!),
     )
+    if (record.hasStaleSteps) await journal.#deleteStaleSteps()
     if (cached?.runVersion === run!.version) {
       journal.input = cached.input
       for (const [name, row] of cached.rows) journal.#load(name, row)
@@ -119,6 +121,16 @@ export class Journal {
       else journal.#load(name, { value: new Uint8Array(value), version })
     }
     return journal
+  }
+
+  /** The deletions compare the run row, so a delayed one cannot delete a step of the new generation. */
+  async #deleteStaleSteps(): Promise<void> {
+    const { saga, id, claim } = this.claimed
+    const steps = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
+    const comparisons = [claim, this.#runRow()]
+    if (!(await this.withRetries(() => deleteRows(this.#context.store, steps, comparisons))))
+      throw claimLost(this.claimed)
+    await this.writeRun({ ...this.run, hasStaleSteps: undefined })
   }
 
   #load(name: string, row: JournalRow): void {

@@ -56,6 +56,10 @@ export interface RunRecord {
   readonly replayFailures?: { readonly sinceMs: number; readonly count: number } | undefined
   /** The saga that started this one with `steps.call`, and waits for its end. */
   readonly parent?: Parent
+  /** How often the saga has continued as new. */
+  readonly generation?: number | undefined
+  /** Whether the journal still has rows of the previous generation. The next worker deletes them first. */
+  readonly hasStaleSteps?: true | undefined
   /** The span that started it, as `traceparent`: its steps belong to that trace. */
   readonly trace?: string
 }
@@ -65,6 +69,7 @@ export interface Parent {
   readonly id: string
   /** The step of the parent that started this saga. */
   readonly step: string
+  readonly generation?: number | undefined
 }
 
 /** The journal entry of a step. */
@@ -150,12 +155,17 @@ export function fitKey(key: string): string {
   return `${key.slice(0, KEY_CHARACTERS_MAX - hash.length - 1).toWellFormed()}~${hash}`
 }
 
+/** Keeps the steps of one generation apart from those of the same name in the others. */
+const withGeneration = (name: string, generation = 0): string =>
+  generation === 0 ? name : `${name}#${generation}`
+
 /** The idempotency key of a step: the same on every attempt and in the compensation. */
-export const stepKey = (saga: string, id: string, step: string): string => fitKey(`${saga}/${id}/${step}`)
+export const stepKey = (saga: string, id: string, step: string, generation: number | undefined): string =>
+  fitKey(`${withGeneration(saga, generation)}/${id}/${step}`)
 
 /** The id of the child saga that a step starts. */
-export function childId(id: string, step: string): string {
-  const whole = `${id}/${step}`
+export function childId({ id, step, generation }: Parent): string {
+  const whole = `${withGeneration(id, generation)}/${step}`
   return Buffer.byteLength(whole) <= ID_BYTES_MAX ? whole : fitKey(whole)
 }
 

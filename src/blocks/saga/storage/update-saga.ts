@@ -99,7 +99,7 @@ async function updateSaga<Value>(
 
 /**
  * Sends a message. Returns false if the saga does not exist or has ended. `hasTimestamp` stores the time of sending
- * with it.
+ * with it. With `generation`, the message is dropped if the saga has continued as new since.
  */
 export async function sendMessage(
   context: BlockContext,
@@ -109,11 +109,17 @@ export async function sendMessage(
   {
     key,
     hasTimestamp,
+    generation,
     ...call
-  }: CallOptions & { readonly key: string | undefined; readonly hasTimestamp?: boolean },
+  }: CallOptions & {
+    readonly key: string | undefined
+    readonly hasTimestamp?: boolean
+    readonly generation?: number
+  },
 ): Promise<boolean> {
   const isSent = await updateSaga(context, saga, id, call, ({ run, inbox, isClaimed }) => {
     if (run.phase === 'done' || run.phase === 'undone') return [undefined, false]
+    if (generation !== undefined && generation !== (run.generation ?? 0)) return [undefined, false]
     const next = withMessage(
       inbox,
       hasTimestamp ? { ...message, sentAt: Math.floor(context.runtime.clock.wallMs()) } : message,
@@ -183,7 +189,8 @@ export async function skipStep(
   const key = rowKey(saga, 'log', id, step)
   const isSkipped = await updateSaga(context, saga, id, call, async ({ run, isClaimed }) => {
     const stored = await context.store.get(key, call)
-    if (!stored.exists || run.phase === 'done' || run.phase === 'undone') return [undefined, false]
+    if (!stored.exists || run.hasStaleSteps || run.phase === 'done' || run.phase === 'undone')
+      return [undefined, false]
     if (isClaimed) {
       refuseArgument(
         `a worker is running the saga ${saga}/${id}`,

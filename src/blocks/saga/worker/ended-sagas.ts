@@ -115,7 +115,10 @@ export class EndedSagas {
     const data = isSmall ? readEnd(end!, `${saga}/${id}`) : endReference
     const message = { name: endMessage(parent.step), data, sentAt: run.endedAt }
     // The idempotency key deduplicates a repeated notification.
-    await sendMessage(this.#context, parent.saga, parent.id, message, { key: fitKey(`${saga}/${id}`) })
+    await sendMessage(this.#context, parent.saga, parent.id, message, {
+      key: fitKey(`${saga}/${id}`),
+      generation: parent.generation ?? 0,
+    })
     const isReceived = isSmall || (await this.#hasReceived(parent))
     const next: RunRecord = isReceived
       ? { ...rest, dueAt: run.endedAt! + this.#keepMs }
@@ -133,11 +136,12 @@ export class EndedSagas {
   }
 
   /** Whether the parent has stored the child's result, or no longer needs it. */
-  async #hasReceived({ saga, id, step }: Parent): Promise<boolean> {
+  async #hasReceived({ saga, id, step, generation }: Parent): Promise<boolean> {
     const keys = [rowKey(saga, 'run', id), rowKey(saga, 'log', id, step)]
     const [run, record] = await getMany(this.#context.store, keys)
     if (!run!.exists || !record!.exists) return true
-    const { phase, stuck } = readRun(run!, `the saga ${saga}/${id}`)
+    const { phase, stuck, generation: current } = readRun(run!, `the saga ${saga}/${id}`)
+    if (current !== generation) return true
     const mayNeedIt = phase === 'running' || stuck?.phase === 'running'
     return !mayNeedIt || readStep(record!, `the step ${step}`).end !== undefined
   }

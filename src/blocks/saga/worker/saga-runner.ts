@@ -1,15 +1,12 @@
 import { utf8 } from '../../../foundation/bytes.ts'
 import { errorDetails } from '../../../foundation/error-details.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { toJson } from '../../../foundation/to-json.ts'
-import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
-import { comparisonsOf, confirmationOf } from '../../core/claim/claim.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { logOf, reportTrouble } from '../../core/monitor.ts'
+import { reportTrouble } from '../../core/monitor.ts'
 import { retry } from '../../core/retry.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { Job } from '../../queue/job-handler.ts'
@@ -23,32 +20,31 @@ import {
   type ReplayFailure,
   retryReplay,
 } from '../execution/replay-failure.ts'
+import type { ExecutionOptions } from '../execution/step-scheduler.ts'
 import { asJob, type SagaStart } from '../start.ts'
 import { compensateSteps, missingCompensation, stepsToCompensate } from '../step/compensation.ts'
+import type { Continuation } from '../step/continue-as-new.ts'
 import { whenReturned } from '../step/step-attempt.ts'
-import { warnIfTypeChanges } from '../step/step-result.ts'
+import { encodeReturned, type Returned } from '../step/step-result.ts'
 import type { Steps } from '../steps.ts'
 import { idOfInbox } from '../storage/inbox.ts'
-import { type ClaimedSaga, checkDataSize, Journal } from '../storage/journal.ts'
+import { type ClaimedSaga, Journal } from '../storage/journal.ts'
 import { JournalCache } from '../storage/journal-cache.ts'
 import { markStuck } from '../storage/mark-stuck.ts'
+import { startNextGeneration } from '../storage/next-generation.ts'
 import { NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
 import { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
 import { findNondeterminism } from './nondeterminism.ts'
+import { LOSS_CAUSES, SagaClaim } from './saga-claim.ts'
 import { SagaTask } from './saga-task.ts'
 
 /** After this many lost claims in a row the saga is stuck, because it may be what crashes its workers. */
 const LOST_CLAIMS_MAX = 20
-const LOSS_CAUSES =
-  'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
 const WAITS_SHOWN_MAX = 5
 /** How long a replay may take to reach the steps that need compensation. */
 const REPLAY_MS = 10_000
-
-/** The result of a saga function, encoded for its `end` row, or the error that prevents storing it. */
-type Returned = { readonly json: string; readonly result: unknown } | { readonly error: unknown }
 
 interface Replayed {
   readonly compensations: Execution['compensations']
@@ -63,6 +59,7 @@ export interface SagaDefinition {
   readonly replaysEachStep: boolean
   /** The saga function. `input` is parsed JSON, to which no schema has been applied yet. */
   readonly body: (steps: Steps, input: unknown) => unknown
+  readonly encodeInput: ExecutionOptions['encodeInput']
   readonly onTrouble: OnTrouble | undefined
 }
 
@@ -75,11 +72,12 @@ export class SagaRunner {
   readonly #running = new Map<string, Execution>()
   readonly #eagerStarts = new Map<string, EagerStart>()
   /** Sagas that this worker has claimed, by their claims. A saga that has freed its slot is still among them. */
-  readonly #claimed = new Map<ClaimedSaga, { readonly freeSlot: () => void; ended?: Promise<void> }>()
+  readonly #claims = new Map<ClaimedSaga, SagaClaim>()
   readonly #journals = new JournalCache()
   readonly #writing: SagaTask
   readonly #closing = new AbortController()
   #isStopped = false
+  #releaseReason: DureError | undefined
 
   constructor(context: BlockContext, definition: SagaDefinition) {
     this.#context = context
@@ -98,8 +96,14 @@ export class SagaRunner {
     for (const execution of this.#running.values()) execution.stop()
   }
 
+  /** Aborts the running steps, and releases their sagas to other workers. */
+  release(reason: DureError): void {
+    this.#releaseReason = reason
+    for (const claimed of this.#claims.values()) void claimed.release(reason)
+  }
+
   async close(): Promise<void> {
-    await Promise.all([...this.#claimed.values()].map(({ ended }) => ended))
+    await Promise.all([...this.#claims.values()].map(({ ended }) => ended))
     this.#closing.abort()
     this.#writing.close()
   }
@@ -155,38 +159,21 @@ export class SagaRunner {
     void this.#running.get(id)?.onMessage()
   }
 
-  /**
-   * The job handler. The job worker does not complete the job: the journal moves the queue row, unless the claim is
-   * lost.
-   */
+  /** The job handler. The job worker frees the concurrency slot when it resolves. */
   run(job: Job<unknown>): Promise<void> {
-    const { store } = this.#context
-    const [claim] = comparisonsOf(job, store)
-    const claimed: ClaimedSaga = {
-      saga: this.#definition.name,
-      id: job.id,
-      claim: claim!,
-      leave: () => confirmationOf(job, store).operations,
-      signal: job.signal,
-      task: this.#writing,
-    }
-    confirmationOf(job, store).confirmed()
-    // The worker frees the concurrency slot when this resolves.
-    const slot = withResolvers<void>()
-    const entry: { readonly freeSlot: () => void; ended?: Promise<void> } = { freeSlot: slot.resolve }
-    this.#claimed.set(claimed, entry)
-    entry.ended = this.#work(claimed, job).finally(() => {
-      this.#claimed.delete(claimed)
-      slot.resolve()
-    })
-    return slot.promise
+    const claimed = new SagaClaim(this.#context, this.#definition.name, job, this.#writing)
+    this.#claims.set(claimed, claimed)
+    void claimed.ended.then(() => this.#claims.delete(claimed))
+    if (this.#releaseReason !== undefined) void claimed.release(this.#releaseReason)
+    void this.#work(claimed, job).finally(() => claimed.end())
+    return claimed.slotFreed
   }
 
   /**
    * Never rejects. After an error of the store it restarts from the journal, for as long as this worker holds the
    * claim.
    */
-  async #work(claimed: ClaimedSaga, job: Job<unknown>): Promise<void> {
+  async #work(claimed: SagaClaim, job: Job<unknown>): Promise<void> {
     const found = this.#eagerStarts.get(job.id)
     const eager = found?.ticket === job.data ? found : undefined
     let known =
@@ -213,18 +200,9 @@ export class SagaRunner {
       )
     } catch (error) {
       // After a permanent error, the next worker that claims the saga reports it.
-      if (isLost(error)) this.#logLoss(claimed, error)
+      if (isLost(error)) claimed.logLoss(error)
     }
     if (eager !== undefined) this.#forget(job.id, eager)
-  }
-
-  #logLoss({ saga, id }: ClaimedSaga, err: unknown): void {
-    if (hasCode(err, 'closed')) return
-    const where = `saga ${saga}/${id}`
-    logOf(this.#context).warn(
-      { event: 'claim-lost', where, err },
-      `${where}: this worker lost its claim, so the step that was running may run again elsewhere. ${LOSS_CAUSES}`,
-    )
   }
 
   /** Throws the errors of the store. Any other error makes the saga stuck. */
@@ -251,7 +229,7 @@ export class SagaRunner {
     const { replaysEachStep } = this.#definition
     // A nested step is not called again once its outer step is recorded.
     const recorded = [...journal.steps].filter(([, { inside }]) => inside === undefined).map(([name]) => name)
-    const execution = new Execution(this.#context, journal, {
+    const execution = this.#newExecution(journal, {
       isStepwise: replaysEachStep,
       isRetried: (error) => isRetried(error, journal.run, replaysEachStep),
     })
@@ -267,7 +245,7 @@ export class SagaRunner {
           return false
         return this.#suspend(journal, outcome)
       case 'returned':
-        return this.#complete(journal, execution, outcome.result as Returned)
+        return this.#complete(journal, execution, outcome.result as Returned | Continuation)
       case 'threw':
         await this.#beginCompensation(journal, outcome.error, execution.isCancellation(outcome.error))
         return this.#compensate(journal, execution)
@@ -315,7 +293,7 @@ export class SagaRunner {
     )
     let error = outcome.kind === 'waits' ? findNondeterminism({ recorded, called }) : undefined
     if (outcome.kind === 'returned') {
-      const again = new Execution(this.#context, journal, { replayed: [] })
+      const again = this.#newExecution(journal, { replayed: [] })
       const second = await Promise.race([
         this.#execute(again, journal),
         pause(this.#context.runtime, REPLAY_MS),
@@ -333,6 +311,10 @@ export class SagaRunner {
     return error === undefined ? outcome : { kind: 'threw', error: new Error(error) }
   }
 
+  #newExecution(journal: Journal, options: Omit<ExecutionOptions, 'encodeInput'>): Execution {
+    return new Execution(this.#context, journal, { ...options, encodeInput: this.#definition.encodeInput })
+  }
+
   async #execute(execution: Execution, journal: Journal): Promise<Outcome> {
     const { saga, id } = journal.claimed
     const { input } = readRecord<{ readonly input?: unknown }>(
@@ -342,26 +324,16 @@ export class SagaRunner {
     this.#running.set(id, execution)
     if (this.#isStopped) execution.stop()
     const stopWatching = freeSlotIfIdle(this.#context, execution, journal, () =>
-      this.#claimed.get(journal.claimed)?.freeSlot(),
+      this.#claims.get(journal.claimed)?.freeSlot(),
     )
     const outcome = await execution.run((steps) =>
-      whenReturned(this.#definition.body(steps, input), (result) => this.#encode(result)),
+      whenReturned(this.#definition.body(steps, input), (result) =>
+        encodeReturned(this.#context, saga, result),
+      ),
     )
     stopWatching()
     if (this.#running.get(id) === execution) this.#running.delete(id)
     return outcome
-  }
-
-  #encode(returned: unknown): Returned {
-    try {
-      const json = toJson(returned === undefined ? {} : { result: returned })
-      checkDataSize(json, 'the result of the saga')
-      const { result } = JSON.parse(json) as { readonly result?: unknown }
-      warnIfTypeChanges(this.#context, { saga: this.#definition.name, returned, decoded: result })
-      return { json, result }
-    } catch (error) {
-      return { error }
-    }
   }
 
   /**
@@ -372,7 +344,7 @@ export class SagaRunner {
     const needed = stepsToCompensate(journal)
       .filter(([, { inside }]) => inside === undefined)
       .map(([name]) => name)
-    const execution = new Execution(this.#context, journal, {
+    const execution = this.#newExecution(journal, {
       replayed: needed,
       isRetried: (error) => originOf(error) === 'transient',
     })
@@ -396,12 +368,17 @@ export class SagaRunner {
     }
   }
 
-  async #complete(journal: Journal, execution: Execution, returned: Returned): Promise<boolean> {
+  async #complete(
+    journal: Journal,
+    execution: Execution,
+    returned: Returned | Continuation,
+  ): Promise<boolean> {
     const forgotten = stepsToCompensate(journal).find(
       ([name, { inside }]) => inside === undefined && execution.compensations.get(name) === undefined,
     )
     if (forgotten !== undefined) return this.#markStuck(journal, missingCompensation(...forgotten))
     if ('error' in returned) return this.#markStuck(journal, errorText(returned.error), returned.error)
+    if ('nextInput' in returned) return startNextGeneration(this.#context, journal, returned.nextInput)
     return this.#end(journal, 'done', utf8(returned.json))
   }
 

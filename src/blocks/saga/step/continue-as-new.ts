@@ -1,0 +1,39 @@
+import { text } from '../../../foundation/bytes.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { never } from '../execution/in-flight.ts'
+import type { StepScheduler } from '../execution/step-scheduler.ts'
+
+/** Takes the place of the result of a function that has called `continueAsNew`. */
+export interface Continuation {
+  /** The value of the next generation's input row. */
+  readonly nextInput: Uint8Array
+  /** What `replayEachStep` compares between two runs. */
+  readonly result: unknown
+}
+
+/**
+ * Implements `steps.continueAsNew`. It ends the run as a `return` does, so steps that are running finish first.
+ * `onContinue` is called even if the function has returned without awaiting the call.
+ */
+export function continueAsNew(
+  scheduler: StepScheduler,
+  encodeInput: () => Promise<Uint8Array>,
+  onContinue: (continuation: Continuation) => void,
+): Promise<never> {
+  return scheduler.calls.track('continueAsNew', async (call) => {
+    const { handler, branch, lock } = call.frame
+    const inside = handler
+      ? `the step ${handler.step}`
+      : branch
+        ? `the race ${branch.race.name}`
+        : lock && 'dure.lock'
+    if (inside)
+      refuseArgument(`steps.continueAsNew was called inside ${inside}`, 'call it after that has returned')
+    scheduler.calls.throwIfInterrupted(call)
+    const [encoded] = await scheduler.inFlight.track(() => Promise.allSettled([encodeInput()]))
+    if (encoded.status === 'rejected') throw encoded.reason
+    onContinue({ nextInput: encoded.value, result: { continueAsNew: JSON.parse(text(encoded.value)) } })
+    scheduler.inFlight.returned(undefined)
+    return never()
+  })
+}

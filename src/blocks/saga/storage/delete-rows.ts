@@ -1,0 +1,22 @@
+import type {
+  Comparison,
+  KeyRange,
+  KeyValueStore,
+  Operation,
+} from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+
+/** Deletes the rows of a range in batches, for as long as the comparisons hold. Returns false once they do not. */
+export async function deleteRows(
+  store: KeyValueStore,
+  range: KeyRange,
+  comparisons: readonly Comparison[],
+): Promise<boolean> {
+  for (;;) {
+    const operations: Operation[] = []
+    for await (const { key } of store.range(range, { limit: limits.commitOperationsMax, valueBytesMax: 0 }))
+      operations.push({ kind: 'delete', key })
+    if (operations.length > 0 && !(await store.commit({ comparisons, operations })).committed) return false
+    if (operations.length < limits.commitOperationsMax) return true
+  }
+}

@@ -1,0 +1,116 @@
+import type { DureError } from '../../../foundation/errors.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { BackgroundTask } from '../../core/background-task.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { comparisonsOf, confirmationOf } from '../../core/claim/claim.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { Job } from '../../queue/job-handler.ts'
+import type { ClaimedSaga } from '../storage/journal.ts'
+import { enqueueSaga, readRun, rowKey } from '../storage/saga-rows.ts'
+
+export const LOSS_CAUSES =
+  'The process died, could not reach the store, or blocked its event loop for longer than livenessTimeoutMs'
+
+/** A worker's claim on one saga. The job worker does not complete its job: the journal moves the queue row. */
+export class SagaClaim implements ClaimedSaga {
+  readonly saga: string
+  readonly id: string
+  readonly claim: Comparison
+  readonly task: BackgroundTask
+  readonly #context: BlockContext
+  readonly #job: Job<unknown>
+  readonly #controller = new AbortController()
+  readonly signal: AbortSignal = this.#controller.signal
+  readonly #slot = withResolvers<void>()
+  readonly #end = withResolvers<void>()
+  #isReleasing = false
+  readonly #onLost = (): void => this.#controller.abort(this.#job.signal.reason)
+
+  constructor(context: BlockContext, saga: string, job: Job<unknown>, task: BackgroundTask) {
+    this.#context = context
+    this.#job = job
+    this.saga = saga
+    this.id = job.id
+    this.claim = comparisonsOf(job, context.store)[0]!
+    this.task = task
+    confirmationOf(job, context.store).confirmed()
+    if (job.signal.aborted) this.#onLost()
+    else job.signal.addEventListener('abort', this.#onLost)
+  }
+
+  readonly leave = (): readonly Operation[] => confirmationOf(this.#job, this.#context.store).operations
+
+  /** Resolves when the saga no longer counts towards the worker's concurrency. It may still be running. */
+  get slotFreed(): Promise<void> {
+    return this.#slot.promise
+  }
+
+  get ended(): Promise<void> {
+    return this.#end.promise
+  }
+
+  freeSlot(): void {
+    this.#slot.resolve()
+  }
+
+  /** Called when the worker has stopped running the saga. A release that is in flight ends the claim instead. */
+  end(): void {
+    if (this.#isReleasing) return
+    this.#job.signal.removeEventListener('abort', this.#onLost)
+    this.#slot.resolve()
+    this.#end.resolve()
+  }
+
+  /** Aborts the running steps, and enqueues the saga for other workers without waiting for them. Never rejects. */
+  async release(reason: DureError): Promise<void> {
+    this.#isReleasing = true
+    this.#controller.abort(reason)
+    try {
+      await this.task.retry(this.#job.signal, () => this.#enqueue())
+    } catch (err) {
+      const where = `saga ${this.saga}/${this.id}`
+      const message = `${where}: could not be released, and passes to another worker when the lease of this process ends: ${errorText(err)}`
+      if (!hasCode(err, 'closed')) logOf(this.#context).warn({ event: 'claim-lost', where, err }, message)
+    }
+    this.#isReleasing = false
+    this.end()
+  }
+
+  logLoss(err: unknown): void {
+    if (hasCode(err, 'closed') || hasCode(this.signal.reason, 'closed')) return
+    const where = `saga ${this.saga}/${this.id}`
+    logOf(this.#context).warn(
+      { event: 'claim-lost', where, err },
+      `${where}: this worker lost its claim, so the step that was running may run again elsewhere. ${LOSS_CAUSES}`,
+    )
+  }
+
+  /**
+   * The run row is read from the store, because a write of the journal may be in flight. It is rewritten unchanged,
+   * which invalidates the journals that other workers have cached.
+   */
+  async #enqueue(): Promise<void> {
+    const { store, runtime } = this.#context
+    const { saga, id, claim } = this
+    const key = rowKey(saga, 'run', id)
+    for (;;) {
+      const stored = await store.get(key)
+      if (!stored.exists) return
+      const run = readRun(stored, `the saga ${saga}/${id}`)
+      // The saga has ended or is stuck, so the claim has ended too.
+      if (run.phase !== 'running' && run.phase !== 'undoing') return
+      const result = await store.commit({
+        comparisons: [claim, { key, version: stored.version }],
+        operations: [
+          ...this.leave(),
+          ...enqueueSaga(saga, id, run, runtime.clock.wallMs()),
+          { kind: 'put', key, value: stored.value },
+        ],
+      })
+      if (result.committed || result.found[0] !== claim.version) return
+    }
+  }
+}
