@@ -22,19 +22,19 @@ export function renderGuarantees(cells: readonly Cell[], seeds: number): string 
     ]),
   )
   const rows = table(
-    ['workload', 'what its check demands'],
+    ['workload', 'what its checker requires'],
     levelNames.map((level) => [level, levels[level].means]),
   )
   return `# What each kind of keyspace guarantees
 
-\`dure guarantees\` makes this page. It plays every kind of keyspace against every workload on keys and values, under faults. Each kind must pass the checks of what it promises,
-and fail or refuse the next stronger one. [Which one suits my data?](choosing.md)
+\`dure guarantees\` generates this page. It simulates every kind of keyspace with every key-value workload, under faults. Each kind must pass the checks of what it promises,
+and fail or refuse the next stronger one. See also [how to choose a kind](choosing.md).
 
 ${matrix}
 
 - ✓ The kind promises it, and passed.
 - ✗ The check found a counterexample.
-- refused: a call of the workload was answered with \`unsupported\`.
+- refused: a call of the workload failed with \`unsupported\`.
 - ? The kind does not promise it, though ${UNPROMISED_RUNS} runs showed no counterexample. Do not rely on it.
 
 ## The kinds
@@ -45,18 +45,18 @@ ${columns}
 
 ${rows}
 
-Carts and additions use \`update\` on a set or a counter, and \`ifVersion\` elsewhere; carts with siblings use \`replaces\`. Blocks such as topics, jobs and sagas choose where their
-data lies, so [their workloads](proof.md) have no row.
+Carts and additions use \`update\` on a set or a counter, and \`ifVersion\` elsewhere; carts with siblings use \`replaces\`. Blocks such as topics, jobs and sagas choose their own
+keyspaces, so [their workloads](proof.md) have no row.
 
 ## The method
 
-- A run is a simulated cluster of five nodes that crash, pause, lose messages and are cut apart for ${FAULT_PHASE_MS / 1_000} seconds. It counts as passed only if it had a crash, a cut and enough answers,
+- A run is a simulated cluster of five nodes that crash, pause, lose messages and are partitioned for ${FAULT_PHASE_MS / 1_000} seconds. It counts as passed only if it had a crash, a partition and enough responses,
   and its load began in the first half of that time.
-- Each ✓ stands for ${counted(seeds, 'such run')}, and each row has other seeds. \`--seeds\` asks for more runs. \`--json\` gives the seed and the anomaly or refusal of each cell.
+- Each ✓ stands for ${counted(seeds, 'such run')}, and each row uses different seeds. \`--seeds\` asks for more runs. \`--json\` gives the seed and the anomaly or refusal of each cell.
 - The split keyspace stands for all [ways to split](partitions.md). Its watches keep the order of each key, and \`--by\` allows appends.
-- Where one node acknowledges a write alone, no disk is lost.
-- A [link](links.md) joins two clusters of three nodes, and its line is cut a third of the time. No disk is lost, and members do not change. Each client stays with one cluster.
-  A cluster accepts comparisons and transactions without asking the other one, so they break instead of being refused.
+- For kinds in which a single node acknowledges a write, the simulation does not destroy disks.
+- A [link](links.md) joins two clusters of three nodes, which are partitioned from each other a third of the time. No disk is destroyed, and members do not change. Each client stays with one cluster.
+  A cluster accepts comparisons and transactions without asking the other one, so they are violated instead of refused.
 `
 }
 

@@ -65,6 +65,6 @@ function numberText(json: string, field: string): string {
     return value
   })
   const text = texts.get(record)
-  assert(text !== undefined, 'a number of a record has a text')
+  assert(text !== undefined, 'a numeric field has source text')
   return text
 }

@@ -39,7 +39,7 @@ export function statusMetrics(status: NodeStatus): Metric[] {
     gauge('dure_raft_term', 'The current term.', status.term),
     gauge('dure_raft_leader_known', '1 when the node knows a leader.', status.leader_id === null ? 0 : 1),
     gauge('dure_raft_commit_index', 'The last entry known to be committed.', status.commit_index),
-    gauge('dure_raft_applied_index', 'The last entry that was applied.', status.applied_index),
+    gauge('dure_raft_applied_index', 'The last applied entry.', status.applied_index),
     gauge('dure_raft_durable_index', 'The last entry that is durable in the table.', status.durable_index),
     gauge('dure_raft_last_index', 'The last entry of the log.', status.last_index),
     gauge('dure_log_bytes', 'Bytes of all log segments.', status.log_bytes),

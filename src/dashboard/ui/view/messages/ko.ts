@@ -151,7 +151,7 @@ export const ko: Messages = {
     tests: lane('테스트와 카오스', '테스트'),
     noTests: '`dure chaos`와 `dure test --endpoints`의 판정이 여기에 보입니다.',
     verdicts: { good: '통과', bad: '실패', unknown: '판정 못 함' },
-    quiet: (names) => `보여 줄 것이 없는 항목: ${names.join(', ')}`,
+    quiet: (names) => `보여 줄 것이 없는 항목: ${names.join(', ')}.`,
   },
   contents: {
     title: '내용',
