@@ -40,7 +40,8 @@ const queue: DataKind = {
   title: 'queue',
   spaces: ['+queue'],
   isEventual: true,
-  write: ({ dure }, name, id) => dure.queue<number>(name).add(id),
+  // Jobs with a key are stored in other rows than jobs without one.
+  write: ({ dure }, name, id) => dure.queue<number>(name).add(id, id % 2 === 0 ? {} : { key: `${id % 3}` }),
   work: ({ dure }, name) => dure.queue<number>(name).work(confirming(dure, name)),
   has: hasOneEffect,
 }
