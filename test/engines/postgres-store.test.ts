@@ -209,7 +209,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     ]
     const running = runInProcess(args, { interrupted: stop.signal })
     const text = async (path = '') => (await fetch(`http://127.0.0.1:${port}/${path}`)).text()
-    await expect.poll(() => text()).toContain('<h1>PostgreSQL answers</h1>')
+    await expect.poll(() => text()).toContain('<h1>PostgreSQL is responding</h1>')
     expect(await text('v1/dashboard')).not.toContain('hunter2')
     expect(await text('v1/contents?kind=queues')).toContain('"mails"')
     await expect.poll(() => text('v1/contents?kind=databases')).toContain('"primary"')

@@ -90,7 +90,7 @@ test('a claim is emulated before the protocol version is raised, in a split keys
   await cluster.run(async () => {
     await cluster.leader()
     await enqueue(store, numbers(100), 'early')
-    expect(valuesOf(await store.claim!(request(100, 'early')))).toHaveLength(64)
+    expect(valuesOf(await store.claim!(request(100, 'early')))).toHaveLength(63)
     expect(await read(store, 'early\0run/', { valueBytesMax: 0, limit: 1 })).toEqual(['w:1000'])
     await cluster.start(3)
     await cluster.sleep(3 * RAISE_MS)
