@@ -85,7 +85,9 @@ node bin/run.js test/mutants/run.ts --record           # all, and this page with
 One seed of the standing scenario is at least 60 seconds of virtual time, and takes about one real one. A drill plays one
 fault alone. "–" stands for a master seed that found nothing in the time it was given.
 
-Bugs of locks and transactions lie in \`test/mutants/blocks\`, and those of keyspaces that are split, or have no leader, in \`test/mutants/keyspaces\`. A [workload](proof.md#workloads) convicts each of them.
+\`test/mutants/blocks\` has bugs of locks, transactions, jobs, sagas and the other blocks, such as a key that exceeds its limit, loses its order or starves. \`test/mutants/keyspaces\` has bugs of split and leaderless keyspaces. Each patch names the [workload](proof.md#workloads) or the test that detects it. \`DURE_MUTANTS=all npm test -- test/mutants/keyspaces\` tries all of the latter.
+
+\`test/mutants/agreement\` has bugs of Paxos, ZAB, PBFT, two-phase commit and sagas. Each names the seeds or the test that convict it: \`DURE_MUTANTS=1 npm test -- test/mutants/agreement\`, with PostgreSQL and MariaDB installed.
 
 | | bug | median seeds | from each master seed | virtual s | what broke | responsible faults | with those off |
 | --- | --- | --- | --- | --- | --- | --- | --- |
