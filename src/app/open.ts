@@ -6,8 +6,10 @@ import type { EventEngine } from '../ports/event-log/event-engine.ts'
 import type { Engine } from '../ports/key-value/engine.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../ports/key-value/limits.ts'
+import { nodeTime } from '../runtime/node/node-time.ts'
 import type { TlsIdentity } from '../runtime/node/tls.ts'
 import { Dure } from './dure.ts'
+import { endPreviousSessions } from './end-previous-sessions.ts'
 
 export type OpenOptions = (OpenDirectory | OpenConnection | OpenEngine) &
   OpenTracing &
@@ -19,7 +21,8 @@ export interface OpenWorkers {
   readonly logger?: Logger | undefined
   /**
    * How long this process may be unresponsive before its jobs, locks, sagas and leaderships pass to other processes: from 1,000 ms to one
-   * hour, 10,000 by default. Raise it above the longest time that a handler blocks the event loop. Recovery from a crash takes as long.
+   * hour, 10,000 by default. Raise it above the longest time that a handler blocks the event loop. Recovery from a crash takes as long,
+   * except in a `directory`, where the next process resumes at once.
    */
   readonly livenessTimeoutMs?: number | undefined
 }
@@ -108,7 +111,9 @@ async function openStore({
     return connectRemote({ addresses: connect, token, ...source })
   }
   const { openDirectory } = await import('../cluster/node/host/open-directory.ts')
-  return openDirectory(directory as string, logger)
+  const store = await openDirectory(directory as string, logger)
+  await endPreviousSessions(store, directory as string, logger ?? nodeTime.logger)
+  return store
 }
 
 type AnyOptions = Partial<

@@ -15,7 +15,7 @@ export class HandlerRun {
   readonly #where: string
   readonly #claimSignal: AbortSignal
   #controller: AbortController | undefined
-  #interruption: { readonly reason: unknown } | undefined
+  #interruption: { readonly reason: DureError } | undefined
   #reject: ((reason: unknown) => void) | undefined
   #timer: { cancel(): void } | undefined
   #hasEnded = false
@@ -36,6 +36,11 @@ export class HandlerRun {
     else if (this.#claimSignal.aborted) this.#onClaimLost()
     else if (!this.#hasEnded) this.#claimSignal.addEventListener('abort', this.#onClaimLost)
     return this.#controller.signal
+  }
+
+  /** The reason for which the handler was interrupted, if it was. */
+  get interruption(): DureError | undefined {
+    return this.#interruption?.reason
   }
 
   /** Settles like the handler, or rejects with the reason of an interruption, whichever comes first. */

@@ -4,13 +4,14 @@ import { DureError } from '../../foundation/errors.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { recordError, withDetachedSpan } from '../../tracing/in-span.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
+import { type BlockContext, pause, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
-import { logOf } from '../core/monitor.ts'
+import { type Closable, type CloseOptions, closable } from '../core/graceful-close.ts'
+import { logOf, monitorOf } from '../core/monitor.ts'
 import { checkLockName } from '../lock/lock-name.ts'
 import { type Held, WaitQueues } from '../lock/wait-queues.ts'
 
@@ -30,7 +31,7 @@ const notInElections: Misplaced = {
 const RESIGN_PAUSE_MS = 1_000
 
 /** A process that campaigns for leadership until it is closed. */
-export interface Candidate extends AsyncDisposable {
+export interface Candidate extends Closable {
   /** Whether this process is the leader, as far as it knows. */
   readonly isLeading: boolean
   /**
@@ -38,8 +39,11 @@ export interface Candidate extends AsyncDisposable {
    * handled, Node.js ends the process.
    */
   readonly ended: Promise<void>
-  /** Resigns immediately. Resolves when the function has returned and another process can become the leader. */
-  close(): Promise<void>
+  /**
+   * Resigns: aborts the leader's signal immediately, and resolves when another process can become the leader. That is
+   * when the function has returned, or after `timeoutMs`. From then on its writes with `{ holding: lead }` are rejected.
+   */
+  close(options?: CloseOptions): Promise<void>
 }
 
 const closedError = (name: string): DureError =>
@@ -50,7 +54,7 @@ const closedError = (name: string): DureError =>
 
 /**
  * See `Dure.elect`. A block that is built on an election passes its own `task`: failures of the election are then reported through that
- * task and retried, and the block closes it.
+ * task and retried, and the block closes it. The block also decides how `dure.close` ends its election.
  */
 export function elect(
   context: BlockContext,
@@ -78,6 +82,8 @@ export function elect(
   const queues = new WaitQueues(context, '+election', session)
   const closing = new AbortController()
   const { signal } = closing
+  /** Aborted when `close` stops waiting for the leader's function. */
+  const abandoning = new AbortController()
   let termSignal: AbortSignal | undefined
 
   const where = `election ${name}`
@@ -101,7 +107,8 @@ export function elect(
     try {
       await withDetachedSpan(context, { name: `lead ${name}` }, async (span) => {
         try {
-          await lead(claimOf(context.store, held.rows, termEnd.signal))
+          const leadership = claimOf(context.store, held.rows, termEnd.signal)
+          await unlessAborted(Promise.resolve(lead(leadership)), abandoning.signal)
           // The process remains the leader after its function returns, until the term ends.
           if (!termEnd.signal.aborted)
             await new Promise((resolve) => termEnd.signal.addEventListener('abort', resolve, { once: true }))
@@ -145,9 +152,20 @@ export function elect(
 
   // An election that an error has ended stays in `dure.health()` as failed, until it is closed.
   const ended = run().then(() => void (task ?? campaign.close()))
-  const close = async (): Promise<void> => {
-    closing.abort(closedError(name))
-    await ended.finally(() => task ?? campaign.close())
+  let failure: { readonly error: unknown } | undefined
+  const worker = closable(context, where, {
+    async stop() {
+      closing.abort(closedError(name))
+      // The candidate's own `close` throws the error. `dure.close` must go on to close the store.
+      await ended.catch((error: unknown) => (failure = { error }))
+      if (task === undefined) campaign.close()
+    },
+    release: (reason) => abandoning.abort(reason),
+  })
+  if (task !== undefined) monitorOf(context).closables.delete(worker)
+  const close = async (closeOptions?: CloseOptions): Promise<void> => {
+    await worker.close(closeOptions)
+    if (failure !== undefined) throw failure.error
   }
   return {
     get isLeading() {
@@ -155,6 +173,6 @@ export function elect(
     },
     ended,
     close,
-    [Symbol.asyncDispose]: close,
+    [Symbol.asyncDispose]: () => close(),
   }
 }

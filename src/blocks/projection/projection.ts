@@ -4,6 +4,7 @@ import type { LogPosition } from '../../ports/event-log/event-log.ts'
 import { isAtLeast, later, positionFromText } from '../../ports/event-log/position.ts'
 import type { ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import type { Closable } from '../core/graceful-close.ts'
 import { type AwaitOptions, awaitRange } from '../core/rows/await-row.ts'
 import type { Entry, Keyspace } from '../keyspace/keyspace.ts'
 import type { ListedEntry, ListOptions } from '../keyspace/list-options.ts'
@@ -72,10 +73,10 @@ export class Projection<Data, Row> {
   }
 
   /**
-   * Keeps the rows up to date until the result is disposed. If several processes call it, one is elected to do the
+   * Keeps the rows up to date until the result is closed. If several processes call it, one is elected to do the
    * work. Rejects with `forbidden` if the user lacks the required role.
    */
-  async run(): Promise<AsyncDisposable> {
+  async run(): Promise<Closable> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
   }
 

@@ -5,6 +5,8 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
 import { hasCode } from '../core/classify-error.ts'
+import type { Closable } from '../core/graceful-close.ts'
+import { monitorOf } from '../core/monitor.ts'
 import { checkOnTrouble, type OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { EventStore } from '../event-store/event-store.ts'
@@ -59,7 +61,7 @@ export async function runProjection<Data, Access>(
     readonly target: ProjectionTarget<Access>
     readonly handle: (event: PublishedEvent<Data>, access: Access) => unknown
   },
-): Promise<AsyncDisposable> {
+): Promise<Closable> {
   const { version, target, handle, onTrouble } = options
   const source = sourceOf(options)[internal]
   const election = `projection/${name}/${version}`
@@ -78,6 +80,11 @@ export async function runProjection<Data, Access>(
   })
   const projector = new Projector(context, task, { name, version, source, target, handle, onTrouble })
   const candidate = elect(context, context.session, election, (claim) => projector.run(claim), {}, task)
-  void candidate.ended.finally(() => task.close())
+  const { closables } = monitorOf(context)
+  closables.add(candidate)
+  void candidate.ended.finally(() => {
+    closables.delete(candidate)
+    task.close()
+  })
   return candidate
 }

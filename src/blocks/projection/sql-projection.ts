@@ -8,6 +8,7 @@ import type { SqlTransaction } from '../../ports/key-value/sql-transaction.ts'
 import type { SqlDatabase } from '../../ports/sql/sql-database.ts'
 import { aborted, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import type { Closable } from '../core/graceful-close.ts'
 import type { AwaitOptions } from '../core/rows/await-row.ts'
 import type { PublishedEvent } from '../topic/event.ts'
 import type { TopicContext } from '../topic/topic-context.ts'
@@ -74,10 +75,10 @@ export class SqlProjection<Data> {
   }
 
   /**
-   * Keeps the tables up to date until the result is disposed. If several processes call it, one is elected to do the
+   * Keeps the tables up to date until the result is closed. If several processes call it, one is elected to do the
    * work. Rejects with `forbidden` if the user lacks the required role.
    */
-  async run(): Promise<AsyncDisposable> {
+  async run(): Promise<Closable> {
     return runProjection(this.#context, this.name, { ...this.#options, target: this.#target })
   }
 

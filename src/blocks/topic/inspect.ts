@@ -7,6 +7,7 @@ import { RowBudget } from '../core/rows/row-budget.ts'
 import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
 import { type Lag, lagOf } from './group/lag.ts'
 import { decodeDeadLetter } from './group/stored-dead-letter.ts'
+import { StoredEventLog } from './stored-log/stored-event-log.ts'
 
 /** Maximum number of active members in a group. Additional members are assigned no keys, and stand by. */
 export const ACTIVE_MEMBERS_MAX = SLOTS
@@ -36,11 +37,11 @@ interface GroupReadOptions extends ReadOptions {
 /** Returns the names of the topics that have events or a consumer group. */
 export async function topicNames(store: KeyValueStore, options?: ReadOptions): Promise<readonly string[]> {
   const names = new Set<string>()
-  for (const prefix of ['+topic\0', '+group\0']) {
-    for await (const name of listNames(store, prefix, options)) {
-      // Names that start with `+` are outbox sequences, not topics.
-      if (!name.startsWith('+')) names.add(name)
-    }
+  const log = new StoredEventLog(store, options)
+  for await (const name of listNames(store, '+group\0', options)) names.add(name)
+  for await (const name of listNames(store, '+topic\0', options)) {
+    // Names that start with `+` are outbox sequences, not topics.
+    if (!name.startsWith('+') && !names.has(name) && !(await log.isCleared(name))) names.add(name)
   }
   return [...names].sort()
 }

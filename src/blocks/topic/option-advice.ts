@@ -40,10 +40,8 @@ export const foreignSubscribeOptions = {
     ['autoCommit', 'autoAck', 'noAck'],
     'an event is done when its handler returns, or by "tx.confirm"',
   ),
-  ...each(
-    ['delay', 'backoff', 'retryDelay'],
-    'retries back off from 1 to 60 seconds; "attempts" limits them',
-  ),
+  ...each(['delay', 'backoff', 'retryDelay'], 'use "backoffMs": milliseconds, or a function of the attempt'),
+  ...each(['timeout', 'ackWait', 'ackDeadline', 'visibilityTimeout'], 'use "timeoutMs", in milliseconds'),
 }
 
 export const foreignReadOptions = each(

@@ -16,7 +16,13 @@ import { messageSpan } from '../../tracing/message-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { checkWriteAccess } from '../core/check-write-access.ts'
-import { type AfterError, checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
+import {
+  type AfterError,
+  type BackoffMs,
+  checkFailureOptions,
+  DEFAULT_ATTEMPTS,
+} from '../core/failure-policy.ts'
+import type { Closable } from '../core/graceful-close.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
@@ -42,6 +48,7 @@ import {
 import { Publications } from './publications.ts'
 import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'
+import { removeTopic } from './remove-topic.ts'
 import { Retention } from './retention.ts'
 import type { TopicContext } from './topic-context.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
@@ -75,6 +82,13 @@ export interface SubscribeOptions<Data> {
   /** Maximum attempts before the event is dead-lettered (default 5). Retries use exponential backoff with jitter. */
   readonly attempts?: number
   /**
+   * Time limit of one attempt (by default there is none). When it passes, `event.signal` is aborted, the attempt fails
+   * with a `timeout` error, and the handler can no longer confirm the event or write with `{ holding: event }`.
+   */
+  readonly timeoutMs?: number | undefined
+  /** The delay before a retry: milliseconds, or a function of the number of the attempt that has failed. */
+  readonly backoffMs?: BackoffMs | undefined
+  /**
    * While the circuit breaker is open, failures do not count against `attempts`. This exemption ends `outageMs` after
    * an event's first failure (default one hour), and all of its attempts then count. 0 disables the circuit breaker.
    */
@@ -86,7 +100,8 @@ export interface SubscribeOptions<Data> {
   readonly from?: 'start' | 'now'
   /**
    * Called after each failed attempt. If it returns nothing or throws, the event is retried, and dead-lettered after
-   * the last attempt.
+   * the last attempt. `{ retryInMs }` chooses the delay of the retry, and `{ snoozeMs }` does so without using an attempt.
+   * Later events with the same key wait in both cases.
    */
   readonly onError?:
     | ((error: unknown, event: Event<Data>) => AfterError | Promise<AfterError>)
@@ -101,6 +116,8 @@ export interface SubscribeOptions<Data> {
 const subscribeNames: Names<SubscribeOptions<unknown>> = {
   concurrency: true,
   attempts: true,
+  timeoutMs: true,
+  backoffMs: true,
   outageMs: true,
   from: true,
   onError: true,
@@ -108,10 +125,10 @@ const subscribeNames: Names<SubscribeOptions<unknown>> = {
 }
 
 /**
- * A member of a consumer group. Disposing it waits for the handlers in flight, and hands its keys over to the other
+ * A member of a consumer group. Closing it waits for the handlers in flight, and hands its keys over to the other
  * members.
  */
-export interface Subscription extends AsyncDisposable {
+export interface Subscription extends Closable {
   /**
    * Resolves when the subscription is disposed or the store is closed. Rejects with `compacted` if events were removed
    * before the group handled them, and with `closed` if the group was removed. If that rejection is not handled,
@@ -246,7 +263,7 @@ export class Topic<Data> {
       foreign: foreignSubscribeOptions,
     })
     const { concurrency = 1, attempts = DEFAULT_ATTEMPTS, from = 'start', onError } = options
-    const { outageMs, onTrouble } = options
+    const { outageMs, onTrouble, timeoutMs, backoffMs } = options
     for (const [name, value] of Object.entries({ concurrency, attempts })) {
       if (!(Number.isSafeInteger(value) && value > 0)) {
         refuseArgument(`${name} is ${described(value)}`, 'use a whole number above 0')
@@ -266,6 +283,7 @@ export class Topic<Data> {
     const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
     return new GroupMember(this.#context, {
       ...{ topic: this.name, group, decode, handler, onError, onTrouble, attempts, outageMs, concurrency },
+      ...{ timeoutMs, backoffMs },
       onPoll: () => this.#retention?.trimIfDue(),
     })
   }
@@ -330,6 +348,17 @@ export class Topic<Data> {
    */
   trim(options: TrimOptions): Promise<number> {
     return trimTopic(this.#context, this.name, options)
+  }
+
+  /**
+   * Permanently deletes the topic's events, consumer groups, dead letters and idempotency keys. Returns false if it had
+   * neither events nor groups. Rejects with `invalid` while a group has members. Stop the publishers first: publishing
+   * creates the topic again, and its offsets continue where they ended. In Kafka, the records are deleted and the empty
+   * Kafka topic remains.
+   */
+  async remove(options?: CallOptions): Promise<boolean> {
+    validateCallOptions(options)
+    return removeTopic(this.#context, this.name, { ...options })
   }
 
   get [internal](): TopicHandle<Data> {

@@ -84,6 +84,22 @@ test('events are removed for good, as far as every group has done them', async (
   await dure.close()
 })
 
+test('a topic is removed only with confirmation', async () => {
+  await using dure = new Dure(new ReferenceStore(model))
+  await dure.topic('scrap').publish(1)
+  expect(await run('topic', 'remove', 'scrap')).toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining('--yes'),
+  })
+  expect((await run('topic', 'list')).stdout).toContain('scrap')
+  expect(await run('topic', 'remove', 'scrap', '--yes')).toMatchObject({
+    code: 0,
+    stderr: 'topic scrap was removed\n',
+  })
+  expect((await run('topic', 'list')).stdout).not.toContain('scrap')
+  expect((await run('topic', 'remove', 'scrap', '--yes')).code).toBe(1)
+})
+
 test('projections are listed, with the version that readers see', async () => {
   const dure = new Dure(new ReferenceStore(model))
   expect((await run('projection', 'list')).stderr).toContain('there are no projections')

@@ -9,6 +9,7 @@ import { forgetGroup } from './forget-group.ts'
 import { listTopics } from './list-topics.ts'
 import { printAsyncApi } from './print-async-api.ts'
 import { readTopic } from './read-topic.ts'
+import { removeTopic } from './remove-topic.ts'
 import { trimTopic } from './trim-topic.ts'
 
 export function addTopicCommands(program: Command, context: CommandContext): void {
@@ -20,8 +21,9 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     ['dure topic asyncapi --title Shop > asyncapi.json', 'export an AsyncAPI document'],
     ['dure topic trim orders --older-than 30d', 'delete old events that all groups have processed'],
     ['dure topic forget orders payment', 'delete the consumer group "payment"'],
+    ['dure topic remove orders --yes', 'delete the topic with its events and consumer groups'],
     ['dure topic run orders payment --processes 1-8 -- node payment.js', 'scale consumers with the lag'],
-  ]).description('inspect, read and trim topics and consumer groups')
+  ]).description('inspect, read, trim and remove topics and consumer groups')
   topic
     .command('list [topic]')
     .description('list topics with the lag of their consumer groups, or the group members of one topic')
@@ -49,6 +51,13 @@ export function addTopicCommands(program: Command, context: CommandContext): voi
     .command('forget <topic> <group>')
     .description('delete a consumer group, so that events are no longer retained for it')
     .action((name, group, _own, command) => forgetGroup(context, name, group, command.optsWithGlobals()))
+  topic
+    .command('remove <topic>')
+    .description(
+      'permanently delete a topic with its events, consumer groups, dead letters and idempotency keys',
+    )
+    .option('--yes', 'do not ask for confirmation')
+    .action((name, _own, command) => removeTopic(context, name, command.optsWithGlobals()))
   topic
     .command('run <topic> <group> <program...>')
     .description('run a consumer program, and scale the number of processes with the lag of its group')

@@ -1,5 +1,4 @@
 import { setMaxListeners } from 'node:events'
-import { utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
@@ -9,6 +8,7 @@ import type { BlockContext } from '../block-context.ts'
 import { errorText } from '../error-text.ts'
 import { logOf } from '../monitor.ts'
 import { watchEventLoop } from './event-loop-watch.ts'
+import { encodeSessionRow, sessionKey } from './session-rows.ts'
 
 /** The default time for which a claim outlives a process that has died or lost its connection. */
 const LIVENESS_TIMEOUT_MS = 10_000
@@ -110,7 +110,7 @@ export class ClaimSession {
 
   async #rewriteFencingRow({ lease, fencingRow: { key } }: Session): Promise<void> {
     const previous = this.#session
-    const { version } = await this.#context.store.put(key, utf8('null'), { lease })
+    const { version } = await this.#context.store.put(key, encodeSessionRow(lease), { lease })
     // A new session may have started in the meantime.
     if (this.#session !== previous) return
     this.#current = { lease, fencingRow: { key, version } }
@@ -124,9 +124,9 @@ export class ClaimSession {
     // Every claim of the process listens to this signal, so Node's warning about more than ten listeners does not
     // apply.
     setMaxListeners(0, lease.signal)
-    const key = utf8(`+session\0${runtime.random.id().toString(36)}`)
+    const key = sessionKey(runtime.random.id().toString(36))
     try {
-      const { version } = await store.put(key, utf8('null'), { lease })
+      const { version } = await store.put(key, encodeSessionRow(lease), { lease })
       this.#logLoss()
       watchEventLoop(this.#context, ttlMs, lease.signal)
       this.#current = { lease, fencingRow: { key, version } }

@@ -1,5 +1,5 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
-import type { KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { CallOptions, KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { errorText } from '../../core/error-text.ts'
@@ -57,6 +57,12 @@ export function registerSchema(context: BlockContext, topic: string, schema: Sta
   if (value === undefined || value === registration.value) return
   registration.value = value
   if (!registration.isWriting) void write(context, topic, registration)
+}
+
+/** Deletes the stored schema. This process stores it again when it next publishes. */
+export async function deleteSchema(store: KeyValueStore, topic: string, options: CallOptions): Promise<void> {
+  await store.delete(schemaKey(topic), options)
+  registrationsByStore.get(store)?.delete(topic)
 }
 
 async function write(context: BlockContext, topic: string, registration: Registration): Promise<void> {

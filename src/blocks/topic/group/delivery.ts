@@ -10,8 +10,9 @@ import { messageSpan } from '../../../tracing/message-span.ts'
 import { claimOf } from '../../core/claim/claim.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import type { AttemptCounts } from '../../core/failure-policy.ts'
+import type { AttemptCounts, BackoffMs } from '../../core/failure-policy.ts'
 import { FailurePolicy } from '../../core/failure-policy.ts'
+import { HandlerRun } from '../../core/handler-run.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Event } from '../event.ts'
 import type { TopicContext } from '../topic-context.ts'
@@ -30,6 +31,8 @@ export interface HandlerOptions<Data> {
   readonly handler: (event: Event<Data>) => unknown
   readonly attempts: number
   readonly outageMs: number | undefined
+  readonly timeoutMs: number | undefined
+  readonly backoffMs: BackoffMs | undefined
   readonly onError: ((error: unknown, event: Event<Data>) => unknown) | undefined
 }
 
@@ -41,6 +44,18 @@ export interface DeliveryOptions<Data> extends HandlerOptions<Data> {
   readonly failed: (event: LogEvent, error: unknown) => boolean
   /** Called if the event was removed from the log while it waited for a retry. */
   readonly compacted: (error: unknown) => void
+  /** The member's running handlers, which a shutdown interrupts. */
+  readonly runs: Set<HandlerRun>
+  readonly renewOwner: (slot: Slot) => Promise<void>
+}
+
+/** One call of the handler. */
+interface Attempt {
+  readonly run: HandlerRun
+  /** The version of the slot's owner row when the attempt began. */
+  readonly owner: Comparison
+  /** Like `Delivery.#openCommits`, for this attempt only. */
+  openCommits: number
 }
 
 /** Delivers one event to the group's handler, one attempt per call, until the event is done or dead-lettered. */
@@ -65,8 +80,8 @@ export class Delivery<Data> {
   #isDone = false
   /** The number of the handler's commits that depend on this event's claim, and whose outcome is still unknown. */
   #openCommits = 0
-  /** The version of the slot's owner row when the current attempt began. */
-  #owner: Comparison | undefined
+  /** The retry time that the slot's previous owner stored. */
+  #inheritedRetryAtMs: number | undefined
 
   constructor(context: TopicContext, options: DeliveryOptions<Data>, slot: Slot, entry: Entry) {
     this.#context = context
@@ -82,6 +97,7 @@ export class Delivery<Data> {
     if (before === undefined) return
     this.#counts = before.tries
     this.#firstError = before.firstError
+    this.#inheritedRetryAtMs = before.retryAtMs
   }
 
   get attemptCounts(): AttemptCounts {
@@ -95,20 +111,33 @@ export class Delivery<Data> {
       this.#isFirstAttempt && !this.#isReplayed && slot.doneRows.mayBeInherited(this.#entry.event)
     this.#isFirstAttempt = false
     if (mayBeDone && (await this.#isMarkedDone())) return this.#done(false)
+    if (this.#inheritedRetryAtMs !== undefined) {
+      const delayMs = this.#inheritedRetryAtMs - this.#context.runtime.clock.wallMs()
+      this.#inheritedRetryAtMs = undefined
+      if (delayMs > 0) return delayMs
+    }
     if (this.#entry.isUnloaded) await this.#reload()
     if (slot.signal.aborted) return undefined
     this.#counts = { ...this.#counts, counted: this.#attemptNumber + 1 }
-    let event: Event<Data>
+    let data: Data
     try {
-      event = await this.#createEvent()
+      data = await this.#options.decode(this.#entry.event.data)
     } catch (error) {
       // A retry would fail to decode the event in the same way.
       return this.#deadLetter(error)
     }
+    if (slot.handlerSignal.aborted) return this.#repeatUncounted()
+    const run = new HandlerRun(this.#context, this.#options.rows.where, slot.signal)
+    const attempt: Attempt = { run, owner: slot.owned.owner, openCommits: 0 }
+    const event = this.#createEvent(data, attempt)
     try {
-      await this.#runHandler(event)
+      await this.#runHandler(event, run)
     } catch (error) {
-      if (!this.#isConfirmed) return this.#failed(error, event)
+      // Releasing the slot fences off a handler that a shutdown has interrupted.
+      if (run.interruption?.code === 'closed')
+        return this.#isConfirmed ? this.#done(true) : this.#repeatUncounted()
+      if (run.interruption !== undefined) await this.#fence(attempt)
+      if (!this.#isConfirmed) return this.#failed(error, event, attempt)
       this.#reportAfterConfirm(error)
     }
     this.#options.succeeded()
@@ -129,22 +158,50 @@ export class Delivery<Data> {
     return this.#entry.replay !== undefined
   }
 
-  #runHandler(event: Event<Data>): Promise<unknown> {
-    const { topic, group } = this.#options.rows
-    const span = messageSpan('process', topic, { id: event.id, attempt: event.attempt, group })
-    return inSpanOf(this.#context, this.#entry.event.trace, span, async () => this.#options.handler(event))
+  async #runHandler(event: Event<Data>, run: HandlerRun): Promise<void> {
+    const { rows, runs, timeoutMs } = this.#options
+    const span = messageSpan('process', rows.topic, {
+      id: event.id,
+      attempt: event.attempt,
+      group: rows.group,
+    })
+    runs.add(run)
+    run.startTimeout(timeoutMs)
+    try {
+      await inSpanOf(this.#context, this.#entry.event.trace, span, () =>
+        run.run(async () => this.#options.handler(event)),
+      )
+    } finally {
+      runs.delete(run)
+    }
   }
 
-  async #createEvent(): Promise<Event<Data>> {
+  /**
+   * Fences off an attempt that has timed out. `#beforeCommit` rejects its new commits. Only a new owner row stops those
+   * that are in flight or wait in an SQL transaction. It is a last resort, because the other attempts in the slot then
+   * cannot commit either, and are repeated.
+   */
+  async #fence({ owner, openCommits }: Attempt): Promise<void> {
+    const slot = this.#slot
+    if (openCommits > 0 && owner === slot.owned.owner) await this.#options.renewOwner(slot)
+  }
+
+  /** Takes back the current attempt. Returns the delay until the next. */
+  #repeatUncounted(): number {
+    this.#counts = { ...this.#counts, counted: this.#attemptNumber - 1 }
+    return 0
+  }
+
+  #createEvent(data: Data, attempt: Attempt): Event<Data> {
     const slot = this.#slot
     const { event, from } = this.#entry
     const { id, key, timeMs } = event
-    const data = await this.#options.decode(event.data)
-    this.#owner = slot.owned.owner
-    const claim = claimOf(this.#context.store, [this.#owner, this.#notDone], slot.signal, {
+    // Without a timeout, the handlers of a slot share one signal, which is cheaper.
+    const signal = this.#options.timeoutMs === undefined ? slot.handlerSignal : attempt.run.signal
+    const claim = claimOf(this.#context.store, [attempt.owner, this.#notDone], signal, {
       operations: [this.#markDone],
       confirmed: () => (this.#isConfirmed = true),
-      beforeCommit: () => this.#beforeCommit(),
+      beforeCommit: () => this.#beforeCommit(attempt),
     })
     return Object.assign(claim, {
       ...{ id, key, data },
@@ -177,10 +234,13 @@ export class Delivery<Data> {
   }
 
   /**
-   * Rejects commits that start after the event is done. The store could not reject them itself: once the position has
-   * passed the event, its rows look the same as before it was handled.
+   * Rejects commits that start after the attempt was interrupted or the event is done. The store could not reject the
+   * latter itself: once the position has passed the event, its rows look the same as before it was handled.
    */
-  #beforeCommit(): () => void {
+  #beforeCommit(attempt: Attempt): () => void {
+    const cause = attempt.run.interruption
+    if (cause !== undefined)
+      throw new DureError('lease-lost', `nothing was written: ${cause.message}`, { cause })
     if (this.#isDone) {
       throw new DureError(
         'lease-lost',
@@ -188,7 +248,11 @@ export class Delivery<Data> {
       )
     }
     this.#openCommits++
-    return () => void this.#openCommits--
+    attempt.openCommits++
+    return () => {
+      this.#openCommits--
+      attempt.openCommits--
+    }
   }
 
   /** Completes an event that the handler did not confirm. */
@@ -208,36 +272,42 @@ export class Delivery<Data> {
     slot.failures.delete(event)
   }
 
-  async #failed(error: unknown, event: Event<Data>): Promise<number | undefined> {
+  async #failed(error: unknown, event: Event<Data>, attempt: Attempt): Promise<number | undefined> {
     const slot = this.#slot
     const { rows, failed } = this.#options
     // The next owner repeats the attempt, and reports the error if it recurs.
     if (slot.signal.aborted) return undefined
     const isLeaseLost = hasCode(error, 'lease-lost')
-    if ((isLeaseLost || this.#openCommits > 0) && (await this.#isMarkedDone())) {
+    const isTimedOut = attempt.run.interruption !== undefined
+    if ((isLeaseLost || isTimedOut || this.#openCommits > 0) && (await this.#isMarkedDone())) {
       if (!isLeaseLost) this.#reportAfterConfirm(error)
       return this.#done(true)
     }
     if (slot.signal.aborted) return undefined
     // An SQL transaction that has confirmed the event reports a lost claim as an error of its own COMMIT.
-    if ((isLeaseLost || this.#openCommits > 0) && this.#owner !== slot.owned.owner) {
-      // This member still owns the slot, but has renewed the owner row. The attempt does not count.
-      this.#counts = { ...this.#counts, counted: this.#attemptNumber - 1 }
-      return 0
-    }
-    this.#firstError ||= errorText(error)
+    const mayBeFenced = !isTimedOut && (isLeaseLost || this.#openCommits > 0)
+    // This member still owns the slot, but has renewed the owner row. The attempt does not count.
+    if (mayBeFenced && attempt.owner !== slot.owned.owner) return this.#repeatUncounted()
     const policy = new FailurePolicy(this.#context, { kind: 'event', where: rows.where }, this.#options)
     const requested = await policy.requestedAction(error, event)
     const decision = policy.decide(requested, this.#counts, () => failed(this.#entry.event, error))
     this.#counts = decision.counts
+    const isSnoozed = decision.action === 'retry' && decision.isSnoozed === true
+    if (!isSnoozed) this.#firstError ||= errorText(error)
     if (decision.action === 'skip') {
       this.#logFailure(error, 'and onError skipped the event')
       return this.#finish()
     }
     if (decision.action === 'fail') return this.#deadLetter(error)
-    this.#logFailure(error, 'and will be retried')
+    if (!isSnoozed) this.#logFailure(error, 'and will be retried')
+    const isChosen = requested !== 'retry' || this.#options.backoffMs !== undefined
+    const retryAtMs = isChosen ? this.#context.runtime.clock.wallMs() + decision.delayMs : undefined
     if (!this.#isReplayed)
-      slot.failures.record(this.#entry.event, { tries: this.#counts, firstError: this.#firstError })
+      slot.failures.record(this.#entry.event, {
+        tries: this.#counts,
+        firstError: this.#firstError,
+        retryAtMs,
+      })
     return decision.delayMs
   }
 

@@ -15,6 +15,8 @@ export interface FailedEvent {
   /** The attempt counts. The field name is part of the stored format. */
   readonly tries: AttemptCounts
   readonly firstError: string
+  /** When the retry is due, in milliseconds since 1970. Only set if the application chose the delay. */
+  readonly retryAtMs?: number | undefined
 }
 
 type StoredFailure = FailedEvent & EventPlace

@@ -10,16 +10,35 @@ export async function forgetGroup(
   rows: GroupRows,
   options: CallOptions = {},
 ): Promise<boolean> {
-  const name = `the group ${rows.group} of topic ${rows.topic}`
   for await (const _ of store.range(rows.deadLetters, { ...options, limit: 1 })) {
-    refuseArgument(`${name} has dead letters`, 'replay or discard them first')
+    refuseArgument(`the ${rows.where} has dead letters`, 'replay or discard them first')
   }
+  return deleteGroup(store, rows, options)
+}
+
+/** Throws `invalid` if the group has members. */
+export async function checkNoMembers(
+  store: KeyValueStore,
+  rows: GroupRows,
+  options: CallOptions,
+): Promise<void> {
+  for await (const { key } of store.range(rows.membership, options))
+    if (partsOf(key)[1] === 'member') refuseMembers(rows)
+}
+
+const refuseMembers = (rows: GroupRows): never =>
+  refuseArgument(`the ${rows.where} has members`, 'stop the processes that subscribe to it first')
+
+/** Deletes all rows of a group without members, except for its dead letters. Returns false if there were none. */
+export async function deleteGroup(
+  store: KeyValueStore,
+  rows: GroupRows,
+  options: CallOptions,
+): Promise<boolean> {
   const remaining: StoredRow[] = []
   for (const range of [rows.membership, rows.progress, rows.allFailures]) {
     for await (const row of store.range(range, options)) {
-      if (partsOf(row.key)[1] === 'member') {
-        refuseArgument(`${name} has members`, 'stop the processes that subscribe to it first')
-      }
+      if (partsOf(row.key)[1] === 'member') refuseMembers(rows)
       remaining.push(row)
     }
   }
@@ -34,7 +53,10 @@ export async function forgetGroup(
     options,
   )
   if (!committed)
-    throw new DureError('comparison-failed', `${name} was joined by a new member: nothing was removed`)
+    throw new DureError(
+      'comparison-failed',
+      `the ${rows.where} was joined by a new member, and was not removed`,
+    )
   const others = remaining.filter(({ key }) => partsOf(key)[1] !== 'position')
   while (others.length > 0) {
     const batch = others.splice(0, limits.commitOperationsMax)

@@ -7,6 +7,7 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
 import { errorText } from '../../core/error-text.ts'
+import { type Closable, type CloseOptions, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import type { TopicContext } from '../topic-context.ts'
@@ -38,7 +39,7 @@ export interface GroupMemberOptions<Data> extends HandlerOptions<Data> {
 }
 
 /** A member of a consumer group. It reads the events of its assigned slots, and delivers each until it is done. */
-export class GroupMember<Data> implements AsyncDisposable {
+export class GroupMember<Data> implements Closable {
   /** Rejects if events were removed before the group handled them, or if the group was deleted. */
   readonly ended: Promise<void>
   readonly #context: TopicContext
@@ -66,7 +67,8 @@ export class GroupMember<Data> implements AsyncDisposable {
   readonly #replaying = new WeakMap<Slot, Set<string>>()
   readonly #end = withResolvers<void>()
   #lease: Lease | undefined
-  #disposed: Promise<void> | undefined
+  readonly #closable: Closable
+  #isClosing = false
 
   constructor(context: TopicContext, options: GroupMemberOptions<Data>) {
     const { topic, concurrency } = options
@@ -79,6 +81,8 @@ export class GroupMember<Data> implements AsyncDisposable {
     const compacted = (error: unknown): void => this.#fail(error)
     this.#options = {
       ...{ ...options, rows, health, compacted },
+      runs: new Set(),
+      renewOwner: (slot) => this.#committer.renewOwner(slot),
       succeeded: () => this.#succeeded(),
       failed: ({ id }, error) => this.#failed(id, error),
     }
@@ -113,8 +117,12 @@ export class GroupMember<Data> implements AsyncDisposable {
       },
       { health, sessions: this.#sessions },
     )
+    this.#closable = closable(context, rows.where, {
+      stop: () => this.#leave(),
+      release: (reason) => this.#interrupt(reason),
+    })
     void this.#membership.ended.then(() => {
-      if (this.#disposed !== undefined) return
+      if (this.#isClosing) return
       // The store was closed, or the group was deleted.
       this.#stop()
       this.#committer.close()
@@ -124,11 +132,22 @@ export class GroupMember<Data> implements AsyncDisposable {
   }
 
   /** Waits for the handlers in flight, and hands the slots over to the other members. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return (this.#disposed ??= this.#dispose())
+  close(options?: CloseOptions): Promise<void> {
+    return this.#closable.close(options)
   }
 
-  async #dispose(): Promise<void> {
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  /** Stops waiting for the handlers in flight, so that their slots drain at once. */
+  #interrupt(reason: DureError): void {
+    for (const run of this.#options.runs) run.interrupt(reason)
+    for (const slot of this.#slots.values()) slot.abortHandlers(reason)
+  }
+
+  async #leave(): Promise<void> {
+    this.#isClosing = true
     this.#stop()
     await this.#membership.close()
     await this.#scheduler.close()

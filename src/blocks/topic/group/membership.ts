@@ -128,8 +128,7 @@ export class Membership {
         if (partsOf(key)[1] === 'owner' && text(value) === this.#id) comparisons.push({ key, version })
       }
       if (comparisons.length === 0) return
-      const operations = comparisons.map(({ key }) => ({ kind: 'delete', key }) as const)
-      if ((await store.commit({ comparisons, operations })).committed) return
+      if ((await this.#deleteOwners(comparisons)).committed) return
     }
   }
 
@@ -180,7 +179,7 @@ export class Membership {
     if (!members.includes(this.#id)) return void (await this.#join(session))
     // These rows remain from a commit that acquired or released the slots, and whose response was lost.
     if (orphaned.length > 0)
-      return void (await Promise.all(orphaned.map((owner) => this.#deleteOwner(owner))))
+      return void (await Promise.all(orphaned.map((owner) => this.#deleteOwners([owner]))))
     const assignment = assignSlots(SLOTS, members, owners)
     const assignedSlots = [...assignment].filter(([, member]) => member === this.#id).map(([slot]) => slot)
     // The revocation is not awaited: slow handlers must delay only their own slots.
@@ -255,15 +254,23 @@ export class Membership {
   async #release(slots: readonly OwnedSlot[]): Promise<void> {
     const deadline = new AbortController()
     const timer = this.#context.runtime.timer(RELEASE_TIMEOUT_MS, () => deadline.abort())
-    const retry = ({ lease }: OwnedSlot, operation: () => Promise<unknown>): Promise<unknown> =>
+    const retry = <Result>(
+      { lease }: OwnedSlot,
+      operation: () => Promise<Result>,
+    ): Promise<Result | undefined> =>
       this.#health.retryUntilStopped(
         'release a slot',
         AbortSignal.any([lease.signal, deadline.signal]),
         operation,
       )
     const held = slots.filter((owned) => this.#owned.get(owned.slot) === owned)
+    // One commit releases all slots. It fails if any of them was lost, and they are then released one by one.
+    const all =
+      held.length > 1
+        ? await retry(held[0]!, () => this.#deleteOwners(held.map(({ owner }) => owner)))
+        : undefined
     for (const owned of held) {
-      await retry(owned, () => this.#deleteOwner(owned.owner))
+      if (!all?.committed) await retry(owned, () => this.#deleteOwners([owned.owner]))
       owned.lost()
     }
     // Slots with slow handlers remain. Other members acquire the released slots only after this one has left the list.
@@ -272,10 +279,10 @@ export class Membership {
     timer.cancel()
   }
 
-  #deleteOwner(owner: Comparison): Promise<CommitResult> {
+  #deleteOwners(owners: readonly Comparison[]): Promise<CommitResult> {
     return this.#context.store.commit({
-      comparisons: [owner],
-      operations: [{ kind: 'delete', key: owner.key }],
+      comparisons: owners,
+      operations: owners.map(({ key }) => ({ kind: 'delete', key })),
     })
   }
 }

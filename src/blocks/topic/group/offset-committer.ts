@@ -89,6 +89,14 @@ export class OffsetCommitter {
     })
   }
 
+  /** Rewrites the owner row of a slot. If that fails permanently, the slot is released, which has the same effect. */
+  async renewOwner(slot: Slot): Promise<void> {
+    const { owner } = slot.owned
+    slot.isRenewalDue = true
+    await this.flush()
+    if (slot.owned.owner === owner) slot.lose()
+  }
+
   close(): void {
     this.#isClosed = true
     this.#intervalTimer?.cancel()
@@ -152,7 +160,7 @@ export class OffsetCommitter {
       else if (dropsCheckpoint) operations.push({ kind: 'delete', key: this.#rows.checkpoint(number) })
       // Renewing the owner row fences off in-doubt confirmations. They could otherwise commit after the position has
       // passed their event, when no done row is left to reject them.
-      const renews = slot.hasInDoubtBefore(done)
+      const renews = slot.isRenewalDue || slot.hasInDoubtBefore(done)
       if (renews) operations.push(slot.owned.renewal)
       return renews
     })
@@ -180,6 +188,7 @@ export class OffsetCommitter {
       if (checkpoint !== undefined || dropsCheckpoint) slot.checkpointed = checkpoint?.next
       if (renewals[i]) {
         slot.owned.owner = { ...slot.owned.owner, version }
+        slot.isRenewalDue = false
         slot.clearInDoubtBefore(done)
       }
       slot.doneRows.deleted(deleted[i]!)
@@ -214,8 +223,8 @@ function updateOf(slot: Slot, isCheckpointDue: boolean): SlotUpdate | undefined 
   const writesCheckpoint = isBehind && hasProgress && (isCheckpointDue || finishedCount >= CHECKPOINT_EVENTS)
   const dropsCheckpoint = checkpointed !== undefined && isAtLeast(done, checkpointed)
   const passedRows = slot.doneRows.listedBefore(done)
-  if (!writesCheckpoint && !dropsCheckpoint && passedRows.length === 0 && isAtLeast(slot.stored, done))
-    return undefined
+  const changesRows = writesCheckpoint || dropsCheckpoint || passedRows.length > 0 || slot.isRenewalDue
+  if (!changesRows && isAtLeast(slot.stored, done)) return undefined
   return {
     ...{ slot, done, dropsCheckpoint, passedRows },
     checkpoint: writesCheckpoint ? slot.checkpoint : undefined,

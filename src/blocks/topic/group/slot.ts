@@ -31,6 +31,7 @@ export class Slot {
   /** The lanes by event key. Every event before `next` is either done or in one of them. */
   readonly lanes = new Map<string, Lane>()
   readonly #losing = new AbortController()
+  readonly #aborting = new AbortController()
   readonly #lost: () => void
   #next: LogPosition
   /** The committed position. */
@@ -40,6 +41,8 @@ export class Slot {
   checkpointed: LogPosition | undefined
   /** Events finished since the last checkpoint. */
   finishedCount = 0
+  /** Asks the next offset commit to rewrite the owner row, which fences off every attempt that has started. */
+  isRenewalDue = false
   /**
    * For each partition, the range of offsets with a confirmation in doubt: it had no response, and may still commit.
    */
@@ -58,12 +61,17 @@ export class Slot {
     this.checkpointed = checkpoint?.next
     this.#next = later(position, checkpoint?.next ?? [])
     // Every handler in flight may add a listener to the signal.
-    setMaxListeners(0, this.signal)
+    setMaxListeners(0, this.signal, this.handlerSignal)
   }
 
   /** Aborted when another member owns the slot, or may own it. */
   get signal(): AbortSignal {
     return this.#losing.signal
+  }
+
+  /** Aborted with `signal`, and also by a shutdown, during which the slot still commits its offsets. */
+  get handlerSignal(): AbortSignal {
+    return this.#aborting.signal
   }
 
   /** The position of the first event that the slot has not seen. */
@@ -120,9 +128,14 @@ export class Slot {
     }
   }
 
+  abortHandlers(reason: unknown): void {
+    this.#aborting.abort(reason)
+  }
+
   lose(): void {
     if (this.signal.aborted) return
     this.#losing.abort()
+    this.#aborting.abort()
     this.#lost()
     this.owned.lost()
   }

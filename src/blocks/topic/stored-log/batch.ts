@@ -14,6 +14,8 @@ export function encodeBatch(events: readonly NewEvent[]): Uint8Array {
   return concatBytes([utf8(`${JSON.stringify(headers)}\n`), ...events.map(({ data }) => data)])
 }
 
+export const isEmptyBatch = (value: Uint8Array): boolean => value.length === 3 && text(value) === '[]\n'
+
 export function decodeBatch(key: Uint8Array, value: Uint8Array): NewEvent[] {
   const end = value.indexOf(0x0a)
   let at = end + 1

@@ -25,7 +25,7 @@ import { numberedKey, numberOfKey } from '../../../ports/key-value/numbered-key.
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { absent, type Version } from '../../../ports/key-value/version.ts'
 import { hasCode } from '../../core/classify-error.ts'
-import { decodeBatch, encodeBatch } from './batch.ts'
+import { decodeBatch, encodeBatch, isEmptyBatch } from './batch.ts'
 
 /** Rows per range read. Paging keeps a slow reader from holding a snapshot for long. */
 const PAGE_ROWS = 200
@@ -219,7 +219,10 @@ export class StoredEventLog implements EventLog {
   async trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void> {
     const { end } = await this.extent(topic, options)
     // The last row is kept, because it records the end offset of the log.
-    const to = Math.min(before[0] ?? 0, end[0]! - 1)
+    await this.#deleteRowsUpTo(topic, Math.min(before[0] ?? 0, end[0]! - 1), options)
+  }
+
+  async #deleteRowsUpTo(topic: string, to: number, options?: CallOptions): Promise<void> {
     let keys: Uint8Array[]
     do {
       keys = []
@@ -229,6 +232,26 @@ export class StoredEventLog implements EventLog {
       if (keys.length === 0) return
       await this.#store.commit({ operations: keys.map((key) => ({ kind: 'delete', key })) }, options)
     } while (keys.length === limits.commitOperationsMax)
+  }
+
+  /**
+   * Deletes all events that exist at the call. A sequence cannot be reset, so an empty batch replaces the last row and
+   * keeps recording the end offset.
+   */
+  async clear(topic: string, options?: CallOptions): Promise<void> {
+    const { start, end } = await this.extent(topic, options)
+    if (start[0] === end[0]) return
+    // The last row is replaced last, so that the events never have a gap.
+    await this.#deleteRowsUpTo(topic, end[0]! - 1, options)
+    await this.#store.put(numberedKey(sequenceOf(topic), end[0]!), encodeBatch([]), options)
+  }
+
+  /** Whether the topic has no rows, or only the one that `clear` leaves. */
+  async isCleared(topic: string, options?: CallOptions): Promise<boolean> {
+    const newestFirst = { ...this.#readOptions, ...options, reverse: true, limit: 1 }
+    for await (const { value } of this.#store.range(rangeFrom(topic, 0), newestFirst))
+      return isEmptyBatch(value)
+    return true
   }
 
   /** Returns the offsets of the first row, or of the last row with `reverse`. */

@@ -7,7 +7,7 @@ import { EVENT_OVERHEAD_BYTES, type GroupLimits } from '../../../blocks/topic/gr
 import { GroupRows } from '../../../blocks/topic/group/group-rows.ts'
 import { StoredProgress } from '../../../blocks/topic/group/stored-progress.ts'
 import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
-import { Topic } from '../../../blocks/topic/topic.ts'
+import { type Subscription, Topic } from '../../../blocks/topic/topic.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import { text } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
@@ -23,6 +23,13 @@ const FAILS_BEFORE = 0.06
 const FAILS_AFTER = 0.03
 /** A try that fails before its effect leaves work behind, as one does that a time limit ends. That work confirms the event up to this much later. */
 const LATE_MS_MAX = 8_000
+/** The time limit of a handler. */
+const TIMEOUT_MS = 1_500
+/** The share of attempts that confirm within `RACE_MS` before their timeout, or just after it. */
+const RACES_TIMEOUT = 0.05
+const RACE_MS = 60
+/** The share of members that stop waiting for their handlers when they leave. */
+const LEAVES_AT_ONCE = 0.3
 /** The share of calls before which a member leaves the group and joins it anew. */
 const REJOINS = 0.05
 /** The share of events that are published twice under one idempotency key. */
@@ -100,8 +107,10 @@ class Member {
   readonly #changed: Keyspace<number>
   readonly #handled: Keyspace<number>
   readonly #closing = new AbortController()
+  /** The latest attempt of each event that this process has started, by event id. */
+  readonly #latest = new Map<string, Event<Data>>()
   #leaving: Promise<unknown> | undefined
-  #subscription: Promise<AsyncDisposable> | undefined
+  #subscription: Promise<Subscription> | undefined
 
   constructor(context: WorkerContext, place: string) {
     const { store } = context
@@ -121,6 +130,7 @@ class Member {
     const joined = this.#topic.subscribe(GROUP, (event) => this.#handle(event), {
       concurrency: 4,
       attempts: 1_000,
+      timeoutMs: TIMEOUT_MS,
       onError: (error) => ((error as Error).message === 'poison' ? 'dead-letter' : undefined),
     })
     this.#subscription = joined
@@ -196,7 +206,8 @@ class Member {
     const joined = this.#subscription
     this.#subscription = undefined
     const subscription = await joined?.catch(() => undefined)
-    await subscription?.[Symbol.asyncDispose]()
+    const leavesAtOnce = this.#context.runtime.random.next() < LEAVES_AT_ONCE
+    await subscription?.close(leavesAtOnce ? { timeoutMs: 0 } : undefined)
   }
 
   /** The check judges what the work has done to the store, so its error does not matter. */
@@ -211,6 +222,7 @@ class Member {
     const { random } = this.#context.runtime
     const { value } = event.data
     event.data.value = OVERWRITTEN
+    this.#latest.set(event.id, event)
     if (isBlocked(value)) throw new Error('blocked')
     if (isPoison(value)) throw new Error('poison')
     const confirm = (): Promise<void> =>
@@ -222,7 +234,14 @@ class Member {
       this.#later(confirm)
       throw new Error('before the effect')
     }
+    const races = random.next() < RACES_TIMEOUT
+    if (races)
+      await sleep(this.#context.runtime, TIMEOUT_MS - (random.next() - 0.2) * RACE_MS, this.#closing.signal)
     await confirm()
+    // An attempt that has timed out must not commit once its retry has begun. If it did, the event is recorded a second
+    // time, which the check reports.
+    if (this.#latest.get(event.id) !== event)
+      await this.#transactions.run((tx) => this.#note(tx, this.#handled, value))
     if (random.next() < FAILS_AFTER) throw new Error('after the effect')
   }
 

@@ -1,0 +1,26 @@
+import { sessionLeaseIds } from '../blocks/core/claim/session-rows.ts'
+import { errorText } from '../blocks/core/error-text.ts'
+import { Log } from '../blocks/core/log.ts'
+import type { DirectoryStore } from '../cluster/node/host/open-directory.ts'
+import type { Logger } from '../foundation/logger.ts'
+
+/**
+ * Releases the claims of the process that had this directory open before, so that its jobs, locks and leaderships are
+ * free at once. Only one process can hold a directory, so every session in it is dead when it has just been opened.
+ * Leases that the application has created are left to expire.
+ */
+export async function endPreviousSessions(
+  store: DirectoryStore,
+  where: string,
+  logger: Logger,
+): Promise<void> {
+  try {
+    await Promise.all((await sessionLeaseIds(store)).map((id) => store.manualLeases.release(id)))
+  } catch (err) {
+    // The directory is still usable, for example for reads while its disk is full.
+    new Log(logger).warn(
+      { event: 'previous-session-kept', where, err },
+      `${where}: cannot release the claims of the previous process, so its work resumes when its lease expires: ${errorText(err)}`,
+    )
+  }
+}

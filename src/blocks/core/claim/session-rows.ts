@@ -1,0 +1,20 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type { Lease } from '../../../ports/key-value/lease.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+
+/** The key of a session's fencing row. */
+export const sessionKey = (id: string): Uint8Array => utf8(`+session\0${id}`)
+
+/** A fencing row names its lease, which distinguishes the leases of sessions from those of the application. */
+export const encodeSessionRow = (lease: Lease): Uint8Array => utf8(JSON.stringify(lease.id))
+
+/** Lists the lease ids of all sessions. It omits sessions of earlier releases, whose rows hold `null`. */
+export async function sessionLeaseIds(store: KeyValueStore): Promise<readonly string[]> {
+  const ids: string[] = []
+  for await (const { value } of store.range(prefixRange(sessionKey('')))) {
+    const id = /^"(.+)"$/.exec(text(value))?.[1]
+    if (id !== undefined) ids.push(id)
+  }
+  return ids
+}
