@@ -103,6 +103,12 @@ export interface SplitOptions {
 }
 
 const splitNames: Names<SplitOptions> = { split: true, partitions: true, at: true, lists: true, until: true }
+/** Ignoring one of these would create a keyspace with other guarantees than the caller expects. */
+const splitOnly = {
+  partitions: 'also set split to ring',
+  at: 'also set split to range',
+  lists: 'also set split to list',
+}
 
 const PARTITIONS = 8
 
@@ -115,7 +121,7 @@ export function settingsFrom(
 }
 
 function primarySettingsFrom(options: PrimaryOptions): PrimarySettings {
-  checkNames('the options of a keyspace with a primary', options, primaryNames, leaderlessOnly)
+  checkNames('the options of a keyspace with a primary', options, primaryNames, { ...leaderlessOnly, ...splitOnly })
   const { copies = 3, acknowledge = Math.min(2, copies) } = options
   const settings = { copy: 'primary', copies, acknowledge } as const
   checkPrimarySettings(settings)
@@ -142,6 +148,7 @@ function splitSettingsFrom(options: SplitOptions): SplitSettings {
 function leaderlessSettingsFrom(options: LeaderlessOptions): KeyspaceSettings {
   checkNames('the options of a keyspace without a leader', options, optionNames, {
     acknowledge: 'use write, or also set copy to primary',
+    ...splitOnly,
   })
   const {
     copies = 3,
