@@ -1,14 +1,24 @@
 /**
- * `dure/testing`: real or simulated clusters with fault injection for your tests, and a harness that runs a workload and faults against your
+ * `dure/testing`: unit tests of your application in virtual time and under crashes, real or simulated clusters with fault injection for your tests, and a harness that runs a workload and faults against your
  * own service and checks the result.
  *
  * ```ts
- * import { testCluster, testService } from 'dure/testing'
+ * import { crashTest, testCluster, testDure, testService } from 'dure/testing'
  * ```
  */
 
 export type { ServiceFaults, ServiceRun, ServiceTest } from '../cli/test/service-test.ts'
 export { testService } from '../cli/test/test-service.ts'
+export {
+  type AppProcesses,
+  type CrashTest,
+  type CrashTestResult,
+  crashTest,
+} from '../proof/application/crash-test.ts'
+export type { CrashFault } from '../proof/application/faults.ts'
+export type { AppProcess } from '../proof/application/scenario-run.ts'
+export { type TestDure, type TestDureOptions, testDure } from '../proof/application/test-dure.ts'
+export type { VirtualTimeOptions } from '../proof/application/test-world.ts'
 export type {
   ClusterUnderTest,
   Cut,

@@ -16,6 +16,11 @@ export interface Traced {
   readonly isTraced?: boolean | undefined
 }
 
+/** Lets a test runtime know which handlers of the application are running. */
+export interface HandlerObserver {
+  readonly observeHandler?: <Result>(handler: SpanDescriptor, run: () => Promise<Result>) => Promise<Result>
+}
+
 /** Undefined where there is no trace. */
 export type OptionalSpan = Span | undefined
 
@@ -41,11 +46,13 @@ export function inSpan<Result>(
  * never to the one that started the worker.
  */
 export function inSpanOf<Result>(
-  { isTraced }: Traced,
+  { isTraced, runtime }: Traced & { readonly runtime?: HandlerObserver },
   parent: string | undefined,
   form: SpanDescriptor,
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> {
+  if (runtime?.observeHandler !== undefined)
+    return runtime.observeHandler(form, () => inSpanOf({ isTraced }, parent, form, run))
   const above = contextOfParent(parent)
   if (!isTraced && above === undefined) return context.with(ROOT_CONTEXT, run, undefined, undefined)
   return record(above ?? ROOT_CONTEXT, form, run)
@@ -60,7 +67,9 @@ export const withDetachedSpan = <Result>(
   form: SpanDescriptor,
   run: (span: OptionalSpan) => Promise<Result>,
 ): Promise<Result> =>
-  inSpanOf(traced, undefined, form, (span) => context.with(ROOT_CONTEXT, run, undefined, span))
+  inSpanOf({ isTraced: traced.isTraced }, undefined, form, (span) =>
+    context.with(ROOT_CONTEXT, run, undefined, span),
+  )
 
 /**
  * Wraps an iteration in a span if there is a trace. The span is never the active one, because the loop body is the

@@ -139,6 +139,7 @@ export const directIoFolders: readonly string[] = [
   'src/server',
   'src/dashboard',
   'src/cli',
+  'src/proof/application',
   'src/proof/clusters',
   'src/proof/runs',
   'src/proof/threads',

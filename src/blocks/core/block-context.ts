@@ -1,13 +1,21 @@
 import { DureError } from '../../foundation/errors.ts'
 import type { Logger } from '../../foundation/logger.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import type { Runtime } from '../../runtime/runtime.ts'
+import type { Runtime, Timer } from '../../runtime/runtime.ts'
+import type { HandlerObserver } from '../../tracing/in-span.ts'
 import type { Monitor } from './monitor.ts'
 
 /** The part of a `Runtime` that blocks use. Time and randomness come from here, so that a simulation controls both. */
-export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'> {
+export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'>, HandlerObserver {
   /** Runs a function after the pending microtasks, with less delay than the shortest timer. */
   readonly soon?: Runtime['soon']
+  /**
+   * Replaces `timer` for a poll, so that a virtual clock can skip idle time. While the store does not change, it may fire
+   * as late as `dueInMs`, the first time at which the poll could find something new.
+   */
+  readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number) => Timer
+  /** Replaces `timer` for a backoff after a conflict. A clock that stands still fires it at once. */
+  readonly backoffTimer?: Runtime['timer']
   /** The name of this process, shown to operators as the holder of a lock. */
   readonly name?: string
   /** The default logger. A simulated runtime has none. */
@@ -36,8 +44,20 @@ export interface BlockContext {
   readonly livenessTimeoutMs?: number | undefined
 }
 
+type Timers = Pick<BlockRuntime, 'timer'>
+
+/** The timers for waiting between two polls. See `BlockRuntime.pollTimer`. */
+export const pollTimers = (runtime: BlockRuntime, dueInMs = Number.POSITIVE_INFINITY): Timers =>
+  runtime.pollTimer === undefined
+    ? runtime
+    : { timer: (delayMs, fire) => runtime.pollTimer!(delayMs, fire, dueInMs) }
+
+/** The timers for a backoff after a conflict. See `BlockRuntime.backoffTimer`. */
+export const backoffTimers = (runtime: BlockRuntime): Timers =>
+  runtime.backoffTimer === undefined ? runtime : { timer: runtime.backoffTimer }
+
 /** Resolves after `delayMs`. Rejects with `aborted` if the signal fires first. */
-export function sleep(runtime: BlockRuntime, delayMs: number, signal?: AbortSignal): Promise<void> {
+export function sleep(runtime: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(aborted(signal))
     const onAbort = (): void => {
@@ -53,7 +73,7 @@ export function sleep(runtime: BlockRuntime, delayMs: number, signal?: AbortSign
 }
 
 /** Resolves after `delayMs`, or as soon as the signal fires. */
-export const pause = (runtime: BlockRuntime, delayMs: number, signal?: AbortSignal): Promise<void> =>
+export const pause = (runtime: Timers, delayMs: number, signal?: AbortSignal): Promise<void> =>
   // `sleep` rejects only for the signal, which the caller checks.
   sleep(runtime, delayMs, signal).catch(() => undefined)
 

@@ -16,7 +16,7 @@ import { absent } from '../../ports/key-value/version.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { currentTraceParent } from '../../tracing/trace-parent.ts'
 import { type Change, CommitBatcher } from '../core/batching/commit-batcher.ts'
-import { aborted, sleep, unlessAborted } from '../core/block-context.ts'
+import { aborted, backoffTimers, sleep, unlessAborted } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
@@ -309,7 +309,11 @@ export class EventStore<State, Event> {
         throw new DureError('timeout', message, { retryable: true })
       }
       if (attempt > 0)
-        await sleep(runtime, backoffMs(CONFLICT_BACKOFF, attempt, runtime.random.next()), signal)
+        await sleep(
+          backoffTimers(runtime),
+          backoffMs(CONFLICT_BACKOFF, attempt, runtime.random.next()),
+          signal,
+        )
     }
   }
 

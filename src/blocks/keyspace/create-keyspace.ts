@@ -121,7 +121,10 @@ export function settingsFrom(
 }
 
 function primarySettingsFrom(options: PrimaryOptions): PrimarySettings {
-  checkNames('the options of a keyspace with a primary', options, primaryNames, { ...leaderlessOnly, ...splitOnly })
+  checkNames('the options of a keyspace with a primary', options, primaryNames, {
+    ...leaderlessOnly,
+    ...splitOnly,
+  })
   const { copies = 3, acknowledge = Math.min(2, copies) } = options
   const settings = { copy: 'primary', copies, acknowledge } as const
   checkPrimarySettings(settings)

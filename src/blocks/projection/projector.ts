@@ -253,7 +253,7 @@ export class Projector<Data, Access> {
   #inTrace({ trace, timeMs }: LogEvent, run: () => Promise<unknown>): Promise<unknown> {
     const isRecent = this.#context.runtime.clock.wallMs() - timeMs < TRACE_AGE_MS_MAX
     const span = { name: `project ${this.#options.name}`, kind: 'CONSUMER' } as const
-    return inSpanOf({}, isRecent ? trace : undefined, span, run)
+    return inSpanOf({ runtime: this.#context.runtime }, isRecent ? trace : undefined, span, run)
   }
 
   async #decode({ id, key, timeMs, data }: LogEvent, position: LogPosition): Promise<PublishedEvent<Data>> {

@@ -92,7 +92,7 @@ export class ScheduleLeader {
     this.#knownRemoval = Promise.resolve(known)
     if (tombstone.version !== absent && tombstone.version !== known) return this.#stop()
     const next = this.#next(record)
-    const waitMs = Math.min(next.dueAt - runtime.clock.wallMs(), WAIT_MS_MAX)
+    const waitMs = next.dueAt - runtime.clock.wallMs()
     // After a removal the row is absent again, so the write that creates it compares the tombstone.
     if (next !== record) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
     else if (waitMs > 0) await this.#wait(waitMs, tombstone, lead.signal)
@@ -108,8 +108,9 @@ export class ScheduleLeader {
     this.#options.onRemoved()
   }
 
-  async #wait(waitMs: number, tombstone: Comparison, signal: AbortSignal): Promise<void> {
+  async #wait(dueInMs: number, tombstone: Comparison, signal: AbortSignal): Promise<void> {
     const { store, runtime } = this.#context
+    const waitMs = Math.min(dueInMs, WAIT_MS_MAX)
     if (waitMs <= UNWATCHED_MS) {
       this.#options.task.succeeded()
       return sleep(runtime, waitMs, signal)
@@ -119,7 +120,12 @@ export class ScheduleLeader {
     if ((await readTombstone(store, this.#name)).version !== tombstone.version) return
     this.#options.task.succeeded()
     const leftMs = untilMs - runtime.clock.monotonicMs()
-    await waitForChange(this.#context, rangeOfRow(tombstone.key), { from, waitMs: leftMs, signal })
+    await waitForChange(this.#context, rangeOfRow(tombstone.key), {
+      from,
+      waitMs: leftMs,
+      dueInMs: dueInMs - waitMs + leftMs,
+      signal,
+    })
   }
 
   #next(stored: ScheduleState | undefined): ScheduleState {

@@ -21,7 +21,7 @@ import type { Timer } from '../../runtime/runtime.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { CommitBatcher } from '../core/batching/commit-batcher.ts'
 import { ReadBatcher } from '../core/batching/read-batcher.ts'
-import { aborted, type BlockContext, sleep } from '../core/block-context.ts'
+import { aborted, type BlockContext, backoffTimers, sleep } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/claim/claim.ts'
 import { AdaptiveConsistency } from './adaptive-consistency.ts'
@@ -135,7 +135,7 @@ export class Transactions {
           () => skipsQueue || this.#conflicts.isEmpty || !this.#conflicts.isReserved(attempt.keys),
         )
         if (done !== undefined) return done.result
-        if (skipsQueue) await sleep(runtime, run.retryDelayMs, call.signal)
+        if (skipsQueue) await sleep(backoffTimers(runtime), run.retryDelayMs, call.signal)
         else await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
       }
     } catch (error) {

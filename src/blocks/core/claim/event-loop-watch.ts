@@ -13,6 +13,8 @@ const CHECKS_PER_TIMEOUT = 10
  */
 export function watchEventLoop(context: BlockContext, livenessTimeoutMs: number, signal: AbortSignal): void {
   const { runtime } = context
+  // Virtual time does not pass while code runs.
+  if (runtime.pollTimer !== undefined) return
   const intervalMs = livenessTimeoutMs / CHECKS_PER_TIMEOUT
   let checkedAtMs = runtime.clock.monotonicMs()
   const check = (): void => {

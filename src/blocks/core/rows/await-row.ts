@@ -94,9 +94,14 @@ export async function awaitRange<Value>(
       if (found !== undefined) return found
       const leftMs = untilMs - runtime.clock.monotonicMs()
       if (leftMs <= 0) throw new DureError('not-acquired', await timeoutMessage(waitMs), { retryable: true })
-      const until = { from, waitMs: Math.min(leftMs, pollMs?.() ?? POLL_INTERVAL_MS), signal }
+      const until = {
+        from,
+        waitMs: Math.min(leftMs, pollMs?.() ?? POLL_INTERVAL_MS),
+        dueInMs: leftMs,
+        signal,
+      }
       if (listener === undefined) await waitForChange(context, range, until)
-      else await unlessAborted(listener.waitForChange(until.waitMs), signal)
+      else await unlessAborted(listener.waitForChange(until.waitMs, leftMs), signal)
     }
   }
   return await retry(runtime, wait, {

@@ -3,13 +3,13 @@ import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
-import type { BlockContext } from '../block-context.ts'
+import { type BlockContext, pollTimers } from '../block-context.ts'
 
 export interface Listener extends Disposable {
   /** Resolves once the watch is certain to report every later change. */
   readonly from: Promise<Cursor>
   /** Resolves when the row has changed, or after `waitMs`. Rejects when the watch fails. */
-  waitForChange(waitMs: number): Promise<void>
+  waitForChange(waitMs: number, dueInMs: number): Promise<void>
 }
 
 interface ActiveWatch {
@@ -42,8 +42,8 @@ export class SharedWatch {
     let timer: { cancel(): void } | undefined
     return {
       from,
-      waitForChange: (waitMs) => {
-        timer = this.#context.runtime.timer(waitMs, () => change.resolve())
+      waitForChange: (waitMs, dueInMs) => {
+        timer = pollTimers(this.#context.runtime, dueInMs).timer(waitMs, () => change.resolve())
         return change.promise
       },
       [Symbol.dispose]: () => {

@@ -1,7 +1,7 @@
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import type { Change } from '../../../ports/key-value/watch.ts'
-import type { BlockContext } from '../block-context.ts'
+import { type BlockContext, pollTimers } from '../block-context.ts'
 
 /**
  * Resolves to the key of the first change in the range after the cursor, or to undefined after `waitMs` or when the
@@ -14,6 +14,7 @@ export async function waitForChange(
     from,
     waitMs,
     quietMs = waitMs,
+    dueInMs = waitMs,
     signal,
     leaseSignal,
     isRelevant = () => true,
@@ -22,6 +23,8 @@ export async function waitForChange(
     readonly waitMs: number
     /** Replaces `waitMs` for as long as the range has no change at all. `waitMs` then starts at the first ignored change. */
     readonly quietMs?: number
+    /** If `waitMs` is only a polling interval: when time alone could change the caller's result. See `pollTimers`. */
+    readonly dueInMs?: number
     readonly signal: AbortSignal
     /** Ends the wait, like `signal`. */
     readonly leaseSignal?: AbortSignal | undefined
@@ -36,7 +39,7 @@ export async function waitForChange(
     each?.addEventListener('abort', end, { once: true })
     if (each?.aborted) end()
   }
-  let timer = runtime.timer(quietMs, end)
+  let timer = pollTimers(runtime, dueInMs).timer(quietMs, end)
   let isQuiet = quietMs !== waitMs
   try {
     for await (const change of store.watch(range, { from, signal: ended.signal })) {

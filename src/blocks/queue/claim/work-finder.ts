@@ -3,7 +3,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { ClaimSource } from '../../../ports/key-value/claim.ts'
 import type { Cursor } from '../../../ports/key-value/cursor.ts'
 import type { Change } from '../../../ports/key-value/watch.ts'
-import { type BlockContext, pause } from '../../core/block-context.ts'
+import { type BlockContext, backoffTimers, pause } from '../../core/block-context.ts'
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { Session } from '../../core/claim/claim-session.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
@@ -266,6 +266,7 @@ export class WorkFinder {
     const quietMs = mayHaveHolders ? waitMs : isEmpty && !isRetry ? EMPTY_QUEUE_POLL_INTERVAL_MS : pollMs
     const changed = await waitForChange(this.#context, watchedRange(queue), {
       ...{ from, waitMs, quietMs, signal, isRelevant: requiresScan },
+      dueInMs: writer.isPaused ? Number.POSITIVE_INFINITY : rescanInMs,
       // A lost lease ends the long wait, so that the worker reports an outage and opens a new session.
       leaseSignal: quietMs > POLL_INTERVAL_MS ? lease.signal : undefined,
     })
@@ -274,7 +275,7 @@ export class WorkFinder {
     this.noticeWritten(changed)
     // A change wakes all idle workers, but one is enough. Workers that often found nothing back off.
     const afterMs = backoffMs(EMPTY_WAKE_BACKOFF, this.#emptyWakeUps, runtime.random.next())
-    if (this.#emptyWakeUps > 1) await pause(runtime, afterMs, signal)
+    if (this.#emptyWakeUps > 1) await pause(backoffTimers(runtime), afterMs, signal)
   }
 
   /**

@@ -1,10 +1,11 @@
-import { type BlockContext, pause } from '../../core/block-context.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { rangeOfRow } from '../../core/rows/await-row.ts'
+import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import type { SagaRun } from '../saga-run.ts'
 import { readRun, rowKey } from '../storage/saga-rows.ts'
 
 /** The parent holds a concurrency slot while it waits. After this it is suspended, and checks again with backoff. */
 const WAIT_MS = 500
-const POLL_MS = 50
 
 /** Thrown by the compensation of `steps.call`. It is not logged: the child reports its own failures. */
 export class ChildNotCompensated extends Error {
@@ -17,16 +18,15 @@ export class ChildNotCompensated extends Error {
 }
 
 /** Cancels a child saga, and throws until it has been compensated. */
-export async function compensateChild(
-  { store, runtime }: BlockContext,
-  saga: string,
-  child: SagaRun,
-): Promise<void> {
+export async function compensateChild(context: BlockContext, saga: string, child: SagaRun): Promise<void> {
+  const { store, runtime } = context
+  const key = rowKey(saga, 'run', child.id)
   const isNew = await child.cancel('its parent saga is being compensated')
   const name = `the saga ${saga}/${child.id}`
   const untilMs = runtime.clock.monotonicMs() + (isNew ? WAIT_MS : 0)
   for (;;) {
-    const stored = await store.get(rowKey(saga, 'run', child.id))
+    const from = await store.cursor()
+    const stored = await store.get(key)
     if (!stored.exists) return
     const { phase, dueAt, stuck } = readRun(stored, name)
     if (phase === 'undone') return
@@ -36,6 +36,7 @@ export async function compensateChild(
         `${name} is not compensated yet: it is ${phase}${stuck ? ` (${stuck.reason})` : ''}`,
       )
     }
-    await pause(runtime, POLL_MS)
+    const waitMs = untilMs - runtime.clock.monotonicMs()
+    await waitForChange(context, rangeOfRow(key), { from, waitMs, signal: new AbortController().signal })
   }
 }

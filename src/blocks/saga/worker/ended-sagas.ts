@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
-import { type BlockContext, pause } from '../../core/block-context.ts'
+import { type BlockContext, pause, pollTimers } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
@@ -67,10 +67,14 @@ export class EndedSagas {
     signal.addEventListener('abort', () => this.wake(), { once: true })
     return this.#task.loop(signal, async () => {
       this.#waiting = new AbortController()
-      await this.#scan()
+      const dueInMs = await this.#scan()
       this.#task.succeeded()
       // Jitter keeps the processes from scanning at the same time.
-      await pause(runtime, SCAN_INTERVAL_MS * (0.5 + runtime.random.next()), this.#waiting.signal)
+      await pause(
+        pollTimers(runtime, dueInMs),
+        SCAN_INTERVAL_MS * (0.5 + runtime.random.next()),
+        this.#waiting.signal,
+      )
     })
   }
 
@@ -79,19 +83,20 @@ export class EndedSagas {
     this.#waiting.abort()
   }
 
-  /** Processes all ended sagas that are due. One that fails does not block the others. */
-  async #scan(): Promise<void> {
+  /** Processes all ended sagas that are due, and returns the time until the next. One that fails does not block the others. */
+  async #scan(): Promise<number> {
     const { store, runtime } = this.#context
     for await (const row of store.range(partRange(endedQueueOf(this.#saga), 'job'), { pageSize: 100 })) {
       try {
         const { id, dueAt, key, version } = decodeJob(row)
-        if (dueAt > runtime.clock.wallMs()) return
+        if (dueAt > runtime.clock.wallMs()) return dueAt - runtime.clock.wallMs()
         await this.#process({ id, key, version })
       } catch (error) {
         if (hasCode(error, 'closed') || (isTransient(error) && !hasCode(error, 'overloaded'))) throw error
         this.#report(text(row.key), error)
       }
     }
+    return Number.POSITIVE_INFINITY
   }
 
   #report(key: string, error: unknown): void {

@@ -150,7 +150,12 @@ export class Membership {
     this.#health.membership.succeeded()
     const spreadMs = this.#sessions.members * POLL_MS_PER_MEMBER
     const waitMs = spreadMs > POLL_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : POLL_MS
-    await waitForChange(this.#context, this.#rows.membership, { from: cursor, waitMs, signal: waking.signal })
+    await waitForChange(this.#context, this.#rows.membership, {
+      from: cursor,
+      waitMs,
+      dueInMs: Number.POSITIVE_INFINITY,
+      signal: waking.signal,
+    })
   }
 
   /**

@@ -46,6 +46,19 @@ export class ReferenceLease implements Lease {
     this.#timer = clock.timer(leftMs, () => this.#lost('no keep-alive reached the store'))
   }
 
+  /** Keeps the lease alive without timers, so that idle time can be skipped. Aborts the signal if it has expired. */
+  pin(): void {
+    this.#timer?.cancel()
+    if (!this.signal.aborted && !this.#model.renew(this.id, Number.POSITIVE_INFINITY))
+      this.#lost('it expired')
+  }
+
+  /** Lets a pinned lease expire after its time to live. The holder does not notice that, unless its process has ended. */
+  unpin(hasEnded: boolean): void {
+    this.#model.renew(this.id)
+    if (hasEnded) this.#lost('its process has crashed')
+  }
+
   #scheduleRenewal(): void {
     this.#timer = this.#model.clock.timer(this.ttlMs / 3, () => {
       if (!this.#model.renew(this.id)) return this.#lost('it expired')

@@ -10,6 +10,7 @@ import type {
   KeyRange,
   Operation,
   RangeComparison,
+  RangeOptions,
   Stored,
   StoredRow,
   Transaction,
@@ -43,7 +44,7 @@ export interface ChangePosition {
 }
 
 /**
- * The executable specification of a key-value store, written for clarity rather than speed. It keeps a sorted array of
+ * The executable specification of a key-value store, which `testDure` also runs on. It keeps a sorted array of
  * rows and an array of all changes, and applies each call in one synchronous step. Several `ReferenceStore`s can share
  * one model; they validate the arguments.
  *
@@ -51,8 +52,8 @@ export interface ChangePosition {
  */
 export class ReferenceModel {
   readonly clock: ModelClock
-  /** Sorted by key. Rows are replaced and never mutated, so a copy of the array is a snapshot. */
-  #rows: readonly Row[] = []
+  /** Sorted by key. Rows are replaced and never mutated. */
+  readonly #rows: Row[] = []
   readonly #leases = new Map<string, ModelLease>()
   readonly #answers = new Map<
     string,
@@ -67,6 +68,8 @@ export class ReferenceModel {
   #compactedTo: ChangePosition = { commit: 0, ordinal: 0 }
   readonly #listeners = new Set<() => void>()
   #alarm: { cancel(): void } | undefined
+  /** Nothing expires before this time. */
+  #nextDueMs = Number.POSITIVE_INFINITY
 
   /** The default clock never advances. */
   constructor(clock: ModelClock = new ManualClock()) {
@@ -80,11 +83,12 @@ export class ReferenceModel {
     return { exists: true, value: row.value.slice(), version: row.version }
   }
 
-  /** Returns a snapshot of the rows with `from` <= key < `to`. */
-  rows(range: KeyRange): StoredRow[] {
+  /** Returns a snapshot of the rows with `from` <= key < `to`. With `limit`, only the first ones, or the last ones if `reverse`. */
+  rows(range: KeyRange, { limit, reverse }: Pick<RangeOptions, 'limit' | 'reverse'> = {}): StoredRow[] {
     this.#expireDue()
-    return this.#rows
-      .filter(({ key }) => isInside(key, range))
+    const inside = this.#inside(range)
+    return (reverse ? inside.reverse() : inside)
+      .slice(0, limit)
       .map(({ key, value, version }) => ({ key: key.slice(), value: value.slice(), version }))
   }
 
@@ -116,9 +120,8 @@ export class ReferenceModel {
     const selected = selections.map(({ sources, limit }) => {
       const rows: ClaimedRow[] = []
       for (const source of sources) {
-        const range = rangeOfSource(source)
-        for (const row of this.#rows) {
-          if (!isInside(row.key, range) || !isClaimable(row, source, request)) continue
+        for (const row of this.#inside(rangeOfSource(source))) {
+          if (!isClaimable(row, source, request)) continue
           if (rows.length === limit || sizeBytes >= limits.claimBytesMax) return { rows, mayHaveMore: true }
           rows.push({ key: row.key.slice(), value: row.value.slice() })
           operations.push(...operationsOfMove(row, source, label))
@@ -135,17 +138,18 @@ export class ReferenceModel {
     const token = ++this.#grants
     const lease = { id: `${token}`, token: token as FencingToken, ttlMs, dueMs: this.clock.nowMs() + ttlMs }
     this.#leases.set(lease.id, lease)
-    this.#setAlarm()
+    this.#expireBy(lease.dueMs)
     return lease
   }
 
-  /** Extends a lease by its time to live. Returns false if the lease no longer exists. */
-  renew(id: string): boolean {
+  /** Extends a lease, by default by its time to live. Returns false if the lease no longer exists. */
+  renew(id: string, forMs?: number): boolean {
     this.#expireDue()
     const lease = this.#leases.get(id)
     if (lease === undefined) return false
-    this.#leases.set(id, { ...lease, dueMs: this.clock.nowMs() + lease.ttlMs })
-    this.#setAlarm()
+    const dueMs = this.clock.nowMs() + (forMs ?? lease.ttlMs)
+    this.#leases.set(id, { ...lease, dueMs })
+    this.#expireBy(dueMs)
     return true
   }
 
@@ -180,7 +184,10 @@ export class ReferenceModel {
         'the changes after this cursor are no longer retained: call cursor(), read the range, and watch from there',
       )
     }
-    return this.#changes.find(({ key, position }) => isAfter(position, after) && isInside(key, range))
+    const changes = this.#changes
+    for (let at = firstIndex(changes, ({ position }) => isAfter(position, after)); at < changes.length; at++)
+      if (isInside(changes[at]!.key, range)) return changes[at]
+    return undefined
   }
 
   /** Discards the change history so far, as a real store does with old changes. */
@@ -235,7 +242,7 @@ export class ReferenceModel {
   }
 
   #isUnchanged({ from, to, rows }: RangeComparison): boolean {
-    const present = this.#rows.filter(({ key }) => isInside(key, { from, to }))
+    const present = this.#inside({ from, to })
     return (
       present.length === rows.length &&
       present.every(({ key, version }) =>
@@ -251,23 +258,24 @@ export class ReferenceModel {
     let ordinal = 0
     for (const operation of operations) {
       const { kind } = operation
-      const others = this.#rows.filter(({ key }) => !equalBytes(key, operation.key))
-      if (kind === 'delete' && others.length === this.#rows.length) continue
+      const at = this.#indexOf(operation.key)
+      const replaced = this.#find(operation.key) === undefined ? 0 : 1
+      if (kind === 'delete' && replaced === 0) continue
       const key = operation.key.slice()
       // The position immediately after this change: `commit - 1` complete commits, plus `ordinal` changes of this one.
       const position = { commit: commit - 1, ordinal: ++ordinal }
       const cursor = this.cursor(position)
       if (kind === 'put') {
         const value = operation.value.slice()
-        others.push({ key, value, version, ...this.#expiryOf(operation) })
-        others.sort((left, right) => compareBytes(left.key, right.key))
+        const expiry = this.#expiryOf(operation)
+        this.#rows.splice(at, replaced, { key, value, version, ...expiry })
+        if (expiry.dueMs !== undefined) this.#expireBy(expiry.dueMs)
         this.#changes.push({ kind, key, value, version, cursor, position })
       } else {
+        this.#rows.splice(at, 1)
         this.#changes.push({ kind, key, version, cursor, position })
       }
-      this.#rows = others
     }
-    this.#setAlarm()
     this.#notifyListeners()
     return version
   }
@@ -285,19 +293,26 @@ export class ReferenceModel {
 
   /** Expires every lease and row that is due, earliest first. */
   #expireDue(): void {
-    for (;;) {
-      const [first] = this.#expiring().filter(({ dueMs }) => dueMs <= this.clock.nowMs())
-      if (first === undefined) return
+    if (this.#nextDueMs > this.clock.nowMs()) return
+    for (const first of this.#expiring()) {
+      if (first.dueMs > this.clock.nowMs()) break
       if ('id' in first) this.#endLease(first.id)
       else this.#change([{ kind: 'delete', key: first.key }])
     }
+    this.#nextDueMs = Number.POSITIVE_INFINITY
+    this.#expireBy(this.#expiring()[0]?.dueMs ?? Number.POSITIVE_INFINITY)
   }
 
-  #setAlarm(): void {
+  /** Makes sure that expiry is processed at this time, or earlier. */
+  #expireBy(dueMs: number): void {
+    if (dueMs >= this.#nextDueMs) return
+    this.#nextDueMs = dueMs
     this.#alarm?.cancel()
-    const [first] = this.#expiring()
-    const delayMs = first === undefined ? undefined : first.dueMs - this.clock.nowMs()
-    this.#alarm = delayMs === undefined ? undefined : this.clock.timer(delayMs, () => this.#expireDue())
+    this.#alarm = this.clock.timer(dueMs - this.clock.nowMs(), () => {
+      // Rounding may leave the clock a fraction short of the due time.
+      this.#nextDueMs = Number.NEGATIVE_INFINITY
+      this.#expireDue()
+    })
   }
 
   #expiring(): ((ModelLease | Row) & { readonly dueMs: number })[] {
@@ -310,8 +325,29 @@ export class ReferenceModel {
   }
 
   #find(key: Uint8Array): Row | undefined {
-    return this.#rows.find((row) => equalBytes(row.key, key))
+    const row = this.#rows[this.#indexOf(key)]
+    return row !== undefined && equalBytes(row.key, key) ? row : undefined
   }
+
+  /** The index of the first row at or after the key. */
+  #indexOf(key: Uint8Array): number {
+    return firstIndex(this.#rows, (row) => compareBytes(row.key, key) >= 0)
+  }
+
+  #inside({ from, to }: KeyRange): Row[] {
+    return this.#rows.slice(this.#indexOf(from), to === undefined ? undefined : this.#indexOf(to))
+  }
+}
+
+/** Binary search: `holds` is false for the items before the returned index, and true from there on. */
+function firstIndex<Item>(items: readonly Item[], holds: (item: Item) => boolean): number {
+  let [low, high] = [0, items.length]
+  while (low < high) {
+    const middle = (low + high) >>> 1
+    if (holds(items[middle]!)) high = middle
+    else low = middle + 1
+  }
+  return low
 }
 
 const isInside = (key: Uint8Array, { from, to }: KeyRange): boolean =>

@@ -101,10 +101,9 @@ export class ReferenceStore implements KeyValueStore {
 
   async *range(range: KeyRange, options?: RangeOptions): AsyncGenerator<StoredRow, void, undefined> {
     validateRange(range, options)
-    const rows = await this.#call(options, () => this.#model.rows(range))
-    if (options?.reverse) rows.reverse()
+    const rows = await this.#call(options, () => this.#model.rows(range, options))
     const valueBytesMax = options?.valueBytesMax
-    for (const row of rows.slice(0, options?.limit)) {
+    for (const row of rows) {
       this.#checkOpen(options)
       // Always truncates, so that tests detect a caller that reads more than it asked for.
       yield valueBytesMax === undefined ? row : { ...row, value: row.value.slice(0, valueBytesMax) }
@@ -135,7 +134,7 @@ export class ReferenceStore implements KeyValueStore {
     return this.#call(options, () => this.#model.cursor(this.#model.position()))
   }
 
-  async lease(options: LeaseOptions): Promise<Lease> {
+  async lease(options: LeaseOptions): Promise<ReferenceLease> {
     validateLeaseOptions(options)
     const granted = await this.#call(options, () => this.#model.grant(options.ttlMs))
     const lease = new ReferenceLease(this.#model, granted, options.signal)

@@ -1,0 +1,204 @@
+import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { described } from '../../foundation/described.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { SeededRandom } from '../../runtime/seeded-random.ts'
+import {
+  type CrashFault,
+  describeFault,
+  FAULTS,
+  faultByNumber,
+  faultNumbers,
+  type PlannedFault,
+} from './faults.ts'
+import { type AppProcess, type RunRecord, runScenario, type Scenario } from './scenario-run.ts'
+import type { TestDure } from './test-dure.ts'
+import { checkDuration, type VirtualTimeOptions } from './test-world.ts'
+
+const DEFAULTS = { pairs: 20, settleMs: 120_000, timeoutMs: 365 * 86_400_000 } as const
+/** Each boundary costs several runs, so the time grows with the square of this. */
+const WRITES_MAX = 1_000
+/** Recovery may need this many times the writes of the run without faults. */
+const RECOVERY_FACTOR = 10
+
+/** One process, or several by their names. */
+export type AppProcesses<World> = AppProcess<World> | Readonly<Record<string, AppProcess<World>>>
+
+export interface CrashTest<World, Result> extends VirtualTimeOptions {
+  /** Creates the outside world, such as fakes of other services. It survives crashes, and is new in each run. */
+  readonly setup?: () => World | Promise<World>
+  /** Starts the workers of a process. Faults apply only to this code. It is called again after each crash. */
+  readonly app: AppProcesses<World>
+  /** A second version of `app`, which is deployed at each boundary in a run of its own. */
+  readonly deploy?: AppProcesses<World>
+  /** Acts as the user: starts the work, and may wait for it. Time passes by itself. */
+  readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
+  /** Throws if the outcome is wrong. It gets what `run` returned, `settleMs` after that and after the last fault. */
+  readonly check: (dure: TestDure, world: World, result: Result) => unknown
+  /** The kinds of faults (default: all). */
+  readonly faults?: readonly CrashFault[]
+  /** The number of runs with two faults, sampled by `seed` (default 20). */
+  readonly pairs?: number
+  /** Virtual time that passes before `check`, for retries and takeovers (default two minutes). */
+  readonly settleMs?: number
+  /** Virtual time after which a `run` that has not finished fails (default a year). */
+  readonly timeoutMs?: number
+  /** Replays one run. A failure names the value. */
+  readonly only?: number | readonly [number, number]
+}
+
+export interface CrashTestResult {
+  /** The number of writes of the application at which faults were injected. */
+  readonly boundaries: number
+  /** The number of runs, including the one without faults. */
+  readonly runs: number
+}
+
+const optionNames: Names<CrashTest<unknown, unknown>> = {
+  ...{ setup: true, app: true, deploy: true, run: true, check: true, faults: true, pairs: true },
+  ...{ settleMs: true, timeoutMs: true, only: true, now: true, seed: true, realWaitMs: true },
+}
+
+/**
+ * Runs a scenario once, and then again for every write of the application with each kind of fault. Rejects at the first
+ * run whose `check` or `run` throws, with the fault, a timeline and the option that replays it.
+ *
+ * ```ts
+ * await crashTest({
+ *   setup: () => ({ bank: fakeBank() }),
+ *   app: (dure, { bank }) => trip(dure, bank).work(),
+ *   run: async (dure, { bank }) => (await trip(dure, bank).start(order, { id: 'o-1' })).result(),
+ *   check: (dure, { bank }) => expect(bank.charges).toHaveLength(1),
+ * })
+ * ```
+ */
+export async function crashTest<World = undefined, Result = unknown>(
+  test: CrashTest<World, Result>,
+): Promise<CrashTestResult> {
+  const scenario = scenarioOf(test)
+  const { only, pairs = DEFAULTS.pairs, seed = 1 } = test
+  const kinds = (test.faults ?? FAULTS).filter((kind) => kind !== 'deploy' || test.deploy !== undefined)
+  const baseline = await runScenario(scenario, { faults: [], expected: [], writesMax: WRITES_MAX })
+  throwIfFailed(baseline, [], [])
+  if (baseline.boundaries.length === 0)
+    refuseArgument(
+      'app wrote nothing, so there is no point at which to crash it',
+      'start the workers in app, and give them work in run',
+    )
+  const writesMax = WRITES_MAX + RECOVERY_FACTOR * baseline.shapes.length
+  let runs = 1
+  /** Repeats an earlier run, and adds one fault at a boundary after its own. */
+  const extend = async (earlier: Run, number: number): Promise<Run> => {
+    const fault =
+      faultByNumber(earlier.record.boundaries, number) ??
+      refuseArgument(
+        `only is ${JSON.stringify(only)}, but the scenario has no such run`,
+        'remove it, because the scenario has changed',
+      )
+    const faults = [...earlier.faults, fault]
+    runs++
+    const record = await runScenario(scenario, { faults, expected: earlier.record.shapes, writesMax })
+    return { faults, numbers: [...earlier.numbers, number], record }
+  }
+  const verified = (run: Run): Run => {
+    throwIfFailed(run.record, run.faults, run.numbers)
+    return run
+  }
+  const first: Run = { faults: [], numbers: [], record: baseline }
+  if (only !== undefined) {
+    let run = first
+    for (const number of [only].flat()) run = verified(await extend(run, number))
+    return { boundaries: baseline.boundaries.length, runs }
+  }
+  const singles: Run[] = []
+  for (const number of faultNumbers(baseline.boundaries, kinds))
+    singles.push(verified(await extend(first, number)))
+  const secondKinds = kinds.filter((kind) => kind !== 'deploy')
+  const candidates = singles.flatMap((run) =>
+    faultNumbers(run.record.boundaries, secondKinds).map((number) => ({ run, number })),
+  )
+  const random = new SeededRandom(seed)
+  for (let count = 0; count < pairs && candidates.length > 0; count++) {
+    const [{ run, number }] = candidates.splice(random.integer(0, candidates.length - 1), 1) as [
+      (typeof candidates)[number],
+    ]
+    verified(await extend(run, number))
+  }
+  return { boundaries: baseline.boundaries.length, runs }
+}
+
+interface Run {
+  readonly faults: readonly PlannedFault[]
+  /** The value of `only` that replays it. */
+  readonly numbers: readonly number[]
+  readonly record: RunRecord
+}
+
+function throwIfFailed(
+  { failure, timeline }: RunRecord,
+  faults: readonly PlannedFault[],
+  numbers: readonly number[],
+): void {
+  if (failure === undefined) return
+  const { problem, cause, isNondeterministic } = failure
+  const options = cause === undefined ? undefined : { cause }
+  if (isNondeterministic) {
+    throw new Error(
+      `the scenario is not deterministic: in a repeat without any new fault, ${problem}. ` +
+        'Create all state in setup, and replace Math.random(), real timers and real I/O of varying duration by fakes' +
+        `\n\n${timeline}`,
+    )
+  }
+  if (faults.length === 0)
+    throw new Error(`the scenario fails without any fault: ${problem}\n\n${timeline}`, options)
+  const only = numbers.length === 1 ? numbers[0] : `[${numbers.join(', ')}]`
+  throw new Error(
+    `${faults.map(describeFault).join(', and then ')}: ${problem}\n\n${timeline}\n\nReplay with { only: ${only} }`,
+    options,
+  )
+}
+
+function scenarioOf<World, Result>(test: CrashTest<World, Result>): Scenario<World, Result> {
+  checkNames('the options of crashTest', test as CrashTest<unknown, unknown>, optionNames)
+  const unknown = Object.keys(test).find((name) => !Object.hasOwn(optionNames, name))
+  if (unknown !== undefined)
+    refuseArgument(
+      `crashTest has no option "${unknown}"`,
+      `its options are ${Object.keys(optionNames).join(', ')}`,
+    )
+  const { setup = () => undefined as World, run, check, faults = FAULTS, pairs = 0, only = 1 } = test
+  const { settleMs = DEFAULTS.settleMs, timeoutMs = DEFAULTS.timeoutMs } = test
+  for (const [name, value] of Object.entries({ setup, run, check }))
+    if (typeof value !== 'function') refuseArgument(`${name} is ${described(value)}`, 'pass a function')
+  if (!Array.isArray(faults) || faults.length === 0 || faults.some((kind) => !FAULTS.includes(kind)))
+    refuseArgument(`faults is ${JSON.stringify(faults)}`, `list some of ${FAULTS.join(', ')}`)
+  if (!(Number.isInteger(pairs) && pairs >= 0))
+    refuseArgument(`pairs is ${described(pairs)}`, 'use an integer from 0')
+  if (![only].flat().every((number) => Number.isInteger(number) && number > 0))
+    refuseArgument(`only is ${JSON.stringify(only)}`, 'use the value that the failure named')
+  checkDuration('settleMs', settleMs)
+  checkDuration('timeoutMs', timeoutMs)
+  const apps = processesOf('app', test.app)
+  const deploys = test.deploy === undefined ? {} : processesOf('deploy', test.deploy)
+  const stranger = Object.keys(deploys).find((name) => !Object.hasOwn(apps, name))
+  if (stranger !== undefined)
+    refuseArgument(
+      `deploy replaces the process "${stranger}", which app does not have`,
+      `use the names of app: ${Object.keys(apps).join(', ')}`,
+    )
+  if (test.faults?.includes('deploy') && test.deploy === undefined)
+    refuseArgument('faults includes "deploy", but there is no second version', 'pass it as the option deploy')
+  return { ...test, setup, apps, deploys, settleMs, timeoutMs }
+}
+
+function processesOf<World>(
+  option: string,
+  given: AppProcesses<World>,
+): Readonly<Record<string, AppProcess<World>>> {
+  const processes = typeof given === 'function' ? { app: given } : { ...given }
+  const all = Object.values(processes)
+  if (all.length > 0 && all.every((each) => typeof each === 'function')) return processes
+  return refuseArgument(
+    `${option} is ${described(given)}`,
+    'pass a function that starts the workers, or an object with one for each process',
+  )
+}

@@ -1,0 +1,90 @@
+import { text } from '../../foundation/bytes.ts'
+import type { SpanDescriptor } from '../../tracing/in-span.ts'
+import type { Write } from './process-store.ts'
+
+/** A write or a handler, in the application's terms. */
+export interface Described {
+  readonly text: string
+  /** The same without ids, which may differ between runs. */
+  readonly shape: string
+}
+
+/** Returns undefined for a write that is only bookkeeping of a process, and so is not a boundary. */
+export function describeWrite(write: Write): Described | undefined {
+  const rows = write.map(({ kind, key }) => ({ kind, parts: text(key).split('\0') }))
+  const phrases = rows.flatMap(({ kind, parts }) => phraseOf(kind, parts) ?? [])
+  const [first] = rows
+  if (first === undefined || rows.every(({ parts }) => parts[0] === '+session')) return undefined
+  const [space = '', name = ''] = first.parts
+  const isSagaQueue = space === '+queue' && name.startsWith('+')
+  const all =
+    phrases.length > 0
+      ? phrases
+      : [same(`${isSagaQueue ? 'requeues saga' : `updates ${space.slice(1)}`} ${blockName(name)}`)]
+  const joined = (field: keyof Described): string => [...new Set(all.map((each) => each[field]))].join(', ')
+  return { text: joined('text'), shape: joined('shape') }
+}
+
+/** The internal queue of a saga has a name such as `+trip:1`. */
+const blockName = (name: string): string => name.replace(/^\+|:\w+$/g, '')
+
+const same = (phrase: string): Described => ({ text: phrase, shape: phrase })
+
+function phraseOf(kind: Write[number]['kind'], parts: readonly string[]): Described | undefined {
+  const [space = '', name = '', row = '', id = '', step] = parts
+  const isPut = kind !== 'delete'
+  if (!space.startsWith('+')) {
+    const verb = isPut ? 'writes' : 'deletes'
+    return { text: `${verb} ${space}/${name}`, shape: `${verb} ${space}` }
+  }
+  switch (space) {
+    case '+queue':
+      return queuePhrase(name, row, isPut)
+    case '+saga': {
+      const of = (what: string): Described => ({
+        text: `${what} saga ${name}/${id}`,
+        shape: `${what.replace(/".*"/, '')} ${name}`,
+      })
+      if (!isPut) return undefined
+      if (row === 'log') return of(step === '' ? 'starts' : `records step "${step}" of`)
+      if (row === 'in') return of('updates the messages of')
+      return row === 'end' ? of('ends') : row === 'run' ? of('stores the state of') : undefined
+    }
+    case '+topic':
+      return kind === 'append' ? same(`publishes to ${name}`) : undefined
+    case '+group':
+      return same(`updates consumer group ${row} of ${name}`)
+    case '+lock':
+    case '+election': {
+      const verb = `${isPut ? 'requests' : 'releases'} ${space.slice(1)}`
+      return { text: `${verb} ${name}`, shape: verb }
+    }
+    case '+schedule':
+      return same(`updates schedule ${name}`)
+    case '+stream':
+      return same(`appends to a stream of ${name}`)
+    default:
+      return undefined
+  }
+}
+
+function queuePhrase(queue: string, row: string, isPut: boolean): Described | undefined {
+  const isClaim = isPut && (row === 'run' || row === 'taken')
+  if (queue.startsWith('+')) return isClaim ? same(`claims saga ${blockName(queue)}`) : undefined
+  if (isClaim) return same(`claims a job of ${queue}`)
+  if (row === 'run') return same(`ends an attempt of a job of ${queue}`)
+  if (!isPut) return undefined
+  if (row === 'job' || row === 'new') return same(`enqueues a job of ${queue}`)
+  if (row === 'dead') return same(`dead-letters a job of ${queue}`)
+  return row === 'checkpoint' ? same(`reports progress in ${queue}`) : undefined
+}
+
+/** Names a handler by its span: `step "pay"`, or `the handler of mails`. */
+export function describeHandler({ name, attributes = {} }: SpanDescriptor): string {
+  const [verb, subject] = name.split(' ')
+  const step = attributes['dure.saga.step']
+  if (step !== undefined) return `${verb === 'undo' ? 'the compensation of ' : ''}step "${step}"`
+  const group = attributes['messaging.consumer.group.name']
+  if (group !== undefined) return `the handler of consumer group ${group}`
+  return verb === 'run' ? `schedule ${subject}` : `the handler of ${subject}`
+}

@@ -1,0 +1,184 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { ClaimRequest, ClaimResult } from '../../ports/key-value/claim.ts'
+import type { Cursor } from '../../ports/key-value/cursor.ts'
+import type * as Port from '../../ports/key-value/key-value-store.ts'
+import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
+import type { ReferenceLease } from '../../ports/key-value/reference/reference-lease.ts'
+import type { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import type { Change, Watch } from '../../ports/key-value/watch.ts'
+import { beginVirtualWait, markActive } from './running-code.ts'
+
+/** A request that may change the store. A claim is given as puts of the prefixes that it moves rows to. */
+export type Write = readonly { readonly kind: Port.Operation['kind']; readonly key: Uint8Array }[]
+
+/** What a crash test does around one write. */
+export interface Interception {
+  /** Called before the write is applied. It may crash or pause the process. */
+  readonly before?: () => void
+  /** Called after it. Returns true if the response is lost. */
+  readonly after: (hasChanged: boolean) => boolean
+}
+
+/** The process that a store belongs to. */
+export interface StoreOwner {
+  /** Undefined while the process runs. Otherwise it resolves when the process continues, which a dead one never does. */
+  readonly stopped: Promise<void> | undefined
+  readonly intercept: ((write: Write) => Interception) | undefined
+}
+
+/** The connection of one test process to the shared in-memory store. No request or response passes while the process is stopped. */
+export class ProcessStore implements Port.KeyValueStore {
+  readonly guarantees: Port.KeyValueStore['guarantees']
+  /** The leases that this process holds. They need no keep-alives. */
+  readonly leases = new Set<ReferenceLease>()
+  readonly #store: ReferenceStore
+  readonly #owner: StoreOwner
+
+  constructor(model: ReferenceModel, owner: StoreOwner) {
+    this.#store = new ReferenceStore(model)
+    this.#owner = owner
+    this.guarantees = { ...this.#store.guarantees, engine: 'memory' }
+  }
+
+  get(key: Uint8Array, options?: Port.ReadOptions): Promise<Port.Stored> {
+    return this.#call(() => this.#store.get(key, options))
+  }
+
+  getMany(keys: readonly Uint8Array[], options?: Port.ReadOptions): Promise<readonly Port.Stored[]> {
+    return this.#call(() => this.#store.getMany(keys, options))
+  }
+
+  async *range(range: Port.KeyRange, options?: Port.RangeOptions): AsyncGenerator<Port.StoredRow> {
+    const rows = this.#store.range(range, options)
+    for (
+      let next = await this.#call(() => rows.next());
+      !next.done;
+      next = await this.#call(() => rows.next())
+    )
+      yield next.value
+  }
+
+  cursor(options?: Port.CallOptions): Promise<Cursor> {
+    return this.#call(() => this.#store.cursor(options))
+  }
+
+  put(key: Uint8Array, value: Uint8Array, options?: Port.PutOptions): Promise<Port.Written> {
+    return this.#write(
+      () => [{ kind: 'put', key }],
+      () => this.#store.put(key, value, options),
+      () => true,
+    )
+  }
+
+  delete(key: Uint8Array, options?: Port.WriteOptions): Promise<Port.Deleted> {
+    return this.#write(
+      () => [{ kind: 'delete', key }],
+      () => this.#store.delete(key, options),
+      ({ existed }) => existed,
+    )
+  }
+
+  commit(transaction: Port.Transaction, options?: Port.SessionOptions): Promise<Port.CommitResult> {
+    return this.#write(
+      () => transaction.operations,
+      () => this.#store.commit(transaction, options),
+      (result) =>
+        result.committed &&
+        transaction.operations.some(({ kind }, at) => kind !== 'delete' || result.existed[at]),
+    )
+  }
+
+  claim(request: ClaimRequest, options?: Port.CallOptions): Promise<ClaimResult> {
+    return this.#write(
+      () =>
+        request.selections.flatMap(({ sources }) =>
+          sources.map(({ into }) => ({ kind: 'put', key: into }) as const),
+        ),
+      () => this.#store.claim(request, options),
+      (result) => result.committed && result.selected.some(({ rows }) => rows.length > 0),
+    )
+  }
+
+  watch(range: Port.KeyRange, options?: Port.WatchOptions): Watch {
+    const watch = this.#store.watch(range, options)
+    const owner = this.#owner
+    return {
+      ready: watch.ready,
+      get cursor() {
+        return watch.cursor
+      },
+      close: () => watch.close(),
+      [Symbol.asyncDispose]: () => watch.close(),
+      async *[Symbol.asyncIterator](): AsyncGenerator<Change> {
+        let endWait = beginVirtualWait()
+        try {
+          for await (const change of watch) {
+            endWait()
+            while (owner.stopped !== undefined) await owner.stopped
+            yield change
+            endWait = beginVirtualWait()
+          }
+        } finally {
+          endWait()
+          while (owner.stopped !== undefined) await owner.stopped
+        }
+      },
+    }
+  }
+
+  lease(options: LeaseOptions): Promise<Lease> {
+    return this.#call(async () => {
+      const lease = await this.#store.lease(options)
+      lease.pin()
+      if (this.#owner.stopped !== undefined) lease.unpin(false)
+      this.leases.add(lease)
+      lease.signal.addEventListener('abort', () => this.leases.delete(lease))
+      return lease
+    })
+  }
+
+  close(): Promise<void> {
+    return this.#call(() => this.#store.close())
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #write<Result>(
+    write: () => Write,
+    apply: () => Promise<Result>,
+    hasChanged: (result: Result) => boolean,
+  ): Promise<Result> {
+    const owner = this.#owner
+    if (owner.intercept === undefined) return this.#call(apply)
+    while (owner.stopped !== undefined) await owner.stopped
+    const { before, after } = owner.intercept(write())
+    before?.()
+    return this.#call(async () => {
+      const result = await apply()
+      if (!after(hasChanged(result))) return result
+      throw new DureError(
+        'timeout',
+        'the response to this write was lost, so it may or may not have been applied',
+        {
+          outcome: 'unknown',
+          retryable: true,
+        },
+      )
+    })
+  }
+
+  /** While the process runs, the request starts synchronously, so that it validates and copies its arguments at the call. */
+  async #call<Result>(request: () => Promise<Result>): Promise<Result> {
+    const owner = this.#owner
+    while (owner.stopped !== undefined) await owner.stopped
+    markActive()
+    try {
+      return await request()
+    } finally {
+      while (owner.stopped !== undefined) await owner.stopped
+    }
+  }
+}

@@ -1,0 +1,62 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { performance } from 'node:perf_hooks'
+
+/** A handler of the application, or the `run` of a crash test, that has not returned yet. */
+interface Activity {
+  /** Whether it cannot continue, because its process is paused or dead. */
+  readonly isStopped: () => boolean
+  /** The real time at which it last used Dure. */
+  activeAtMs: number
+  /** Its open watches and virtual sleeps. */
+  virtualWaits: number
+}
+
+const current = new AsyncLocalStorage<Activity>()
+
+/**
+ * Knows whether code of the application may be waiting for real I/O, so that virtual time does not run ahead of it. Code
+ * that waits for the store or for the virtual clock is not.
+ */
+export class RunningCode {
+  readonly #realWaitMs: number
+  readonly #activities = new Set<Activity>()
+
+  constructor(realWaitMs: number) {
+    this.#realWaitMs = realWaitMs
+  }
+
+  get mayAwaitRealIo(): boolean {
+    const sinceMs = performance.now() - this.#realWaitMs
+    for (const { activeAtMs, virtualWaits, isStopped } of this.#activities)
+      if (activeAtMs > sinceMs && virtualWaits === 0 && !isStopped()) return true
+    return false
+  }
+
+  async track<Result>(run: () => Result | Promise<Result>, isStopped: () => boolean): Promise<Result> {
+    const activity = { isStopped, activeAtMs: performance.now(), virtualWaits: 0 }
+    this.#activities.add(activity)
+    try {
+      return await current.run(activity, run)
+    } finally {
+      this.#activities.delete(activity)
+    }
+  }
+}
+
+/** Records that the calling code is making progress. */
+export function markActive(): void {
+  const activity = current.getStore()
+  if (activity !== undefined) activity.activeAtMs = performance.now()
+}
+
+/** Records that the calling code waits for the store or the virtual clock, until the returned function is called. */
+export function beginVirtualWait(): () => void {
+  let activity = current.getStore()
+  if (activity !== undefined) activity.virtualWaits++
+  return () => {
+    if (activity === undefined) return
+    activity.virtualWaits--
+    activity.activeAtMs = performance.now()
+    activity = undefined
+  }
+}

@@ -1,0 +1,274 @@
+import { errorText } from '../../blocks/core/error-text.ts'
+import type { Logger } from '../../foundation/logger.ts'
+import { describeHandler, describeWrite } from './describe-write.ts'
+import { type Boundary, describeFault, type PlannedFault } from './faults.ts'
+import type { Interception, Write } from './process-store.ts'
+import { TestDure } from './test-dure.ts'
+import { TestProcess } from './test-process.ts'
+import { TestWorld, type VirtualTimeOptions } from './test-world.ts'
+import { Timeline } from './timeline.ts'
+
+const RESTART_MS = 1_000
+/** A pause lasts this much longer than the lease, so that the replacement can take over and make progress. */
+const PAUSE_MARGIN_MS = 20_000
+
+/** Starts one process of the application: its workers, consumers and schedules. It is called again after each crash. */
+export type AppProcess<World> = (dure: TestDure, world: World) => unknown
+
+/** A crash test with its defaults filled in. */
+export interface Scenario<World, Result> extends VirtualTimeOptions {
+  readonly setup: () => World | Promise<World>
+  readonly apps: Readonly<Record<string, AppProcess<World>>>
+  readonly deploys: Readonly<Record<string, AppProcess<World>>>
+  readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
+  readonly check: (dure: TestDure, world: World, result: Result) => unknown
+  readonly settleMs: number
+  readonly timeoutMs: number
+}
+
+export interface RunFailure {
+  /** What went wrong, as the end of a sentence. */
+  readonly problem: string
+  readonly cause?: unknown
+  readonly isNondeterministic?: boolean
+}
+
+export interface RunRecord {
+  /** The boundaries after the last fault. */
+  readonly boundaries: readonly Boundary[]
+  /** The shape of every write. */
+  readonly shapes: readonly string[]
+  readonly timeline: Timeline
+  readonly failure: RunFailure | undefined
+}
+
+export interface RunPlan {
+  readonly faults: readonly PlannedFault[]
+  /** The writes of the run that the last fault was chosen from. This run must repeat them up to that fault. */
+  readonly expected: readonly string[]
+  readonly writesMax: number
+}
+
+interface ProcessState {
+  readonly name: string
+  /** The handler that has returned since its last boundary. */
+  returned: string | undefined
+}
+
+/** Runs a scenario once, in a new world, with the planned faults. */
+export async function runScenario<World, Result>(
+  scenario: Scenario<World, Result>,
+  plan: RunPlan,
+): Promise<RunRecord> {
+  const world = new TestWorld(scenario)
+  const run = new ScenarioRun(world, scenario, plan)
+  try {
+    return await run.execute()
+  } finally {
+    run.killAll()
+    world.close()
+  }
+}
+
+class ScenarioRun<World, Result> {
+  readonly #world: TestWorld
+  readonly #scenario: Scenario<World, Result>
+  readonly #plan: RunPlan
+  readonly #timeline: Timeline
+  readonly #shapes: string[] = []
+  readonly #processes = new Map<TestProcess, string>()
+  readonly #starts = new Map<string, number>()
+  #apps: Scenario<World, Result>['apps']
+  #outside!: World
+  #boundaries: Boundary[] = []
+  #injected = 0
+  #exits = 0
+  /** When the latest fault is over: its process has restarted or resumed, and its leases have expired. */
+  #recoveredAtMs = 0
+  #isChecking = false
+  #failure: RunFailure | undefined
+
+  constructor(world: TestWorld, scenario: Scenario<World, Result>, plan: RunPlan) {
+    this.#world = world
+    this.#scenario = scenario
+    this.#plan = plan
+    this.#apps = scenario.apps
+    this.#timeline = new Timeline(() => world.clock.nowMs - world.startMs)
+  }
+
+  async execute(): Promise<RunRecord> {
+    const { setup, run, check, settleMs } = this.#scenario
+    const { clock } = this.#world
+    const process = new TestProcess(this.#world, { name: 'test', logger: this.#loggerOf('test') })
+    const dure = new TestDure(this.#world, process, 'in a crash test')
+    this.#processes.set(process, '')
+    this.#outside = await setup()
+    for (const name of Object.keys(this.#apps)) this.#start(name)
+    await this.#world.runUntil(clock.nowMs, () => this.#failure !== undefined)
+    const result = await this.#complete('run', () => run(dure, this.#outside))
+    const ranAtMs = clock.nowMs
+    const settledAtMs = (): number => Math.max(ranAtMs, this.#recoveredAtMs) + settleMs
+    do await this.#world.runUntil(settledAtMs(), () => this.#failure !== undefined)
+    while (clock.nowMs < settledAtMs() && this.#failure === undefined)
+    if (this.#injected < this.#plan.faults.length) this.#diverged('it made fewer writes')
+    this.#isChecking = true
+    await this.#complete('check', () => check(dure, this.#outside, result as Result))
+    return {
+      boundaries: this.#boundaries,
+      shapes: this.#shapes,
+      timeline: this.#timeline,
+      failure: this.#failure,
+    }
+  }
+
+  killAll(): void {
+    for (const process of this.#processes.keys()) process.kill()
+  }
+
+  /** Moves the clock until a function of the test has ended. */
+  async #complete<Value>(
+    name: 'run' | 'check',
+    call: () => Value | Promise<Value>,
+  ): Promise<Value | undefined> {
+    if (this.#failure !== undefined) return undefined
+    const { timeoutMs } = this.#scenario
+    let ended: { readonly value: Value } | undefined
+    this.#world.running
+      .track(call, () => false)
+      .then(
+        (value) => (ended = { value }),
+        (cause: unknown) =>
+          this.#fail({ problem: `${name === 'run' ? 'run threw: ' : ''}${messageOf(cause)}`, cause }),
+      )
+    const isOver = (): boolean => ended !== undefined || this.#failure !== undefined
+    if (!(await this.#world.runUntil(this.#world.clock.nowMs + timeoutMs, isOver)))
+      this.#fail({
+        problem: `${name} did not finish within its timeoutMs of ${timeoutMs} ms of virtual time: it waits for something that never happens`,
+      })
+    if (name === 'run' && ended !== undefined) this.#timeline.add('test', 'run has returned')
+    return ended?.value
+  }
+
+  #start(app: string): void {
+    const count = (this.#starts.get(app) ?? 0) + 1
+    this.#starts.set(app, count)
+    const name = `${app}#${count}`
+    const own: ProcessState = { name, returned: undefined }
+    const process: TestProcess = new TestProcess(this.#world, {
+      name,
+      logger: this.#loggerOf(name, () => process.isDead),
+      onHandler: (span) => {
+        const handler = describeHandler(span)
+        this.#timeline.add(name, `runs ${handler}`)
+        return () => (own.returned = handler)
+      },
+      intercept: (write) => this.#intercept(process, own, write),
+    })
+    this.#processes.set(process, app)
+    if (count > 1) this.#timeline.add(name, 'starts')
+    const dure = new TestDure(this.#world, process, 'in a crash test')
+    const isStopped = (): boolean => process.stopped !== undefined
+    this.#world.running
+      .track(() => this.#apps[app]!(dure, this.#outside), isStopped)
+      .catch((cause: unknown) => {
+        if (process.isDead) return
+        // A real process would exit with this error, and be restarted. Each fault may cause that once.
+        if (++this.#exits > this.#injected)
+          return this.#fail({ problem: `${app} threw: ${messageOf(cause)}`, cause })
+        this.#timeline.add(name, `exits: ${messageOf(cause)}`)
+        this.#crash(process)
+      })
+  }
+
+  #intercept(process: TestProcess, own: ProcessState, write: Write): Interception {
+    const described = describeWrite(write)
+    if (described === undefined || this.#isChecking) return { after: () => false }
+    const { faults, expected, writesMax } = this.#plan
+    const shape = `${this.#processes.get(process)} ${described.shape}`
+    const index = this.#shapes.push(shape) - 1
+    if (this.#injected < faults.length && shape !== expected[index])
+      this.#diverged(`write ${index + 1} was "${shape}", and before it was "${expected[index]}"`)
+    if (index === writesMax)
+      this.#fail({
+        problem: `the application made more than ${writesMax} writes, and has not finished: end the loop, or make the scenario smaller`,
+      })
+    const fault = faults.find(({ boundary }) => boundary.index === index)
+    const inject = (): void => {
+      this.#injected++
+      this.#boundaries = []
+      this.#timeline.add(own.name, describeFault(fault!), true)
+    }
+    const after = own.returned
+    const isEarly = fault?.kind === 'crash-before' || fault?.kind === 'pause'
+    return {
+      before: () => {
+        if (!isEarly) return
+        inject()
+        if (fault.kind === 'pause') this.#pause(process, own.name)
+        else this.#crash(process)
+      },
+      after: (hasChanged) => {
+        if (hasChanged) {
+          own.returned = undefined
+          this.#timeline.add(own.name, described.text)
+          if (fault === undefined) this.#boundaries.push({ index, write: described, after })
+        }
+        if (fault === undefined || isEarly) return false
+        inject()
+        if (fault.kind === 'crash-after') this.#crash(process)
+        if (fault.kind === 'deploy') this.#deploy(process)
+        return fault.kind === 'lose-response'
+      },
+    }
+  }
+
+  #crash(process: TestProcess): void {
+    this.#recoverIn(RESTART_MS + process.leaseMs)
+    process.kill()
+    this.#world.clock.timer(RESTART_MS, () => this.#start(this.#processes.get(process)!))
+  }
+
+  #pause(process: TestProcess, name: string): void {
+    const { clock } = this.#world
+    const pauseMs = process.leaseMs + PAUSE_MARGIN_MS
+    this.#recoverIn(pauseMs)
+    process.pause()
+    clock.timer(RESTART_MS, () => this.#start(this.#processes.get(process)!))
+    clock.timer(pauseMs, () => {
+      if (!process.isDead) this.#timeline.add(name, 'continues')
+      process.resume()
+    })
+  }
+
+  /** Replaces the writing process, and every process that has a second version. */
+  #deploy(writer: TestProcess): void {
+    const { apps, deploys } = this.#scenario
+    this.#apps = { ...apps, ...deploys }
+    for (const [process, app] of [...this.#processes])
+      if (!process.isDead && (process === writer || Object.hasOwn(deploys, app))) this.#crash(process)
+  }
+
+  #recoverIn(delayMs: number): void {
+    this.#recoveredAtMs = Math.max(this.#recoveredAtMs, this.#world.clock.nowMs + delayMs)
+  }
+
+  #loggerOf(process: string, isSilent = (): boolean => false): Logger {
+    const log = (_fields: unknown, message: string): void =>
+      void (isSilent() || this.#timeline.add(process, `logs: ${message}`))
+    return { warn: log, error: log }
+  }
+
+  #diverged(how: string): void {
+    this.#fail({ problem: how, isNondeterministic: true })
+  }
+
+  #fail(failure: RunFailure): void {
+    this.#failure ??= failure
+  }
+}
+
+/** The message of an assertion is clearer without the name of its class. */
+function messageOf(thrown: unknown): string {
+  const { message } = (thrown ?? {}) as { readonly message?: unknown }
+  return typeof message === 'string' && message !== '' ? message : errorText(thrown)
+}

@@ -1,0 +1,110 @@
+import { Dure } from '../../app/dure.ts'
+import type { Queue } from '../../blocks/queue/queue.ts'
+import type { Topic } from '../../blocks/topic/topic.ts'
+import { checkNames, type Names } from '../../foundation/check-names.ts'
+import type { Logger } from '../../foundation/logger.ts'
+import { stderrLogger } from '../../runtime/node/stderr-logger.ts'
+import { TestProcess } from './test-process.ts'
+import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.ts'
+
+/** Closing lets this much virtual time pass at most, in addition to its timeout. */
+const CLOSE_MS_MAX = 60_000
+
+export interface TestDureOptions extends VirtualTimeOptions {
+  /** By default, warnings and errors go to stderr. */
+  readonly logger?: Logger | undefined
+}
+
+const optionNames: Names<TestDureOptions> = { now: true, seed: true, realWaitMs: true, logger: true }
+
+/**
+ * Opens Dure in memory, on a virtual clock, for unit tests. It uses no process, port, file or native module.
+ *
+ * ```ts
+ * await using dure = await testDure()
+ * await reminders.add({ user: 'alice' }, { delayMs: 3 * 86_400_000 })
+ * await dure.advance(3 * 86_400_000)
+ * ```
+ *
+ * Whatever is due runs by itself, but time passes only in `advance`. Until the result is closed, `Date.now()` and
+ * `new Date()` follow the virtual clock. `setTimeout` and `performance.now()` stay real.
+ */
+export async function testDure(options: TestDureOptions = {}): Promise<TestDure> {
+  checkNames('the options of testDure', options, optionNames)
+  const world = new TestWorld(options)
+  const process = new TestProcess(world, { name: 'test', logger: options.logger ?? stderrLogger() })
+  return new TestDure(world, process, 'owns the clock')
+}
+
+/** The whole API of `Dure`, and control over its virtual clock. */
+export class TestDure extends Dure {
+  readonly #world: TestWorld
+  readonly #process: TestProcess
+  readonly #ownsClock: boolean
+  /** Calls of `advance` run one after the other. */
+  #advancing: Promise<unknown> = Promise.resolve()
+
+  /** In a crash test, the test moves the clock. */
+  constructor(world: TestWorld, process: TestProcess, role: 'owns the clock' | 'in a crash test') {
+    super(process.store, process.runtime)
+    this.#world = world
+    this.#process = process
+    this.#ownsClock = role === 'owns the clock'
+  }
+
+  /**
+   * Moves the clock forward, and runs everything that falls due on the way, in order: delays, retries, timeouts,
+   * schedules, sleeps and expiries. Idle time is skipped.
+   */
+  async advance(durationMs: number): Promise<void> {
+    checkDuration('the argument of advance', durationMs)
+    if (!this.#ownsClock) return this.#process.idleAfter(durationMs)
+    const advanced = this.#advancing.then(() => this.#world.runUntil(this.#world.clock.nowMs + durationMs))
+    this.#advancing = advanced
+    await advanced
+  }
+
+  /** Runs until nothing is ready to run, without moving the clock. */
+  drain(): Promise<void> {
+    return this.advance(0)
+  }
+
+  /** Resolves after this much virtual time, without moving the clock. Use it in mocks, to simulate a slow call. */
+  async sleep(durationMs: number): Promise<void> {
+    checkDuration('the argument of sleep', durationMs)
+    await this.#process.sleep(durationMs)
+  }
+
+  /** The data of the jobs that are waiting or delayed, by their due time. It runs none of them. */
+  async enqueued<Data, Result>(queue: Queue<Data, Result>): Promise<Data[]> {
+    const jobs = []
+    for await (const job of queue.list())
+      if (job.state === 'waiting' || job.state === 'delayed') jobs.push(job)
+    return jobs.sort((left, right) => left.dueAtMs! - right.dueAtMs!).map(({ data }) => data as Data)
+  }
+
+  /** The data of all events of a topic, in order. */
+  async published<Data>(topic: Topic<Data>): Promise<Data[]> {
+    const events: Data[] = []
+    for await (const { data } of topic.read({ follow: false })) events.push(data)
+    return events
+  }
+
+  /** Closes the workers and the store, and restores `Date`. Handlers that are still running get `timeoutMs` of virtual time. */
+  override async close(options?: { readonly timeoutMs?: number }): Promise<void> {
+    const closing = super.close(options)
+    if (!this.#ownsClock) return closing
+    let hasEnded = false
+    const end = (): boolean => (hasEnded = true)
+    closing.then(end, end)
+    try {
+      await this.#world.runUntil(
+        this.#world.clock.nowMs + (options?.timeoutMs ?? 0) + CLOSE_MS_MAX,
+        () => hasEnded,
+      )
+      if (hasEnded) await closing
+    } finally {
+      this.#world.close()
+    }
+  }
+}

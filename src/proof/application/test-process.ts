@@ -1,0 +1,119 @@
+import type { BlockRuntime } from '../../blocks/core/block-context.ts'
+import type { Logger } from '../../foundation/logger.ts'
+import { type Resolvers, withResolvers } from '../../foundation/with-resolvers.ts'
+import { nodeFetch } from '../../runtime/node/node-fetch.ts'
+import type { Timer } from '../../runtime/runtime.ts'
+import { SeededRandom } from '../../runtime/seeded-random.ts'
+import type { SpanDescriptor } from '../../tracing/in-span.ts'
+import { ProcessStore, type StoreOwner } from './process-store.ts'
+import { beginVirtualWait } from './running-code.ts'
+import type { TestWorld } from './test-world.ts'
+import { withClock } from './virtual-date.ts'
+
+export interface ProcessOptions {
+  readonly name: string
+  readonly logger: Logger | undefined
+  readonly intercept?: StoreOwner['intercept']
+  /** Called when a handler starts. The function that it returns is called when the handler has ended. */
+  readonly onHandler?: (handler: SpanDescriptor) => () => void
+}
+
+/** A simulated process of the application: a runtime and a connection to the store, which can be paused or killed. */
+export class TestProcess implements StoreOwner {
+  readonly runtime: BlockRuntime
+  readonly store: ProcessStore
+  readonly intercept: StoreOwner['intercept']
+  readonly #world: TestWorld
+  #stop: Resolvers<void> | undefined
+  #isDead = false
+
+  constructor(world: TestWorld, { name, logger, intercept, onHandler }: ProcessOptions) {
+    const { clock } = world
+    const whenRunning = (fire: () => void) => (): void => {
+      if (this.#stop === undefined) withClock(clock, fire)
+      else void this.#stop.promise.then(whenRunning(fire))
+    }
+    /** A timer that fell due during a pause can still be cancelled. */
+    const timerOf = (start: (fire: () => void) => Timer, fire: () => void): Timer => {
+      let isCancelled = false
+      const timer = start(whenRunning(() => void (isCancelled || fire())))
+      return {
+        cancel: () => {
+          isCancelled = true
+          timer.cancel()
+        },
+      }
+    }
+    this.#world = world
+    this.intercept = intercept
+    this.store = new ProcessStore(world.model, this)
+    this.runtime = {
+      name,
+      logger,
+      fetch: nodeFetch,
+      random: new SeededRandom(world.random.integer(0, 2 ** 31)),
+      clock: { wallMs: () => clock.nowMs, monotonicMs: () => clock.nowMs - world.startMs },
+      timer: (delayMs, fire) => timerOf((own) => clock.timer(delayMs, own), fire),
+      pollTimer: (delayMs, fire, dueInMs) => timerOf((own) => clock.pollTimer(delayMs, own, dueInMs), fire),
+      backoffTimer: (_delayMs, fire) => timerOf((own) => clock.timer(0, own), fire),
+      soon: (run, isQuiet) => clock.soon(whenRunning(run), isQuiet),
+      observeHandler: async (handler, run) => {
+        while (this.#stop !== undefined) await this.#stop.promise
+        const ended = onHandler?.(handler)
+        try {
+          return await withClock(clock, () => world.running.track(run, () => this.#stop !== undefined))
+        } finally {
+          ended?.()
+        }
+      },
+    }
+  }
+
+  get stopped(): Promise<void> | undefined {
+    return this.#stop?.promise
+  }
+
+  get isDead(): boolean {
+    return this.#isDead
+  }
+
+  /** The longest time for which the claims of this process outlive it. */
+  get leaseMs(): number {
+    return Math.max(0, ...[...this.store.leases].map(({ ttlMs }) => ttlMs))
+  }
+
+  /** Resolves after this much virtual time. */
+  sleep(delayMs: number): Promise<void> {
+    const endWait = beginVirtualWait()
+    return new Promise<void>((resolve) => void this.runtime.timer(delayMs, resolve)).finally(endWait)
+  }
+
+  /** Like `sleep`, but resolves only once nothing else is ready to run at that time. */
+  async idleAfter(delayMs: number): Promise<void> {
+    await this.sleep(delayMs)
+    await this.#world.whenIdle().finally(beginVirtualWait())
+  }
+
+  /** Its signals are aborted, its timers never fire, and its calls of the store never return. Its leases expire later. */
+  kill(): void {
+    this.#isDead = true
+    this.#stop = withResolvers()
+    for (const lease of [...this.store.leases]) lease.unpin(true)
+  }
+
+  pause(): void {
+    this.#stop ??= withResolvers()
+    for (const lease of this.store.leases) lease.unpin(false)
+  }
+
+  /** The process continues where it was, and only a moment later notices that its leases have expired. */
+  resume(): void {
+    if (this.#isDead) return
+    const stop = this.#stop
+    this.#stop = undefined
+    stop?.resolve()
+    this.runtime.timer(1, () => {
+      for (const lease of [...this.store.leases]) lease.pin()
+    })
+  }
+}

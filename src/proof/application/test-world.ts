@@ -1,0 +1,90 @@
+import { setImmediate, setTimeout } from 'node:timers'
+import { described } from '../../foundation/described.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { SeededRandom } from '../../runtime/seeded-random.ts'
+import { RunningCode } from './running-code.ts'
+import { VirtualClock } from './virtual-clock.ts'
+import { installDate } from './virtual-date.ts'
+
+const DEFAULT_START = Date.UTC(2030, 0, 1)
+const DEFAULT_REAL_WAIT_MS = 1_000
+
+/** The options that `testDure` and `crashTest` share. */
+export interface VirtualTimeOptions {
+  /** The time at which the virtual clock starts (default 2030-01-01T00:00:00Z). */
+  readonly now?: Date | number | undefined
+  /** Determines generated ids and jitter (default 1). */
+  readonly seed?: number | undefined
+  /**
+   * How long, in real time, the clock waits for a handler that is awaiting something other than Dure, such as real I/O
+   * (default 1,000). After that the clock moves on, and the handler may time out.
+   */
+  readonly realWaitMs?: number | undefined
+}
+
+// The timers are those of the module, so fake timers of a test framework do not stop the world.
+const nextIteration = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
+const realMillisecond = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, 1))
+
+/** What the processes of one test share: an in-memory store and a virtual clock. */
+export class TestWorld {
+  readonly startMs: number
+  readonly clock: VirtualClock
+  readonly model: ReferenceModel
+  readonly random: SeededRandom
+  readonly running: RunningCode
+  readonly #restoreDate: () => void
+  readonly #idleWaiters: (() => void)[] = []
+
+  constructor({ now = DEFAULT_START, seed = 1, realWaitMs = DEFAULT_REAL_WAIT_MS }: VirtualTimeOptions) {
+    this.startMs = Math.floor(now.valueOf())
+    if (typeof now === 'string' || !(this.startMs >= 0 && Number.isFinite(this.startMs)))
+      refuseArgument(`now is ${described(now)}`, 'pass a valid Date, or milliseconds since 1970')
+    if (!Number.isSafeInteger(seed) || seed < 0)
+      refuseArgument(`seed is ${described(seed)}`, 'use an integer from 0')
+    checkDuration('realWaitMs', realWaitMs)
+    const clock = new VirtualClock(this.startMs)
+    this.clock = clock
+    this.model = new ReferenceModel({
+      nowMs: () => clock.nowMs,
+      timer: (delayMs, fire) => clock.timer(delayMs, fire),
+    })
+    this.model.listen(() => clock.storeChanged())
+    this.random = new SeededRandom(seed)
+    this.running = new RunningCode(realWaitMs)
+    this.#restoreDate = installDate(clock)
+  }
+
+  /**
+   * Runs everything that falls due up to `untilMs`, in order, and then sets the clock to that time. Stops early, and
+   * returns true, as soon as `isDone` holds.
+   */
+  async runUntil(untilMs: number, isDone: () => boolean = () => false): Promise<boolean> {
+    const { clock } = this
+    for (;;) {
+      await nextIteration()
+      if (isDone()) return true
+      if (clock.isBusy) continue
+      if (this.running.mayAwaitRealIo) await realMillisecond()
+      else if (this.#idleWaiters.length > 0) this.#idleWaiters.shift()!()
+      else if (clock.nowMs >= untilMs) return false
+      else clock.moveTo(Math.min(clock.nextAtMs, untilMs))
+    }
+  }
+
+  /** Resolves when `runUntil` has nothing left to run at the current time. */
+  whenIdle(): Promise<void> {
+    return new Promise((resolve) => this.#idleWaiters.push(resolve))
+  }
+
+  close(): void {
+    this.clock.clear()
+    this.#restoreDate()
+  }
+}
+
+export function checkDuration(name: string, value: unknown): void {
+  if (typeof value === 'number' && Number.isFinite(value) && value >= 0) return
+  refuseArgument(`${name} is ${described(value)}`, 'use a number of milliseconds from 0')
+}

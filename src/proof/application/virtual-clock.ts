@@ -1,0 +1,108 @@
+import { setImmediate } from 'node:timers'
+import type { Timer } from '../../runtime/runtime.ts'
+
+/** After the store has not changed for this long, every poll has seen its state, and polls are skipped. */
+const QUIET_MS = 15_000
+
+interface Scheduled {
+  atMs: number
+  readonly fire: () => void
+  /** Set while a poll is postponed: its interval. */
+  postponedMs?: number | undefined
+}
+
+/**
+ * A clock that moves only when it is told to. Timers that are due fire by themselves, one per iteration of the event
+ * loop, so calls that need no time to pass complete as they would on a real clock.
+ */
+export class VirtualClock {
+  nowMs: number
+  /** Sorted by time, and within a time by creation. */
+  readonly #timers: Scheduled[] = []
+  #changedAtMs: number
+  #hasPostponed = false
+  #isPumping = false
+  #pendingCallbacks = 0
+
+  constructor(startMs: number) {
+    this.nowMs = startMs
+    this.#changedAtMs = startMs
+  }
+
+  /** The time of the next timer. */
+  get nextAtMs(): number {
+    return this.#timers[0]?.atMs ?? Number.POSITIVE_INFINITY
+  }
+
+  /** Whether something is going to run without the clock moving. */
+  get isBusy(): boolean {
+    return this.#pendingCallbacks > 0 || this.nextAtMs <= this.nowMs
+  }
+
+  timer(delayMs: number, fire: () => void): Timer {
+    return this.#add({ atMs: this.nowMs + Math.max(0, delayMs), fire })
+  }
+
+  /** See `BlockRuntime.pollTimer`. */
+  pollTimer(delayMs: number, fire: () => void, dueInMs: number): Timer {
+    if (dueInMs <= delayMs || this.nowMs - this.#changedAtMs < QUIET_MS) return this.timer(delayMs, fire)
+    this.#hasPostponed = true
+    return this.#add({ atMs: this.nowMs + dueInMs, fire, postponedMs: delayMs })
+  }
+
+  soon(run: () => void, isQuiet?: boolean): void {
+    this.#pendingCallbacks++
+    const schedule = isQuiet ? process.nextTick : setImmediate
+    schedule(() => {
+      this.#pendingCallbacks--
+      run()
+    })
+  }
+
+  /** Resumes the postponed polls. */
+  storeChanged(): void {
+    this.#changedAtMs = this.nowMs
+    if (!this.#hasPostponed) return
+    this.#hasPostponed = false
+    for (const timer of this.#timers) {
+      if (timer.postponedMs !== undefined) timer.atMs = Math.min(timer.atMs, this.nowMs + timer.postponedMs)
+      timer.postponedMs = undefined
+    }
+    // The sort is stable. Two infinite times give NaN, which it treats as equal.
+    this.#timers.sort((left, right) => left.atMs - right.atMs)
+  }
+
+  /** The caller passes no time beyond the next timer. */
+  moveTo(atMs: number): void {
+    this.nowMs = Math.max(this.nowMs, atMs)
+    this.#pump()
+  }
+
+  /** Cancels all timers. */
+  clear(): void {
+    this.#timers.length = 0
+  }
+
+  #add(timer: Scheduled): Timer {
+    const timers = this.#timers
+    timers.splice(timers.findLastIndex(({ atMs }) => atMs <= timer.atMs) + 1, 0, timer)
+    this.#pump()
+    return {
+      cancel: () => {
+        const at = timers.indexOf(timer)
+        if (at !== -1) timers.splice(at, 1)
+      },
+    }
+  }
+
+  #pump(): void {
+    if (this.#isPumping || this.nextAtMs > this.nowMs) return
+    this.#isPumping = true
+    setImmediate(() => {
+      this.#isPumping = false
+      const timer = this.nextAtMs <= this.nowMs ? this.#timers.shift() : undefined
+      this.#pump()
+      timer?.fire()
+    })
+  }
+}

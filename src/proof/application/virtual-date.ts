@@ -1,0 +1,40 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+
+interface Clock {
+  readonly nowMs: number
+}
+
+/** The clock of the handler that is running. Tests may run concurrently, each with its own. */
+const current = new AsyncLocalStorage<Clock>()
+/** The clocks that are in use. Code outside any handler gets the newest. */
+const clocks: Clock[] = []
+let replaced: DateConstructor | undefined
+
+export const withClock = <Result>(clock: Clock, run: () => Result): Result => current.run(clock, run)
+
+/** Makes `Date.now()` and `new Date()` follow a clock, until the returned function is called. */
+export function installDate(clock: Clock): () => void {
+  if (clocks.push(clock) === 1) {
+    replaced = globalThis.Date
+    globalThis.Date = virtualDate(replaced)
+  }
+  return () => {
+    if (!clocks.includes(clock)) return
+    clocks.splice(clocks.indexOf(clock), 1)
+    if (clocks.length === 0) globalThis.Date = replaced!
+  }
+}
+
+function virtualDate(Real: DateConstructor): DateConstructor {
+  const now = (): number => {
+    const own = current.getStore()
+    // A module that has kept a reference to this function gets the real time once the tests have ended.
+    return Math.floor((own !== undefined && clocks.includes(own) ? own : clocks.at(-1))?.nowMs ?? Real.now())
+  }
+  return new Proxy(Real, {
+    apply: () => new Real(now()).toString(),
+    construct: (target, args, newTarget) =>
+      Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget),
+    get: (target, name, receiver) => (name === 'now' ? now : Reflect.get(target, name, receiver)),
+  })
+}
