@@ -2,6 +2,7 @@ import type { BlockContext } from '../blocks/core/block-context.ts'
 import { ClaimSession } from '../blocks/core/claim/claim-session.ts'
 import { monitorOf } from '../blocks/core/monitor.ts'
 import type { EventStoreCounts } from '../blocks/event-store/event-store.ts'
+import { TakeBatcher } from '../blocks/limiter/take-batcher.ts'
 import { Locks } from '../blocks/lock/lock.ts'
 import { Outbox } from '../blocks/outbox/outbox.ts'
 import { Reservations } from '../blocks/reservation/reservations.ts'
@@ -30,6 +31,7 @@ export class Components {
   readonly log: EventLog
   readonly transactions: Transactions
   readonly locks: Locks
+  readonly takes: TakeBatcher
   readonly databases: DatabaseFactory
   readonly eventStoreCounts: EventStoreCounts = { snapshotsLeftOut: 0 }
   readonly #externalLog: ExternalLog | undefined
@@ -46,6 +48,7 @@ export class Components {
     this.log = this.#outbox?.log ?? new StoredEventLog(context.store)
     this.transactions = new Transactions(context)
     this.locks = new Locks(context, this.session)
+    this.takes = new TakeBatcher(context)
     this.databases = new DatabaseFactory(context, this.session, {
       loadPackage: loadDriverPackage,
       lock: (name, run, options) => this.locks.run(name, run, options),

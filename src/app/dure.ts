@@ -12,6 +12,7 @@ import {
   settingsFrom,
 } from '../blocks/keyspace/create-keyspace.ts'
 import { Keyspace, type KeyspaceOptions } from '../blocks/keyspace/keyspace.ts'
+import { Limiter, type LimiterOptions } from '../blocks/limiter/limiter.ts'
 import type { LockOptions } from '../blocks/lock/lock.ts'
 import { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
 import { SqlProjection, type SqlProjectionOptions } from '../blocks/projection/sql-projection.ts'
@@ -229,6 +230,11 @@ export class Dure implements AsyncDisposable {
    */
   elect(name: string, run: (lead: Claim) => unknown, options?: ElectOptions): Candidate {
     return elect(this.#context, this.#components.session, name, run, options)
+  }
+
+  /** Returns a rate limiter that allows each key `count` calls per `perMs`. See `Limiter`. The call writes nothing. Names are as for `keyspace`. */
+  limiter(name: string, options: LimiterOptions): Limiter {
+    return new Limiter(this.#components, name, options)
   }
 
   /** Returns a topic: an ordered log of events for publish/subscribe. The call writes nothing. Names are as for `keyspace`. */

@@ -26,6 +26,7 @@ import { addKeyCommands } from './key/key-commands.ts'
 import { addQueryCommand } from './key/query-command.ts'
 import { addWatchCommand } from './key/watch-command.ts'
 import { addKeyspaceCommands } from './keyspace/keyspace-commands.ts'
+import { addLimiterCommands } from './limiter/limiter-commands.ts'
 import { addLinkCommands } from './link/link-commands.ts'
 import { addLockCommands } from './lock/lock-commands.ts'
 import { addMaelstromCommand } from './maelstrom/maelstrom-command.ts'
@@ -120,9 +121,10 @@ export function createProgram(context: CommandContext, version: string, args: re
   addWatchCommand(program, context)
   addImportCommand(program, context)
   addKeyspaceCommands(program, context)
-  program.commandsGroup('Locks and elections:')
+  program.commandsGroup('Locks, elections and rate limits:')
   addLockCommands(program, context)
   addElectionCommands(program, context)
+  addLimiterCommands(program, context)
   program.commandsGroup('Services and SQL databases:')
   addServiceCommands(program, context)
   addTraceCommands(program, context)

@@ -105,6 +105,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
     keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
+    schedule pause, schedule resume, schedule run-now, limiter list, limiter reset,
     dead-letter list, dead-letter replay, dead-letter discard, dead-letter discard-all,
     saga list, saga show, saga retry, saga skip, saga undo`,
   ),

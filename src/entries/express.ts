@@ -1,5 +1,5 @@
 /**
- * `dure/express`: middleware for Express: idempotency keys, read-your-writes sessions and reservation endpoints.
+ * `dure/express`: middleware for Express: idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/express'
@@ -7,4 +7,5 @@
  */
 export type { Holder } from '../blocks/reservation/hold-handler.ts'
 export type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
-export { idempotent, type ParsedRequest, participant, sessions } from '../integrations/express.ts'
+export { idempotent, type ParsedRequest, participant, rateLimit, sessions } from '../integrations/express.ts'
+export type { RateLimitOptions } from '../integrations/rate-limit.ts'

@@ -1,5 +1,5 @@
 /**
- * `dure/fastify`: middleware for Fastify: idempotency keys, read-your-writes sessions and reservation endpoints.
+ * `dure/fastify`: middleware for Fastify: idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
@@ -12,5 +12,7 @@ export {
   type FastifyRequest,
   idempotent,
   participant,
+  rateLimit,
   sessions,
 } from '../integrations/fastify.ts'
+export type { RateLimitOptions } from '../integrations/rate-limit.ts'

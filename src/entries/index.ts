@@ -56,6 +56,8 @@ export type { SchemaIssue, SchemaResult, StandardSchema } from '../blocks/keyspa
 export type { OnUnreadable, UnreadableEntry } from '../blocks/keyspace/unreadable-entry.ts'
 export type { ValueChanges } from '../blocks/keyspace/value-changes.ts'
 export { bytesCodec, jsonCodec, type ValueCodec } from '../blocks/keyspace/value-codec.ts'
+export type { Limiter, LimiterOptions, TakeOptions } from '../blocks/limiter/limiter.ts'
+export type { Allowance } from '../blocks/limiter/sliding-window.ts'
 export type { LockOptions } from '../blocks/lock/lock.ts'
 export { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
 export type { EventSource, ProjectionSource } from '../blocks/projection/run-projection.ts'
@@ -90,7 +92,7 @@ export {
 } from '../blocks/saga/saga.ts'
 export { SagaRun, type SendOptions } from '../blocks/saga/saga-run.ts'
 export type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../blocks/saga/steps.ts'
-export type { When } from '../blocks/schedule/due-times.ts'
+export type { CatchUp, When } from '../blocks/schedule/due-times.ts'
 export type {
   ComparedEntries,
   ComparedEntry,
@@ -106,6 +108,12 @@ export type { ServiceRequest } from '../blocks/service/request.ts'
 export type { GuardedAnswer, GuardOptions, GuardWithFallback } from '../blocks/service/resilience-policy.ts'
 export { type RegisterOptions, Service, type ServiceOptions } from '../blocks/service/service.ts'
 export type { Instance } from '../blocks/service/service-rows.ts'
+export type { PutScheduleOptions, ScheduleWriteOptions } from '../blocks/stored-schedule/schedule-options.ts'
+export type {
+  ListSchedulesOptions,
+  StoredSchedule,
+  StoredSchedules,
+} from '../blocks/stored-schedule/stored-schedules.ts'
 export type { AsyncApiDocument, AsyncApiOptions } from '../blocks/topic/async-api/async-api.ts'
 export type {
   Choreography,

@@ -1,11 +1,13 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Dure } from '../app/dure.ts'
+import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { BufferedResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
+import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
 
 /** A request after a body parser such as `express.json()` has run. */
 export interface ParsedRequest extends IncomingMessage {
@@ -104,5 +106,27 @@ export function participant<Body = unknown>(
         response.end(text)
       },
     )
+  }
+}
+
+/**
+ * The `rateLimit` middleware of `dure/hono`, for Express and other Connect-style frameworks.
+ *
+ * ```ts
+ * import { rateLimit } from 'dure/express'
+ * app.use(rateLimit<Request>(dure.limiter('api', { count: 100, perMs: 60_000 }), { key: (request) => request.ip }))
+ * ```
+ */
+export function rateLimit<Request extends IncomingMessage = ParsedRequest>(
+  limiter: Limiter,
+  options: RateLimitOptions<Request>,
+): (request: Request, response: ServerResponse, next: (error?: unknown) => void) => void {
+  const check = rateLimitCheck(limiter, options)
+  return (request, response, next) => {
+    check(request).then((refusal) => {
+      if (refusal === undefined) next()
+      // Other middleware, such as a timeout, may have responded meanwhile.
+      else if (!response.headersSent) response.writeHead(refusal.status, refusal.headers).end(refusal.text)
+    }, next)
   }
 }

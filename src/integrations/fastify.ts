@@ -1,5 +1,6 @@
 import type { ServerResponse } from 'node:http'
 import type { Dure } from '../app/dure.ts'
+import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
@@ -9,6 +10,7 @@ import { withResolvers } from '../foundation/with-resolvers.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
+import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
 
 /** The members of a Fastify request that the middleware uses. */
 export interface FastifyRequest {
@@ -179,4 +181,32 @@ export function participant<Body = unknown>(
     reply.code(status)
     return text
   }
+}
+
+/**
+ * The `rateLimit` middleware of `dure/hono`, as a Fastify plugin. It limits the routes of the instance that registers it, in their
+ * `preHandler` stage, so `key` sees what authentication hooks have set.
+ *
+ * ```ts
+ * import { rateLimit } from 'dure/fastify'
+ * await app.register(rateLimit(dure.limiter('api', { count: 100, perMs: 60_000 }), { key: (request: FastifyRequest) => request.ip }))
+ * ```
+ */
+export function rateLimit<Request extends FastifyRequest = FastifyRequest>(
+  limiter: Limiter,
+  options: RateLimitOptions<Request>,
+): FastifyPlugin {
+  const check = rateLimitCheck(limiter, options)
+  const plugin: FastifyPlugin = (application, _, done) => {
+    const hooks = application as Application
+    hooks.addHook('preHandler', (request, reply, next) => {
+      check(request as Request).then((refusal) => {
+        if (refusal === undefined) return next()
+        for (const [name, value] of Object.entries(refusal.headers)) reply.header(name, value)
+        reply.code(refusal.status).send(refusal.text)
+      }, next)
+    })
+    done()
+  }
+  return Object.assign(plugin, { [Symbol.for('skip-override')]: true })
 }

@@ -1,9 +1,11 @@
 import type { Context, Handler, MiddlewareHandler } from 'hono'
 import type { Dure } from '../app/dure.ts'
+import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
+import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
 
 /**
  * Middleware that handles each request with an `Idempotency-Key` header once, and replays the stored response to retries. It also propagates
@@ -92,5 +94,24 @@ export function participant<Body = unknown>(dure: Dure, holder: Holder<Body>): H
     const body = (await c.req.json().catch(() => null)) as Body
     const { status, text } = await respond((name) => c.req.header(name), body)
     return new Response(text, { status })
+  }
+}
+
+/**
+ * Middleware that answers 429 with `Retry-After` once a key has used up its allowance, across all processes that share the store.
+ *
+ * ```ts
+ * import { rateLimit } from 'dure/hono'
+ * app.use('/api/*', rateLimit(dure.limiter('api', { count: 100, perMs: 60_000 }), { key: (c) => c.get('userId') }))
+ * ```
+ *
+ * If the store fails, the error is logged and the caller gets a plain 503 (see `failOpen`), or a plain 500 for a permanent error such as a
+ * missing role.
+ */
+export function rateLimit(limiter: Limiter, options: RateLimitOptions<Context>): MiddlewareHandler {
+  const check = rateLimitCheck(limiter, options)
+  return async (c, next) => {
+    const refusal = await check(c)
+    return refusal === undefined ? next() : c.body(refusal.text, refusal.status, refusal.headers)
   }
 }

@@ -93,6 +93,9 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     const mail = dure.queue<number, number>('mail')
     await using _worker = await mail.work(({ data }) => data + 1)
     expect(await (await mail.add(1, { idempotencyKey: 'k' })).result()).toBe(2)
+    await mail.schedules.put('tick', { everyMs: 100 }, 1)
+    await expect.poll(async () => (await mail.schedules.get('tick'))?.fired).toBeGreaterThan(0)
+    await mail.schedules.delete('tick')
     await mail.pause()
     await mail.resume()
     const keyed = dure.queue<number, number>('mail', {
@@ -155,6 +158,16 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     await using _schedule = node.admin.schedule('tick', { everyMs: 60_000 }, ignore)
     await expect.poll(() => readSchedule(dure.store, 'tick')).toBeDefined()
     await readRuns(dure.store, 'tick')
+  },
+  async 'writer:+limiter/api'(dure) {
+    const api = dure.limiter('api', { count: 1, perMs: 60_000 })
+    expect((await api.take('alice')).isAllowed).toBe(true)
+    await api.reset('alice')
+  },
+  async 'reader:+limiter/api'(dure) {
+    expect((await dure.limiter('api', { count: 1, perMs: 60_000 }).take('bob', { cost: 0 })).remaining).toBe(
+      1,
+    )
   },
   async 'writer:+stream/carts'(dure) {
     const carts = cartsOf(dure)

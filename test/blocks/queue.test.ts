@@ -6,7 +6,9 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { eventually } from '../promises/eventually.ts'
+import { limiterSuite } from './limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, latch, queueSuite } from './queue-suite.ts'
+import { scheduleSuite } from './schedule-suite.ts'
 
 // `test/engines/queue.test.ts` runs the suite on PostgreSQL and etcd.
 
@@ -21,6 +23,8 @@ describe('in a directory', PATIENT, () => {
   })
   afterAll(() => dure.close())
   queueSuite(() => [dure, dure])
+  scheduleSuite(() => [dure, dure])
+  limiterSuite(() => [dure, dure])
 })
 
 describe('on a cluster', PATIENT, () => {
@@ -32,6 +36,8 @@ describe('on a cluster', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   queueSuite(() => clients)
+  scheduleSuite(() => clients)
+  limiterSuite(() => clients)
 })
 
 test(

@@ -218,7 +218,8 @@ describe.runIf(requirePostgres())('what idle clients cost on PostgreSQL', { time
     const queues = Array.from({ length: 50 }, (_, i) => dure.queue<string>(`q${i}`))
     cleanup.use(dure)
     await Promise.all(queues.map((queue) => queue.work(({ data }) => void done.push(data))))
-    await untilRegistered(50)
+    // A worker watches the jobs and the schedules of its queue.
+    await untilRegistered(100)
     const [before, startMs] = [statements.length, performance.now()]
     // Longer than the interval at which a worker scans a queue that has jobs.
     await pause(6_000)

@@ -3,7 +3,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { limiterSuite } from '../blocks/limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../blocks/queue-suite.ts'
+import { scheduleSuite } from '../blocks/schedule-suite.ts'
 import { eventually } from '../promises/eventually.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
@@ -21,6 +23,8 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   queueSuite(() => clients)
+  scheduleSuite(() => clients)
+  limiterSuite(() => clients)
 
   async function inSql(end: 'commit' | 'rollback', run: (tx: pg.Client) => Promise<unknown>): Promise<void> {
     const tx = new pg.Client(server.url)
@@ -33,6 +37,38 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
       await tx.end()
     }
   }
+
+  test('a schedule is put and deleted with an SQL transaction, which blocks no other writer', async () => {
+    const [{ schedules }, queue] = [
+      clients[0].queue<string>('sql-digests'),
+      clients[1].queue<string>('sql-digests'),
+    ]
+    const ran = new Set<string>()
+    await using _worker = await queue.work(({ data }) => void ran.add(data))
+    await inSql('rollback', (tx) => schedules.put('bob', { everyMs: 100 }, 'bob', { tx }))
+    await inSql('commit', async (tx) => {
+      await schedules.put('alice', { everyMs: 100 }, 'alice', { tx })
+      await queue.add('meanwhile')
+      expect(await queue.schedules.get('alice')).toBeUndefined()
+    })
+    await eventually(() => [...ran].sort()).toEqual(['alice', 'meanwhile'])
+    await schedules.pause('alice')
+    await inSql('commit', (tx) => schedules.put('alice', { everyMs: 200 }, 'changed', { tx }))
+    expect(await schedules.get('alice')).toMatchObject({
+      isPaused: true,
+      data: 'changed',
+      when: { everyMs: 200 },
+    })
+    await inSql('commit', (tx) => schedules.delete('alice', { tx }))
+    expect([await schedules.get('alice'), await schedules.get('bob')]).toEqual([undefined, undefined])
+  })
+
+  test('a limiter takes units only if the SQL transaction commits', async () => {
+    const limiter = clients[0].limiter('sql', { count: 5, perMs: 3_600_000 })
+    await inSql('rollback', (tx) => limiter.take('a', { tx, cost: 3 }))
+    await inSql('commit', (tx) => limiter.take('a', { tx }))
+    expect((await limiter.take('a', { cost: 0 })).remaining).toBe(4)
+  })
 
   test('keyed jobs that are added in SQL transactions run in order, unless they are rolled back', async () => {
     const [queue, other] = clients.map((dure) => dure.queue<Hook>('staged', keyed({ concurrency: 1 })))
@@ -87,4 +123,6 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   queueSuite(() => clients)
+  scheduleSuite(() => clients)
+  limiterSuite(() => clients)
 })

@@ -176,6 +176,8 @@ export const readersOfDates: readonly string[] = [
   'src/blocks/saga/steps.ts',
   'src/blocks/schedule/due-times.ts',
   'src/blocks/schedule/scheduled-run.ts',
+  'src/blocks/stored-schedule/stored-schedules.ts',
+  'src/proof/workloads/schedules/schedule-process.ts',
 ]
 
 /** Packages with one home. */

@@ -1,11 +1,13 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { equalBytes } from '../../foundation/bytes.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import type { Job } from './job-handler.ts'
+import { watchedRange } from './job-rows.ts'
 
 const BACKLOG_JOBS = 500
 const LOOP_JOBS = 100
@@ -24,7 +26,7 @@ describe.each([
     const [watch, commit] = [store.watch.bind(store), store.commit.bind(store)]
     let commits = 0
     store.watch = (range, options) => {
-      idle.resolve()
+      if (equalBytes(range.from, watchedRange('work').from)) idle.resolve()
       return watch(range, options)
     }
     store.commit = async (transaction, options) => {

@@ -8,7 +8,7 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { Simulation } from '../../runtime/simulated/simulation.ts'
-import { rowKey } from './job-rows.ts'
+import { rowKey, watchedRange } from './job-rows.ts'
 
 function clients(count: number): Dure[] {
   const { clock, timer } = nodeTime
@@ -116,7 +116,7 @@ describe('when a worker of the same process has a free slot', () => {
     const waits = withResolvers<void>()
     const [watch, commit] = [store.watch.bind(store), store.commit.bind(store)]
     store.watch = (range, options) => {
-      waits.resolve()
+      if (equalBytes(range.from, watchedRange('mails').from)) waits.resolve()
       return watch(range, options)
     }
     store.commit = (transaction, options) => {
@@ -326,7 +326,7 @@ test('after a pause, jobs run by priority and then in order', async () => {
   const watch = vi.spyOn(store, 'watch')
   const started: number[] = []
   await using _worker = await queue.work(({ data }) => started.push(data))
-  await expect.poll(() => watch).toHaveBeenCalled()
+  await expect.poll(() => watch).toHaveBeenCalledWith(watchedRange('work'), expect.anything())
   await queue.add(99, { priority: 5 })
   await queue.resume()
   await Promise.all(jobs.map((job) => job.result()))

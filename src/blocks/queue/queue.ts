@@ -20,6 +20,7 @@ import { SharedWatch } from '../core/rows/shared-watch.ts'
 import { readBySchema } from '../keyspace/read-by-schema.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
 import { jsonCodec, type ValueCodec } from '../keyspace/value-codec.ts'
+import { StoredSchedules } from '../stored-schedule/stored-schedules.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
@@ -115,6 +116,8 @@ declare module '../transaction/tx.ts' {
  */
 export class Queue<Data, Result = void> {
   readonly name: string
+  /** The stored schedules that add jobs to this queue. */
+  readonly schedules: StoredSchedules<Data>
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #schema: StandardSchema<Data> | undefined
@@ -150,6 +153,8 @@ export class Queue<Data, Result = void> {
       read: (bytes) => this.#read(bytes),
       awaitResult: (id, wait) => this.result(id, wait),
     }
+    const capture = this.#capture.bind(this)
+    this.schedules = new StoredSchedules(context, { name, capture, read: this.#access.read })
   }
 
   /**

@@ -13,6 +13,7 @@ import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
+import { runSchedules } from '../stored-schedule/schedule-runner.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
 import { type AddOutcome, JobClaimer } from './claim/job-claimer.ts'
 import type { MalformedRow } from './claim/job-scanner.ts'
@@ -100,6 +101,11 @@ export class Worker<Data, Result> implements AsyncDisposable {
       },
     })
     this.#claimLoop = this.#background.loop(this.#closing.signal, () => this.#claim())
+    // The queue of a saga has no stored schedules.
+    if (task.keepsResults)
+      this.#track(
+        runSchedules(context, { queue, parent: this.#background, onTrouble, signal: this.#closing.signal }),
+      )
   }
 
   /** Stops claiming jobs, and waits for those in flight. */

@@ -30,10 +30,13 @@ const everyNames: Names<Extract<When, { everyMs: number }>> = { everyMs: true }
 const misplaced: Misplaced = { timezone: { meant: 'timeZone' } }
 
 const foreign = { tz: 'use "timeZone"' }
-const call = 'dure.schedule(name, when)'
 
 /** Throws `invalid` for a definition that cannot be parsed, or that never fires. */
-export function dueTimesOf(context: Pick<BlockContext, 'runtime' | 'monitor'>, when: When): DueTimes {
+export function dueTimesOf(
+  context: Pick<BlockContext, 'runtime' | 'monitor'>,
+  when: When,
+  call = 'dure.schedule(name, when)',
+): DueTimes {
   if (typeof when === 'object' && when !== null && 'everyMs' in when) {
     checkOptionNames(context, when, { call, names: everyNames })
     const { everyMs } = when
@@ -58,12 +61,29 @@ export function dueTimesOf(context: Pick<BlockContext, 'runtime' | 'monitor'>, w
   )
 }
 
+/** Which of the due times that were missed still run. */
+export type CatchUp = 'once' | 'all' | 'never'
+
+/** With `catchUp: 'never'`, a due time counts as missed once it is this late. */
+export const LATE_MS = 60_000
+
+export function checkCatchUp(catchUp: CatchUp): void {
+  if (!['once', 'all', 'never'].includes(catchUp))
+    refuseArgument(`catchUp is ${described(catchUp)}`, 'use "once", "all" or "never"')
+}
+
+/** The definition that a `DueTimes.text` stands for. */
+export function whenOf(text: string): When {
+  const everyMs = /^every (\d+) ms$/.exec(text)?.[1]
+  if (everyMs !== undefined) return { everyMs: Number(everyMs) }
+  const split = text.lastIndexOf(' ')
+  return { cron: text.slice(0, split), timeZone: text.slice(split + 1) }
+}
+
 /** The inverse of `DueTimes.text`. */
 export function parseDueTimes(text: string): DueTimes {
-  const everyMs = /^every (\d+) ms$/.exec(text)?.[1]
-  if (everyMs !== undefined) return intervalTimes(Number(everyMs))
-  const split = text.lastIndexOf(' ')
-  return cronTimes(text.slice(0, split), text.slice(split + 1))
+  const when = whenOf(text)
+  return 'everyMs' in when ? intervalTimes(when.everyMs) : cronTimes(when.cron, when.timeZone!)
 }
 
 const intervalTimes = (everyMs: number): DueTimes => ({

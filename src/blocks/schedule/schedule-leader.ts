@@ -1,5 +1,7 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { described } from '../../foundation/described.ts'
 import { errorDetails } from '../../foundation/error-details.ts'
+import type { DureError } from '../../foundation/errors.ts'
 import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
 import { absent, type Version } from '../../ports/key-value/version.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
@@ -7,12 +9,13 @@ import type { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, pause, sleep } from '../core/block-context.ts'
 import { type Claim, claimOf, comparisonsOf } from '../core/claim/claim.ts'
 import { errorText } from '../core/error-text.ts'
+import { HandlerRun } from '../core/handler-run.ts'
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { retryUntilStopped } from '../core/retry.ts'
 import { rangeOfRow } from '../core/rows/await-row.ts'
 import { waitForChange } from '../core/rows/wait-for-change.ts'
 import type { OnTrouble } from '../core/trouble.ts'
-import { type DueTimes, dateOf, parseDueTimes } from './due-times.ts'
+import { type CatchUp, type DueTimes, dateOf, LATE_MS, parseDueTimes } from './due-times.ts'
 import {
   type RunRecord,
   readRun,
@@ -24,7 +27,6 @@ import {
 } from './schedule-rows.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
-const LATE_MS = 60_000
 /** The longest single wait, because the wall clock may be adjusted and the machine may be suspended. */
 const WAIT_MS_MAX = 30_000
 /**
@@ -39,12 +41,16 @@ const NEVER = Number.MAX_SAFE_INTEGER
 interface LeaderOptions {
   readonly times: DueTimes
   readonly run: (run: ScheduledRun) => unknown
-  readonly catchUp: 'once' | 'all' | 'never'
+  readonly catchUp: CatchUp
+  readonly timeoutMs: number | undefined
   readonly task: BackgroundTask
   readonly onError: (error: unknown) => void
   readonly onTrouble: OnTrouble | undefined
   readonly onRemoved: () => void
 }
+
+/** The run whose handler has started the current async context. */
+const callingRun = new AsyncLocalStorage<HandlerRun>()
 
 type RunOutcome = Pick<RunRecord, 'result' | 'error' | 'errorDetails'>
 
@@ -60,6 +66,11 @@ export class ScheduleLeader {
   #knownRemoval: Promise<Version | undefined>
   /** Due times up to this moment follow the stored expression. Later ones follow the expression of this process. */
   #leadingSinceMs = 0
+  #isDraining = false
+  /** The latest run, from its first write to its last. */
+  #inFlight: Promise<void> | undefined
+  /** Set while a handler runs. */
+  #handler: HandlerRun | undefined
 
   constructor(context: BlockContext, name: string, options: LeaderOptions) {
     this.#context = context
@@ -79,9 +90,26 @@ export class ScheduleLeader {
     this.#leadingSinceMs = runtime.clock.wallMs()
     const { signal } = lead
     const repeat = async (): Promise<void> => {
-      while (!signal.aborted) await this.#step(lead)
+      while (!signal.aborted && !this.#isDraining) await this.#step(lead)
     }
     await retryUntilStopped(runtime, repeat, { signal, onFailure: (error) => task.failed(error) })
+  }
+
+  /** Whether the caller is the handler of the run in flight, which would wait for itself. */
+  get isCalledByHandler(): boolean {
+    return this.#handler !== undefined && callingRun.getStore() === this.#handler
+  }
+
+  /** Starts no further run. Resolves when the one in flight is recorded, or was abandoned. */
+  async drain(): Promise<void> {
+    this.#isDraining = true
+    // `lead` reports its errors.
+    await Promise.allSettled([this.#inFlight])
+  }
+
+  /** Stops waiting for the handler. */
+  interrupt(reason: DureError): void {
+    this.#handler?.interrupt(reason)
   }
 
   async #step(lead: Claim): Promise<void> {
@@ -96,7 +124,7 @@ export class ScheduleLeader {
     // After a removal the row is absent again, so the write that creates it compares the tombstone.
     if (next !== record) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
     else if (waitMs > 0) await this.#wait(waitMs, tombstone, lead.signal)
-    else await this.#run(next, row, lead)
+    else if (!this.#isDraining) await (this.#inFlight = this.#run(next, row, lead))
   }
 
   #stop(): void {
@@ -159,7 +187,8 @@ export class ScheduleLeader {
       recordRun(outcome),
     ]
     let isConfirmed = false
-    const claim = claimOf(store, [...comparisonsOf(lead, store), startedRow], lead.signal, {
+    const handler = new HandlerRun(this.#context, `schedule ${this.#name}`, lead.signal)
+    const claim = claimOf(store, [...comparisonsOf(lead, store), startedRow], handler.signal, {
       get operations() {
         return finishOperations({})
       },
@@ -170,13 +199,18 @@ export class ScheduleLeader {
     try {
       const run = Object.assign(claim, { id, dueAt: dateOf(next.dueAt) })
       const descriptor = { name: `run ${this.#name}`, attributes: { 'dure.schedule.run': id } }
+      const call = async (): Promise<unknown> => callingRun.run(handler, this.#options.run, run)
+      this.#handler = handler
+      handler.startTimeout(this.#options.timeoutMs)
       // A run has no caller, so each one starts a new trace.
-      const result = await inSpanOf(this.#context, undefined, descriptor, async () => this.#options.run(run))
+      const result = await inSpanOf(this.#context, undefined, descriptor, () => handler.run(call))
       outcome = result === undefined ? {} : { result: formatResult(result) }
     } catch (error) {
       // A run that was interrupted by the loss of the leadership is restarted by the next leader.
       if (lead.signal.aborted && !isConfirmed) return
       outcome = this.#failed(id, error)
+    } finally {
+      this.#handler = undefined
     }
     if (!isConfirmed && (await this.#write(lead, [startedRow], finishOperations(outcome))) !== undefined)
       return

@@ -2,19 +2,19 @@ import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { validateCallOptions } from '../../ports/key-value/validation.ts'
+import { validateCallOptions, validateCloseOptions } from '../../ports/key-value/validation.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { checkFailureOptions } from '../core/failure-policy.ts'
+import { type CloseOptions, closable } from '../core/graceful-close.ts'
 import { callHook, logOf } from '../core/monitor.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { elect } from '../election/elect.ts'
 import { checkLockName } from '../lock/lock-name.ts'
 import { removeSchedule } from './admin.ts'
-import { dueTimesOf, type When } from './due-times.ts'
+import { checkCatchUp, dueTimesOf, type When } from './due-times.ts'
 import { ScheduleLeader } from './schedule-leader.ts'
 import type { ScheduledRun } from './scheduled-run.ts'
 
@@ -24,6 +24,11 @@ export interface ScheduleOptions {
    * first of them, `all` runs for each, and `never` skips them if the first is more than a minute late.
    */
   readonly catchUp?: 'once' | 'all' | 'never'
+  /**
+   * The time limit of a run. When it passes, `run.signal` is aborted and the run is recorded as failed, which fences off
+   * its later writes. By default there is no limit, and a handler that never returns blocks all later runs.
+   */
+  readonly timeoutMs?: number | undefined
   /**
    * Called with errors that the handler throws, and with permanent errors of the schedule itself. A failed run is
    * recorded, and is not retried.
@@ -35,8 +40,12 @@ export interface ScheduleOptions {
 
 /** A schedule that this process runs as the leader, or for which it is a standby. */
 export interface Schedule extends AsyncDisposable {
-  /** Stops the schedule in this process only. Aborts `run.signal`, and waits for the handler. */
-  close(): Promise<void>
+  /**
+   * Stops the schedule in this process only. By default it aborts `run.signal` at once, and waits for the handler. With
+   * `timeoutMs`, a run in flight gets that long to finish; then its signal is aborted, and another process restarts it.
+   * Called by the handler itself, it returns without waiting.
+   */
+  close(options?: CloseOptions): Promise<void>
   /**
    * Deletes the schedule and its history, and stops it in every process. No run starts after this has resolved, but it
    * does not wait for a run in flight. A later `dure.schedule` with the same name starts from scratch, without catching
@@ -45,15 +54,16 @@ export interface Schedule extends AsyncDisposable {
   remove(options?: CallOptions): Promise<void>
 }
 
-const optionNames: Names<ScheduleOptions> = { catchUp: true, onError: true, onTrouble: true }
+const optionNames: Names<ScheduleOptions> = { catchUp: true, timeoutMs: true, onError: true, onTrouble: true }
 const IN_WHEN = 'pass "timeZone" beside "cron", in the second argument'
-const NO_RETRIES = 'a run is not retried; enqueue a job from the handler instead'
+const NO_RETRIES = 'a run is not retried; use queue.schedules, whose jobs are'
 const foreign = {
   tz: IN_WHEN,
   timezone: IN_WHEN,
   timeZone: IN_WHEN,
   attempts: NO_RETRIES,
   retryLimit: NO_RETRIES,
+  backoffMs: NO_RETRIES,
 }
 
 /** See `Dure.schedule`. */
@@ -67,13 +77,11 @@ export function schedule(
 ): Schedule {
   checkLockName('schedule', name)
   checkOptionNames(context, options, { call: 'dure.schedule', names: optionNames, foreign })
-  const { catchUp = 'once', onError, onTrouble } = options
-  if (!['once', 'all', 'never'].includes(catchUp)) {
-    refuseArgument(`catchUp is ${described(catchUp)}`, 'use "once", "all" or "never"')
-  }
+  const { catchUp = 'once', timeoutMs, onError, onTrouble } = options
+  checkCatchUp(catchUp)
   if (typeof run !== 'function')
     throw new DureError('invalid', `handler must be a function; got ${described(run)}`)
-  checkFailureOptions({ onError, onTrouble })
+  checkFailureOptions({ onError, onTrouble, timeoutMs })
   const times = dueTimesOf(context, when)
   const where = `schedule ${name}`
   if (times.after(context.runtime.clock.wallMs()) === undefined) {
@@ -92,19 +100,41 @@ export function schedule(
     onTrouble,
     onPermanentError: notifyError,
   })
-  const onRemoved = (): void => void candidate.close()
+  const onRemoved = (): void => void resign()
   const leader = new ScheduleLeader(context, name, {
     times,
     run,
     catchUp,
+    timeoutMs,
     task,
     onError: notifyError,
     onTrouble,
     onRemoved,
   })
   const candidate = elect(context, session, `schedule/${name}`, (lead) => leader.lead(lead), {}, task)
-  void candidate.ended.finally(() => task.close())
+  const resign = candidate.close
+  const graceful = closable(context, where, {
+    stop: () => leader.drain().then(() => resign()),
+    release(reason) {
+      // Resigning comes first, so that the run counts as interrupted and not as failed.
+      void resign()
+      leader.interrupt(reason)
+    },
+  })
+  void candidate.ended.finally(() => {
+    task.close()
+    return graceful.close()
+  })
+  const close = async (closeOptions?: CloseOptions): Promise<void> => {
+    validateCloseOptions(closeOptions)
+    const { isCalledByHandler } = leader
+    if (closeOptions?.timeoutMs === undefined) void resign()
+    const closed = graceful.close(closeOptions)
+    if (!isCalledByHandler) await closed
+  }
   return Object.assign(candidate, {
+    close,
+    [Symbol.asyncDispose]: () => close(),
     async remove(call?: CallOptions): Promise<void> {
       validateCallOptions(call)
       await removeSchedule(context.store, name, call)

@@ -1,4 +1,4 @@
-import { compareBytes, text } from '../../foundation/bytes.ts'
+import { compareBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
@@ -40,6 +40,13 @@ const notInPuts: Misplaced = {
 }
 
 const partNames: Names<KeyspacePart> = { prefix: true, from: true, to: true }
+
+type JoiningBlock = Pick<Participant, 'kind' | 'name' | 'store'>
+
+interface RowUpdate<Result> {
+  readonly result: Result
+  readonly put: { readonly value: Uint8Array; readonly ttlMs: number } | undefined
+}
 
 /** One run of a transaction's function, with its reads and buffered writes. */
 export class Attempt implements Tx, Staging {
@@ -170,6 +177,28 @@ export class Attempt implements Tx, Staging {
     return writes as Writes
   }
 
+  /** Throws unless the block may write in this attempt. */
+  admit({ kind, name, store }: JoiningBlock): void {
+    this.#requireOpen()
+    if (store !== this.#store) throw otherStoreError(kind, name)
+  }
+
+  /** Reads a block's own row like an entry of a keyspace, and buffers the `put` that `update` returns. */
+  async updateRow<Result>(
+    space: string,
+    name: string,
+    update: (value: Uint8Array | undefined) => RowUpdate<Result>,
+  ): Promise<Result> {
+    const used = this.#used.use(space, name, () => utf8(`${space}\0${name}`))
+    this.#reads.request([used])
+    await used.fetched
+    this.#requireOpen()
+    // Nothing is awaited from here on, so concurrent updates of one row see each other.
+    const { result, put } = update(used.isWritten ? (used.value as Uint8Array) : used.stored!.value)
+    if (put !== undefined) this.#write(used, put.value, put.ttlMs)
+    return result
+  }
+
   confirm(done: Claim | readonly Claim[]): void {
     this.#requireOpen()
     this.#confirmations ??= new Map()
@@ -285,8 +314,8 @@ export class Attempt implements Tx, Staging {
   #participant(block: unknown, kind: string, call: string): Participant {
     this.#requireOpen()
     const participant = participantOf(block, kind, call)
-    if (participant.store === this.#store) return participant
-    throw otherStoreError(kind, participant.name)
+    this.admit(participant)
+    return participant
   }
 
   #handleOf<Value>(keyspace: Keyspace<Value>): KeyspaceHandle<Value> {
@@ -298,6 +327,13 @@ export class Attempt implements Tx, Staging {
     if (handle.store === this.#store) return handle
     throw otherStoreError('keyspace', keyspace.name)
   }
+}
+
+/** Returns the attempt behind the option `tx`, for a block whose methods have no counterpart in `Tx`. */
+export function joinAttempt(tx: unknown, block: JoiningBlock): Attempt {
+  if (!(tx instanceof Attempt)) refuseArgument(`tx is ${described(tx)}`, 'pass the `tx` of `dure.transact`')
+  tx.admit(block)
+  return tx
 }
 
 async function writtenEntry<Value>(

@@ -76,7 +76,7 @@ const toJson = ({ name, when, dueAt, by, runs }: ScheduleSummary) => ({
 })
 
 /** Formats to the second in UTC, because the machines of a cluster may be in different time zones. */
-const formatTime = (ms: number): string =>
+export const formatTime = (ms: number): string =>
   toIso(ms)
     ?.replace('T', ' ')
     .replace(/\.\d+Z$/, 'Z') ?? 'never'

@@ -26,6 +26,8 @@ export const workloadNames = [
   'topics',
   'outbox',
   'jobs',
+  'schedules',
+  'limiter',
   'event-store',
   'projections',
   'overlap',

@@ -44,6 +44,7 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
       return isWrite ? block(space) : `caller:${name}`
     case '+breaker':
       return `caller:${name}`
+    case '+limiter':
     case '+saga':
     case '+schedule':
     case '+stream':

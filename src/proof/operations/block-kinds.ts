@@ -89,6 +89,23 @@ const schedule: DataKind = {
   has: async ({ dure }, name, id) => (await readRuns(dure.store, `${name}-${id}`)).length > 0,
 }
 
+const storedSchedule: DataKind = {
+  name: 'digests',
+  title: 'stored schedule',
+  write: ({ dure }, name, id) => dure.queue<number>(name).schedules.put(`${id}`, { cron: '0 9 * * *' }, id),
+  has: async ({ dure }, name, id) => (await dure.queue<number>(name).schedules.get(`${id}`))?.data === id,
+}
+
+const limiterOf = (dure: Dure, name: string) => dure.limiter(name, { count: 1, perMs: LONG_TTL_MS })
+
+const limiter: DataKind = {
+  name: 'limits',
+  title: 'rate limiter',
+  spaces: ['+limiter'],
+  write: ({ dure }, name, id) => limiterOf(dure, name).take(`${id}`),
+  has: async ({ dure }, name, id) => (await limiterOf(dure, name).take(`${id}`, { cost: 0 })).remaining === 0,
+}
+
 const streamsOf = (dure: Dure, name: string) =>
   dure.eventStore<number[], number>(name, { initial: [], evolve: (ids, id) => [...ids, id] })
 
@@ -200,6 +217,6 @@ const idempotencyKeys: DataKind = {
 
 /** For one run: the kinds remember what they have seen. */
 export const blockKinds = (): readonly DataKind[] => [
-  ...[queue, topic, saga, schedule, eventStore, projection, reservation],
+  ...[queue, topic, saga, schedule, storedSchedule, limiter, eventStore, projection, reservation],
   ...[timeToLive, fencingTokens(), idempotencyKeys],
 ]

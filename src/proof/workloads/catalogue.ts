@@ -12,6 +12,7 @@ import { convergence } from './leaderless/convergence.ts'
 import { overlap } from './leaderless/overlap.ts'
 import { ownWrites } from './leaderless/own-writes.ts'
 import { lease } from './lease/lease.ts'
+import { limiter } from './limiter/limiter.ts'
 import { links } from './links/links.ts'
 import { lock } from './lock/lock.ts'
 import { log } from './log/log.ts'
@@ -25,6 +26,7 @@ import { queue } from './queue/queue.ts'
 import { casRegister, register } from './register/register.ts'
 import { reservations } from './reservations/reservations.ts'
 import { sagas } from './sagas/sagas.ts'
+import { schedules } from './schedules/schedules.ts'
 import { session, sqlSession } from './session/session.ts'
 import { set } from './set/set.ts'
 import { topics } from './topics/topics.ts'
@@ -60,6 +62,8 @@ export const workloads: readonly Workload[] = [
   topics,
   outbox,
   jobs,
+  schedules,
+  limiter,
   eventStore,
   projections,
   overlap,

@@ -53,6 +53,8 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   topics: ['stale-read', 'lost-update'],
   outbox: ['torn-commit'],
   jobs: ['lost-update'],
+  schedules: ['torn-commit'],
+  limiter: ['lost-update'],
   'event-store': ['lost-update', 'stale-read', 'torn-commit'],
   projections: ['stale-read'],
   overlap: ['stale-read'],
@@ -75,7 +77,12 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
 const unhurried: Readonly<Record<string, number>> = { topics: 20, 'event-store': 10, projections: 20 }
 
 /** So long a run takes until some call has surely ended unknown. */
-const fewCalls: Readonly<Record<string, number>> = { jobs: 15_000, sagas: 15_000, reservations: 15_000 }
+const fewCalls: Readonly<Record<string, number>> = {
+  jobs: 15_000,
+  schedules: 15_000,
+  sagas: 15_000,
+  reservations: 15_000,
+}
 
 const patient: ReadonlySet<string> = new Set(['locks', 'elections', 'permits', 'databases'])
 

@@ -69,6 +69,7 @@ const blockKinds = {
   '+group': 'consumer-groups',
   '+saga': 'sagas',
   '+schedule': 'schedules',
+  '+limiter': 'limiters',
   '+stream': 'event-stores',
   '+projection': 'projections',
   '+lock': 'locks',

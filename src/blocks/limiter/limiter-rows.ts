@@ -1,0 +1,44 @@
+import { utf8 } from '../../foundation/bytes.ts'
+import { described } from '../../foundation/described.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
+import { type Rate, ttlOf, type Usage } from './sliding-window.ts'
+
+export const LIMITERS = '+limiter'
+export const KEY_CHARACTERS_MAX = 256
+
+/** The row of one key. Its rate is that of the latest writer, and is only shown to operators. */
+export interface UsageRow extends Rate {
+  readonly usage: Usage
+}
+
+export const usageKey = (limiter: string, key: string): Uint8Array => utf8(`${LIMITERS}\0${limiter}\0${key}`)
+
+export function checkLimiterKey(key: string): void {
+  if (typeof key === 'string' && key !== '' && key.length <= KEY_CHARACTERS_MAX && key.isWellFormed()) return
+  refuseArgument(
+    `the key of the limiter is ${described(key)}`,
+    `use a string of 1 to ${KEY_CHARACTERS_MAX} characters (convert a number with String(…))`,
+  )
+}
+
+/** Throws `corrupt` for a malformed row. */
+export const decodeUsageRow = (key: Uint8Array, value: Uint8Array): UsageRow =>
+  parseRow<UsageRow>(
+    key,
+    value,
+    ({ count, perMs, usage }) =>
+      Number.isFinite(count + perMs) && usage.every(([atMs, units]) => Number.isFinite(atMs + units)),
+  )
+
+export const usageOf = (key: Uint8Array, value: Uint8Array | undefined): Usage =>
+  value === undefined ? [] : decodeUsageRow(key, value).usage
+
+export const encodeUsage = (
+  usage: Usage,
+  rate: Rate,
+  nowMs: number,
+): { readonly value: Uint8Array; readonly ttlMs: number } => ({
+  value: utf8(JSON.stringify({ count: rate.count, perMs: rate.perMs, usage } satisfies UsageRow)),
+  ttlMs: ttlOf(usage, rate, nowMs),
+})

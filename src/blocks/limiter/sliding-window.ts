@@ -1,0 +1,64 @@
+import { limits } from '../../ports/key-value/limits.ts'
+
+/** Bounds the size of a row. With a higher `count`, calls that are close in time share an entry. */
+const ENTRIES_MAX = 64
+/** A row outlives its last entry by this much, for processes whose clock is behind. */
+const EXPIRY_MARGIN_MS = 1_000
+
+/** At most `count` units in any period of `perMs` milliseconds. */
+export interface Rate {
+  readonly count: number
+  readonly perMs: number
+}
+
+/** The answer of a limiter. */
+export interface Allowance {
+  readonly isAllowed: boolean
+  /** The units that the key has left after this call. */
+  readonly remaining: number
+  /** How long until the same call would be allowed, if no other call comes first. It is 0 if the call was allowed. */
+  readonly retryAfterMs: number
+}
+
+/** The units that a key has taken, oldest first. `atMs` is the time of the latest call that an entry includes. */
+export type Usage = readonly (readonly [atMs: number, units: number])[]
+
+export const unitsOf = (usage: Usage): number => usage.reduce((sum, [, units]) => sum + units, 0)
+
+export const withinWindow = (usage: Usage, { perMs }: Rate, nowMs: number): Usage =>
+  usage.filter(([atMs]) => atMs + perMs > nowMs)
+
+/** Decides one call. `usage` in the result is the argument itself if nothing was taken. */
+export function decide(
+  usage: Usage,
+  rate: Rate,
+  cost: number,
+  nowMs: number,
+): { readonly allowance: Allowance; readonly usage: Usage } {
+  const recent = withinWindow(usage, rate, nowMs)
+  const left = rate.count - unitsOf(recent)
+  const remaining = Math.max(left, 0)
+  if (cost === 0) return { usage, allowance: { isAllowed: true, remaining, retryAfterMs: 0 } }
+  if (cost <= left) {
+    const allowance = { isAllowed: true, remaining: left - cost, retryAfterMs: 0 }
+    return { usage: withEntry(recent, rate, cost, nowMs), allowance }
+  }
+  let missing = cost - left
+  // `cost` is at most `count`, so the entries add up to what is missing.
+  const [atMs] = recent.find(([, units]) => (missing -= units) <= 0)!
+  const retryAfterMs = Math.ceil(atMs + rate.perMs - nowMs)
+  return { usage, allowance: { isAllowed: false, remaining, retryAfterMs } }
+}
+
+/** A shared entry takes the later time, so merging can delay a call but never admits one too many. */
+function withEntry(usage: Usage, { count, perMs }: Rate, cost: number, nowMs: number): Usage {
+  const [lastMs = 0, units] = usage.at(-1) ?? []
+  const atMs = Math.max(Math.ceil(nowMs), lastMs)
+  const sliceMs = count <= ENTRIES_MAX ? 1 : perMs / ENTRIES_MAX
+  const isShared = units !== undefined && Math.floor(atMs / sliceMs) === Math.floor(lastMs / sliceMs)
+  return isShared ? usage.with(-1, [atMs, units + cost]) : [...usage, [atMs, cost]]
+}
+
+/** How long the row of a key is needed after a call has taken units. */
+export const ttlOf = (usage: Usage, { perMs }: Rate, nowMs: number): number =>
+  Math.min(Math.ceil(usage.at(-1)![0] + perMs - nowMs) + EXPIRY_MARGIN_MS, limits.ttlMsMax)

@@ -1,0 +1,158 @@
+import { groupBy } from '../../foundation/group-by.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
+import type { Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import type { BlockContext, BlockRuntime } from '../core/block-context.ts'
+import { countThatFits } from '../queue/commit-size.ts'
+import { findJob } from '../queue/handle/find-job.ts'
+import { nextMoment } from '../queue/job-id.ts'
+import { withoutRepeats } from '../queue/job-moves.ts'
+import { type NewJob, newJob } from '../queue/new-jobs.ts'
+import { LATE_MS } from '../schedule/due-times.ts'
+import { jobIdOf, type Occurrences } from './occurrences.ts'
+import {
+  type Definition,
+  offsetOf,
+  putState,
+  putTimer,
+  readSchedules,
+  type ScheduleRows,
+  type Settings,
+  type State,
+  timerFor,
+  timerOf,
+} from './stored-schedule-rows.ts'
+
+/** How long a schedule that cannot be fired is set aside, so that it does not hold up the others. */
+const BROKEN_RETRY_MS = 10 * 60_000
+
+export interface Firing {
+  readonly context: BlockContext
+  readonly queue: string
+  readonly occurrences: Occurrences
+  readonly onBroken: (id: string, error: unknown) => void
+}
+
+/** What becomes of one schedule. */
+interface Plan {
+  readonly rows: ScheduleRows
+  /** The state to store. Undefined if the schedule was deleted, or cannot be fired. */
+  readonly next?: { readonly settings: Settings; readonly state: State }
+  readonly job?: NewJob
+  readonly error?: unknown
+}
+
+interface Write {
+  readonly comparisons: readonly Comparison[]
+  readonly operations: readonly Operation[]
+}
+
+export function jobOf(
+  runtime: BlockRuntime,
+  queue: string,
+  { data, settings: { key, priority, expiresInMs } }: Definition,
+  idempotencyKey: string | undefined,
+): NewJob {
+  const captured = { data, moment: nextMoment(runtime), group: key }
+  return newJob(runtime, queue, captured, { priority, expiresInMs, idempotencyKey })
+}
+
+/**
+ * Serves a page of timers that are due: adds the jobs, advances the schedules, and replaces the timers. Returns false if
+ * another process has changed one of the schedules first; the timers that remain are then found by the next scan.
+ */
+export async function fireSchedules(firing: Firing, timers: readonly Comparison[]): Promise<boolean> {
+  const { context, queue } = firing
+  const { store, runtime } = context
+  const timersById = groupBy(timers, ({ key }) => timerOf(key)?.id)
+  const ids = [...timersById.keys()].filter((id) => id !== undefined)
+  const schedules = await readSchedules(store, queue, ids)
+  const plans = await Promise.all(schedules.map((rows) => plan(firing, rows)))
+  const existing = await existingJobs(context, plans)
+  const writes = plans.map(({ rows: { id, comparisons }, next, job, error }): Write => {
+    const own = timersById.get(id)!
+    const added = job === undefined || existing.has(job) ? undefined : job
+    const retry = { id, atMs: Math.ceil(runtime.clock.wallMs()) + BROKEN_RETRY_MS }
+    return {
+      comparisons: [...own, ...comparisons, ...(added === undefined ? [] : [added.unused!])],
+      operations: [
+        ...own.map(deleteOf),
+        ...(next === undefined ? [] : [putState(queue, id, next.state)]),
+        ...putTimer(queue, error === undefined ? next && timerFor(id, next.settings, next.state) : retry),
+        ...(added?.operations ?? []),
+      ],
+    }
+  })
+  // A malformed timer belongs to no schedule.
+  for (const timer of timersById.get(undefined) ?? [])
+    writes.push({ comparisons: [], operations: [deleteOf(timer)] })
+  const results = await Promise.all(commitsOf(writes).map((commit) => store.commit(commit)))
+  for (const { rows, error } of plans) if (error !== undefined) firing.onBroken(rows.id, error)
+  return results.every(({ committed }) => committed)
+}
+
+const deleteOf = ({ key }: Comparison): Operation => ({ kind: 'delete', key })
+
+async function plan(firing: Firing, rows: ScheduleRows): Promise<Plan> {
+  const { definition, state, error } = rows
+  if (error !== undefined || definition === undefined) return { rows, error }
+  const previous = definition.settings.overlap === 'skip' ? state?.lastJobId : undefined
+  const overlaps =
+    previous !== undefined && (await findJob(firing.context, firing.queue, previous)).live !== undefined
+  try {
+    return advance(firing, rows, definition, overlaps)
+  } catch (thrown) {
+    // For example, this version of Node.js does not know the time zone.
+    return { rows, error: thrown }
+  }
+}
+
+/** Passes the next occurrence, if it is due. */
+function advance(
+  { context: { runtime }, queue, occurrences }: Firing,
+  rows: ScheduleRows,
+  definition: Definition,
+  overlaps: boolean,
+): Plan {
+  const { settings } = definition
+  const { when, catchUp } = settings
+  const state = occurrences.stateOf(definition, rows.state)
+  const { dueAt, fired = 0, skipped = 0 } = state
+  const planned = (changes: Partial<State>): Plan => ({
+    rows,
+    next: { settings, state: { ...state, ...changes } },
+  })
+  const nowMs = runtime.clock.wallMs() - offsetOf(rows.id, settings)
+  if (state.isPaused || dueAt > nowMs) return planned({})
+  if (catchUp === 'never' && nowMs - dueAt > LATE_MS)
+    return planned({ dueAt: occurrences.after(when, nowMs - LATE_MS) })
+  const passed = { passedAt: dueAt, dueAt: occurrences.after(when, catchUp === 'all' ? dueAt : nowMs) }
+  if (overlaps) return planned({ ...passed, skipped: skipped + 1 })
+  const job = jobOf(runtime, queue, definition, jobIdOf(rows.id, dueAt))
+  return { ...planned({ ...passed, fired: fired + 1, lastJobId: job.id }), job }
+}
+
+/** A schedule that was deleted and put again may repeat an occurrence if clocks differ. Its job is not added twice. */
+async function existingJobs({ store }: BlockContext, plans: readonly Plan[]): Promise<ReadonlySet<NewJob>> {
+  const jobs = plans.flatMap(({ job }) => job ?? [])
+  const keys = jobs.map(({ unused }) => unused!.key)
+  const found = keys.length === 0 ? [] : await getMany(store, keys)
+  return new Set(jobs.filter((_, at) => found[at]!.exists))
+}
+
+/** Combines the writes into as few commits as possible. */
+function commitsOf(writes: readonly Write[]): Write[] {
+  const commits: Write[] = []
+  for (let rest = writes; rest.length > 0; ) {
+    let compared = 0
+    const batch = rest
+      .slice(0, countThatFits(rest))
+      .filter(({ comparisons }) => (compared += comparisons.length) <= limits.commitOperationsMax)
+    commits.push({
+      comparisons: batch.flatMap(({ comparisons }) => comparisons),
+      operations: withoutRepeats(batch.flatMap(({ operations }) => operations)),
+    })
+    rest = rest.slice(batch.length)
+  }
+  return commits
+}

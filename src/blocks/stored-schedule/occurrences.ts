@@ -1,0 +1,42 @@
+import { NEVER } from '../queue/job-rows.ts'
+import { type DueTimes, dateOf, parseDueTimes } from '../schedule/due-times.ts'
+import type { Definition, State } from './stored-schedule-rows.ts'
+
+const EXPRESSIONS_MAX = 1_000
+
+interface Expression {
+  readonly times: DueTimes
+  /** `nextMs` is the first occurrence after every time from `fromMs` up to itself. */
+  fromMs: number
+  nextMs: number
+}
+
+/** Computes occurrences. Cron arithmetic in a time zone is slow, and many schedules share an expression, so it is cached. */
+export class Occurrences {
+  readonly #expressions = new Map<string, Expression>()
+
+  /** The first occurrence after `ms`, or `NEVER`. */
+  after(when: string, ms: number): number {
+    let known = this.#expressions.get(when)
+    if (known === undefined) {
+      if (this.#expressions.size === EXPRESSIONS_MAX) this.#expressions.clear()
+      known = { times: parseDueTimes(when), fromMs: 0, nextMs: 0 }
+      this.#expressions.set(when, known)
+    }
+    if (ms < known.fromMs || ms >= known.nextMs) {
+      known.nextMs = Math.min(known.times.after(ms) ?? NEVER, NEVER)
+      known.fromMs = ms
+    }
+    return known.nextMs
+  }
+
+  /** The state as it follows from both rows. A `put` may have changed the expression without writing the state. */
+  stateOf({ settings: { when }, firstAt }: Definition, stored: State | undefined): State {
+    if (stored?.when === when) return stored
+    const passedAt = stored?.passedAt ?? 0
+    return { ...stored, when, dueAt: firstAt > passedAt ? firstAt : this.after(when, passedAt) }
+  }
+}
+
+/** The id of the job of an occurrence, which is also its idempotency key. */
+export const jobIdOf = (id: string, dueAt: number): string => `${id}/${dateOf(dueAt).toISOString()}`

@@ -1,0 +1,98 @@
+import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
+import { described } from '../../foundation/described.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { checkOptionNames } from '../core/check-option-names.ts'
+import { type CatchUp, checkCatchUp, type DueTimes, dueTimesOf, type When } from '../schedule/due-times.ts'
+import type { JoinOptions } from '../transaction/join.ts'
+import type { Settings } from './stored-schedule-rows.ts'
+
+export interface ScheduleWriteOptions extends CallOptions {
+  /**
+   * The `tx` of `dure.transact`, or an open SQL transaction in the store's PostgreSQL database. The write commits or rolls
+   * back with it. Other writers do not wait for the SQL transaction.
+   */
+  readonly tx?: JoinOptions['tx'] | undefined
+}
+
+export interface PutScheduleOptions extends ScheduleWriteOptions {
+  /**
+   * How to handle the occurrences that were missed while the queue had no worker. `once` (the default) adds a job for the
+   * first of them, `all` adds one for each, and `never` skips those that are more than a minute late.
+   */
+  readonly catchUp?: CatchUp | undefined
+  /** With `skip`, an occurrence adds no job while the schedule's previous job has not ended. The default is `allow`. */
+  readonly overlap?: 'allow' | 'skip' | undefined
+  /** Delays every job by a fixed amount below this, which is derived from the id. It spreads the load of equal schedules. */
+  readonly spreadMs?: number | undefined
+  /** The priority of the jobs, from -9 to 9 (default 0). */
+  readonly priority?: number | undefined
+  /** The key of the jobs. It replaces the result of the queue's `key` function. */
+  readonly key?: string | undefined
+  /** A job expires unless it starts within this time after it was added. */
+  readonly expiresInMs?: number | undefined
+}
+
+export const writeNames: Names<ScheduleWriteOptions> = { tx: true, ...callNames }
+const scheduleNames = {
+  catchUp: true,
+  overlap: true,
+  spreadMs: true,
+  priority: true,
+  key: true,
+  expiresInMs: true,
+} as const
+const putNames: Names<PutScheduleOptions> = { ...scheduleNames, ...writeNames }
+
+const advise = (names: readonly string[], advice: string): Misplaced =>
+  Object.fromEntries(names.map((name) => [name, advice]))
+const notInOptions: Misplaced = {
+  ...advise(['tz', 'timezone', 'timeZone'], 'pass "timeZone" beside "cron", in the second argument'),
+  ...advise(['delayMs', 'runAt'], 'the schedule decides when its jobs run; "spreadMs" adds a fixed delay'),
+  idempotencyKey: 'each occurrence has its own key; a repeated put changes nothing',
+  debounce: "use overlap: 'skip' to avoid jobs that pile up",
+}
+const notInWhen: Misplaced = {
+  ...advise([...Object.keys(scheduleNames), 'tx'], 'pass it in the fourth argument, after the data'),
+  tz: { meant: 'timeZone' },
+}
+
+/** Validates the arguments of `put`, except those that `queue.add` has too. The settings lack the key of the jobs. */
+export function parsePutOptions(
+  context: BlockContext,
+  when: When,
+  options: PutScheduleOptions,
+): { readonly times: DueTimes; readonly settings: Settings } {
+  checkNames<object>(
+    'the times of a schedule',
+    when,
+    { cron: true, timeZone: true, everyMs: true },
+    notInWhen,
+  )
+  if ('cron' in when && 'everyMs' in when)
+    refuseArgument('the schedule has both cron and everyMs', 'use one of them')
+  // A nullable column would otherwise select the time zone of whichever machine computes the time.
+  const { timeZone = 'UTC' } = when as { readonly timeZone?: unknown }
+  if (typeof timeZone !== 'string' || timeZone === '')
+    refuseArgument(
+      `timeZone is ${described(timeZone)}`,
+      "use a name such as 'Asia/Seoul', or omit it for UTC",
+    )
+  const times = dueTimesOf(context, when, 'schedules.put(id, when)')
+  checkOptionNames(context, options, { call: 'schedules.put', names: putNames, misplaced: notInOptions })
+  const { catchUp = 'once', overlap = 'allow', spreadMs = 0, priority = 0, expiresInMs } = options
+  checkCatchUp(catchUp)
+  if (overlap !== 'allow' && overlap !== 'skip')
+    refuseArgument(
+      `overlap is ${described(overlap)}`,
+      'use "allow" or "skip"; to run the jobs one after another, give them a key and set perKey.concurrency to 1',
+    )
+  if (!(Number.isInteger(spreadMs) && spreadMs >= 0 && spreadMs <= limits.ttlMsMax))
+    refuseArgument(
+      `spreadMs is ${described(spreadMs)}`,
+      `use whole milliseconds from 0 to ${limits.ttlMsMax}`,
+    )
+  return { times, settings: { when: times.text, catchUp, overlap, spreadMs, priority, expiresInMs } }
+}

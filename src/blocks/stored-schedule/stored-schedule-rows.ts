@@ -1,0 +1,173 @@
+import { concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
+import { checksum } from '../../foundation/checksum.ts'
+import { described } from '../../foundation/described.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
+import type {
+  CallOptions,
+  Comparison,
+  KeyValueStore,
+  Operation,
+} from '../../ports/key-value/key-value-store.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { parseRow } from '../core/rows/parse-row.ts'
+import { NEVER, rowKey } from '../queue/job-rows.ts'
+import type { CatchUp } from '../schedule/due-times.ts'
+
+/** The id and a timestamp together are the idempotency key of a job. */
+const ID_CHARACTERS_MAX = 100
+/** Each schedule has two rows, and a page is one read. */
+export const SCHEDULES_PER_PAGE = limits.commitOperationsMax / 2
+const TIME_DIGITS = 12
+const TIMER = /^[^\0]*\0[^\0]*\0[^\0]*\0([\da-f]{12})\0([^\0]+)$/
+
+/** What `put` stores. It is JSON, so the field names are fixed. */
+export interface Settings {
+  /** The `text` of its `DueTimes`. */
+  readonly when: string
+  readonly catchUp: CatchUp
+  readonly overlap: 'allow' | 'skip'
+  readonly spreadMs: number
+  readonly priority: number
+  readonly key?: string | undefined
+  readonly expiresInMs?: number | undefined
+}
+
+export interface Definition {
+  readonly settings: Settings
+  /** The first occurrence after the `put`. It applies until the state has the same `when`. */
+  readonly firstAt: number
+  readonly data: Uint8Array
+}
+
+/** The progress of a schedule. The times are those of occurrences, without the offset of `spreadMs`. */
+export interface State {
+  /** The expression that `dueAt` follows. */
+  readonly when: string
+  /** The next occurrence, or `NEVER`. */
+  readonly dueAt: number
+  readonly isPaused?: boolean | undefined
+  /** The latest occurrence that was fired or skipped. No later `dueAt` is at or before it. */
+  readonly passedAt?: number | undefined
+  readonly lastJobId?: string | undefined
+  /** The number of occurrences that were fired, and that `overlap` skipped. */
+  readonly fired?: number | undefined
+  readonly skipped?: number | undefined
+}
+
+/** The rows of one schedule, from one snapshot. */
+export interface ScheduleRows {
+  readonly id: string
+  readonly definition: Definition | undefined
+  readonly state: State | undefined
+  /** Set if a row is malformed. That row is then undefined above. */
+  readonly error: unknown
+  /** Hold while neither row changes. */
+  readonly comparisons: readonly Comparison[]
+}
+
+/** Asks a worker to look at a schedule at a time. */
+export interface Timer {
+  readonly id: string
+  readonly atMs: number
+}
+
+export const definitionKey = (queue: string, id: string): Uint8Array => rowKey(queue, 'cron', id)
+export const stateKey = (queue: string, id: string): Uint8Array => rowKey(queue, 'cron-state', id)
+export const timerKey = (queue: string, { id, atMs }: Timer): Uint8Array =>
+  rowKey(queue, 'cron-timer', `${atMs.toString(16).padStart(TIME_DIGITS, '0')}\0${id}`)
+
+/** Returns undefined for a malformed key. */
+export function timerOf(key: Uint8Array): Timer | undefined {
+  const found = TIMER.exec(text(key))
+  return found === null ? undefined : { id: found[2]!, atMs: Number.parseInt(found[1]!, 16) }
+}
+
+export function checkScheduleId(id: string): void {
+  const isText = typeof id === 'string' && id !== '' && !id.includes('\0') && id.isWellFormed()
+  if (isText && id.length <= ID_CHARACTERS_MAX) return
+  refuseArgument(
+    `the id of the schedule is ${described(id)}`,
+    `use a string of 1 to ${ID_CHARACTERS_MAX} characters (convert a number with String(…))`,
+  )
+}
+
+/** How long after each occurrence the schedule fires. It depends only on the id and on `spreadMs`. */
+export const offsetOf = (id: string, { spreadMs }: Settings): number =>
+  Math.floor(((checksum(utf8(id)) >>> 0) / 2 ** 32) * spreadMs)
+
+/** The timer for the next occurrence. Undefined if the schedule is paused, or has no further occurrence. */
+export function timerFor(id: string, settings: Settings, { dueAt, isPaused }: State): Timer | undefined {
+  const atMs = dueAt + offsetOf(id, settings)
+  return isPaused || atMs >= NEVER ? undefined : { id, atMs }
+}
+
+export const putDefinition = (
+  queue: string,
+  id: string,
+  { settings, firstAt, data }: Definition,
+): Operation => ({
+  kind: 'put',
+  key: definitionKey(queue, id),
+  value: concatBytes([utf8(`${JSON.stringify({ settings, firstAt })}\n`), data]),
+})
+
+export const putState = (queue: string, id: string, state: State): Operation => ({
+  kind: 'put',
+  key: stateKey(queue, id),
+  value: utf8(JSON.stringify(state)),
+})
+
+/** No operation if there is no timer. */
+export const putTimer = (queue: string, timer: Timer | undefined): Operation[] =>
+  timer === undefined ? [] : [{ kind: 'put', key: timerKey(queue, timer), value: new Uint8Array() }]
+
+export const deleteRows = (queue: string, id: string): Operation[] =>
+  [definitionKey(queue, id), stateKey(queue, id)].map((key) => ({ kind: 'delete', key }))
+
+export const isSameDefinition = (left: Definition, right: Definition): boolean =>
+  JSON.stringify(left.settings) === JSON.stringify(right.settings) && equalBytes(left.data, right.data)
+
+/** Reads up to `SCHEDULES_PER_PAGE` schedules. */
+export async function readSchedules(
+  store: KeyValueStore,
+  queue: string,
+  ids: readonly string[],
+  options?: CallOptions,
+): Promise<ScheduleRows[]> {
+  if (ids.length === 0) return []
+  const keys = ids.flatMap((id) => [definitionKey(queue, id), stateKey(queue, id)])
+  const stored = await getMany(store, keys, options)
+  return ids.map((id, index) => {
+    let error: unknown
+    const decode = <Row>(at: number, parse: (key: Uint8Array, value: Uint8Array) => Row): Row | undefined => {
+      const { value } = stored[at]!
+      try {
+        return value && parse(keys[at]!, value)
+      } catch (thrown) {
+        error = thrown
+        return undefined
+      }
+    }
+    const [definition, state] = [decode(2 * index, decodeDefinition), decode(2 * index + 1, decodeState)]
+    const comparisons = [2 * index, 2 * index + 1].map((at) => ({
+      key: keys[at]!,
+      version: stored[at]!.version,
+    }))
+    return { id, definition, state, error, comparisons }
+  })
+}
+
+const isTime = (ms: number): boolean => Number.isSafeInteger(ms) && ms >= 0
+
+function decodeDefinition(key: Uint8Array, value: Uint8Array): Definition {
+  const end = value.indexOf(0x0a)
+  const { settings, firstAt } = parseRow<Definition>(
+    key,
+    value.subarray(0, Math.max(end, 0)),
+    (row) => typeof row.settings.when === 'string' && isTime(row.settings.spreadMs) && isTime(row.firstAt),
+  )
+  return { settings, firstAt, data: value.subarray(end + 1) }
+}
+
+const decodeState = (key: Uint8Array, value: Uint8Array): State =>
+  parseRow<State>(key, value, ({ when, dueAt }) => typeof when === 'string' && isTime(dueAt))

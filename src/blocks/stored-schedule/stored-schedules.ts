@@ -1,0 +1,326 @@
+import { compareBytes, text } from '../../foundation/bytes.ts'
+import type { Names } from '../../foundation/check-names.ts'
+import { described } from '../../foundation/described.ts'
+import type { CallOptions, Operation } from '../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { callNames } from '../../ports/key-value/names.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { validateCallOptions } from '../../ports/key-value/validation.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { checkOptionNames } from '../core/check-option-names.ts'
+import { logMalformed } from '../core/rows/parse-row.ts'
+import { withoutRepeats } from '../queue/job-moves.ts'
+import { NEVER } from '../queue/job-rows.ts'
+import { addJobs, type Captured, newJob } from '../queue/new-jobs.ts'
+import { dateOf, type When, whenOf } from '../schedule/due-times.ts'
+import { joinAttempt } from '../transaction/attempt.ts'
+import type { JoinOptions } from '../transaction/join.ts'
+import { isDureTx } from '../transaction/open-transaction.ts'
+import { Transactions } from '../transaction/transact.ts'
+import { jobOf } from './fire-schedules.ts'
+import { Occurrences } from './occurrences.ts'
+import {
+  type PutScheduleOptions,
+  parsePutOptions,
+  type ScheduleWriteOptions,
+  writeNames,
+} from './schedule-options.ts'
+import { type ScheduleWrite, ScheduleWrites } from './schedule-writes.ts'
+import {
+  checkScheduleId,
+  type Definition,
+  definitionKey,
+  deleteRows,
+  isSameDefinition,
+  putDefinition,
+  putState,
+  putTimer,
+  readSchedules,
+  SCHEDULES_PER_PAGE,
+  type ScheduleRows,
+  type Settings,
+  type State,
+  timerFor,
+  timerKey,
+} from './stored-schedule-rows.ts'
+
+/** A worker reads the data of a page of schedules at once. */
+const DATA_BYTES_MAX = 64 << 10
+
+/** A stored schedule, with the options that `put` was given. */
+export interface StoredSchedule<Data> extends Omit<Settings, 'when'> {
+  readonly id: string
+  readonly when: When
+  readonly data: Data
+  readonly isPaused: boolean
+  /** When its next job is added. Undefined if it is paused, or has no further occurrence. */
+  readonly nextAt: Date | undefined
+  /** The job of the latest occurrence that had one. */
+  readonly lastJobId: string | undefined
+  /** The number of occurrences that have added a job. */
+  readonly fired: number
+  /** The number of occurrences that `overlap: 'skip'` has skipped. */
+  readonly skipped: number
+}
+
+export interface ListSchedulesOptions extends CallOptions {
+  /** Lists only the ids that start with this string. */
+  readonly prefix?: string | undefined
+  /** Starts after this id. Pass the last id of the previous page. */
+  readonly after?: string | undefined
+  readonly limit?: number | undefined
+}
+
+const listNames: Names<ListSchedulesOptions> = { prefix: true, after: true, limit: true, ...callNames }
+
+/** What the schedules need from their queue. */
+interface ScheduledQueue<Data> {
+  readonly name: string
+  /** Validates and serializes the data, and determines its key, before the first `await`. */
+  capture(data: Data, options: { readonly key?: string | undefined }): Promise<Captured>
+  read(bytes: Uint8Array): Promise<Data>
+}
+
+/**
+ * The stored schedules of a queue. Each adds a job at its times. They can be created and deleted at run time, such as one
+ * for each customer, and cost nothing until they are due.
+ *
+ * ```ts
+ * await digests.schedules.put(user.id, { cron: '0 9 * * *', timeZone: user.zone }, { user: user.id })
+ * await using worker = await digests.work((job) => sendDigest(job.data.user))
+ * ```
+ *
+ * Guarantee: the workers of the queue fire the schedules. One commit adds the job and advances the schedule, so each
+ * occurrence adds at most one job, however many processes run. Its id is `<schedule id>/<ISO time of the occurrence>`.
+ */
+export class StoredSchedules<Data> {
+  readonly #context: BlockContext
+  readonly #queue: ScheduledQueue<Data>
+  readonly #occurrences = new Occurrences()
+
+  constructor(context: BlockContext, queue: ScheduledQueue<Data>) {
+    this.#context = context
+    this.#queue = queue
+  }
+
+  /**
+   * Creates or replaces a schedule. A paused schedule stays paused. If `when` is unchanged, so is the next occurrence, and
+   * any number of processes may put the same schedule at startup. Otherwise the next occurrence is the first after now.
+   */
+  async put(id: string, when: When, data: Data, options: PutScheduleOptions = {}): Promise<void> {
+    checkScheduleId(id)
+    const { tx, signal, timeoutMs } = options ?? {}
+    const call = { signal, timeoutMs }
+    const queue = this.#queue.name
+    const { times, settings } = parsePutOptions(this.#context, when, options)
+    validateCallOptions(call)
+    const join = this.#joiner(tx, call)
+    const firstAt = Math.min(times.after(this.#context.runtime.clock.wallMs()) ?? NEVER, NEVER)
+    const capturing = this.#queue.capture(data, options)
+    const defining = capturing.then((captured) => this.#define(captured, settings, firstAt))
+    if (join !== undefined) return join(defining.then((definition) => ({ queue, id, definition })))
+    const definition = await defining
+    await this.#update(id, call, (rows) => {
+      if (rows.error === undefined && rows.definition && isSameDefinition(rows.definition, definition))
+        return []
+      const before = rows.definition && this.#occurrences.stateOf(rows.definition, rows.state)
+      const state = this.#occurrences.stateOf(definition, before)
+      return [putDefinition(queue, id, definition), ...this.#advance(rows, definition, state)]
+    })
+  }
+
+  /** Returns undefined if the schedule does not exist. */
+  async get(id: string, options: CallOptions = {}): Promise<StoredSchedule<Data> | undefined> {
+    const rows = await this.#read(id, this.#callOf('get', id, options))
+    return this.#describe(rows)
+  }
+
+  /** Deletes a schedule inside a transaction, which does not tell whether it existed. */
+  delete(id: string, options: ScheduleWriteOptions & JoinOptions): Promise<void>
+  /** Deletes a schedule, and returns whether it existed. The jobs that it has already added remain. */
+  delete(id: string, options?: CallOptions): Promise<boolean>
+  /** For a `tx` that may be undefined. */
+  delete(id: string, options: ScheduleWriteOptions): Promise<boolean | undefined>
+  async delete(id: string, options: ScheduleWriteOptions = {}): Promise<unknown> {
+    const call = this.#callOf('delete', id, options, writeNames)
+    const queue = this.#queue.name
+    const join = this.#joiner(options.tx, call)
+    if (join !== undefined) return join(Promise.resolve({ queue, id, definition: undefined }))
+    const exists = ({ definition, error }: ScheduleRows): boolean => (definition ?? error) !== undefined
+    const remove = (rows: ScheduleRows): Operation[] =>
+      exists(rows) ? [...deleteRows(queue, id), ...this.#deleteTimer(rows)] : []
+    return exists(await this.#update(id, call, remove))
+  }
+
+  /** Lists the schedules in the order of their ids. It reads them page by page, so the loop may take any time. */
+  async *list(options: ListSchedulesOptions = {}): AsyncGenerator<StoredSchedule<Data>> {
+    checkOptionNames(this.#context, options, { call: 'schedules.list', names: listNames })
+    const { prefix = '', after = '', limit = Number.MAX_SAFE_INTEGER, signal, timeoutMs } = options
+    for (const [name, value] of Object.entries({ prefix, after }))
+      if (typeof value !== 'string') refuseArgument(`${name} is ${described(value)}`, 'use a string')
+    if (!(Number.isSafeInteger(limit) && limit >= 0))
+      refuseArgument(`limit is ${described(limit)}`, 'use an integer from 0')
+    const { store } = this.#context
+    const queue = this.#queue.name
+    const call = { signal, timeoutMs }
+    const page = { ...call, limit: SCHEDULES_PER_PAGE, valueBytesMax: 0 }
+    const range = prefixRange(definitionKey(queue, prefix))
+    const idStart = definitionKey(queue, '').length
+    for (let [last, left] = [after, limit]; left > 0; ) {
+      const next = definitionKey(queue, `${last}\0`)
+      const from = compareBytes(next, range.from) > 0 ? next : range.from
+      if (compareBytes(from, range.to!) >= 0) return
+      const ids: string[] = []
+      for await (const { key } of store.range({ from, to: range.to }, page))
+        ids.push(text(key.subarray(idStart)))
+      for (const rows of await readSchedules(store, queue, ids, call)) {
+        if (rows.error !== undefined) logMalformed(this.#context, `queue ${queue}`)(rows.error)
+        const schedule = rows.error === undefined ? await this.#describe(rows) : undefined
+        if (schedule === undefined) continue
+        yield schedule
+        if (--left === 0) return
+      }
+      if (ids.length < SCHEDULES_PER_PAGE) return
+      last = ids.at(-1)!
+    }
+  }
+
+  /** Once this resolves, the schedule adds no job until `resume`. Rejects with `invalid` if it does not exist. */
+  async pause(id: string, options: CallOptions = {}): Promise<void> {
+    await this.#setPaused(id, true, this.#callOf('pause', id, options))
+  }
+
+  /** Continues with the first occurrence after now, without catching up. Rejects with `invalid` if it does not exist. */
+  async resume(id: string, options: CallOptions = {}): Promise<void> {
+    await this.#setPaused(id, false, this.#callOf('resume', id, options))
+  }
+
+  /**
+   * Adds the schedule's job now, and returns the id of that job. It ignores `overlap` and a pause, and does not change the
+   * next occurrence. Rejects with `invalid` if the schedule does not exist.
+   */
+  async runNow(id: string, options: CallOptions = {}): Promise<{ readonly id: string }> {
+    const call = this.#callOf('runNow', id, options)
+    const definition = this.#require(await this.#read(id, call))
+    const job = jobOf(this.#context.runtime, this.#queue.name, definition, undefined)
+    await addJobs(this.#context, [job], call)
+    return { id: job.id }
+  }
+
+  #define(captured: Captured, settings: Settings, firstAt: number): Definition {
+    const { data, group: key } = captured
+    if (data.length > DATA_BYTES_MAX)
+      refuseArgument(
+        `the data of the schedule has ${data.length} bytes`,
+        `at most ${DATA_BYTES_MAX} are accepted: store it elsewhere, and pass its key`,
+      )
+    // Validates the options of the jobs now, and not at the first occurrence.
+    const { priority, expiresInMs } = settings
+    newJob(this.#context.runtime, this.#queue.name, captured, { priority, expiresInMs })
+    return { settings: { ...settings, key }, firstAt, data }
+  }
+
+  /** Returns the function that adds a write to the transaction, if there is one. */
+  #joiner(
+    tx: ScheduleWriteOptions['tx'],
+    call: CallOptions,
+  ): ((write: Promise<ScheduleWrite>) => Promise<void>) | undefined {
+    if (tx === undefined) return undefined
+    const block = { kind: 'queue', name: this.#queue.name, store: this.#context.store }
+    const writesOf = (own: unknown): ScheduleWrites => joinAttempt(own, block).writeSet(ScheduleWrites)
+    if (!isDureTx(tx)) {
+      return async (write) => {
+        await write
+        await new Transactions(this.#context).run((own) => writesOf(own).add(write), { ...call, tx })
+      }
+    }
+    const writes = writesOf(tx)
+    return async (write) => {
+      writes.add(write)
+      await write
+    }
+  }
+
+  async #setPaused(id: string, isPaused: boolean, call: CallOptions): Promise<void> {
+    await this.#update(id, call, (rows) => {
+      const definition = this.#require(rows)
+      const state = this.#occurrences.stateOf(definition, rows.state)
+      if ((state.isPaused ?? false) === isPaused) return []
+      const fromMs = Math.max(this.#context.runtime.clock.wallMs(), state.passedAt ?? 0)
+      const dueAt = this.#occurrences.after(state.when, fromMs)
+      return this.#advance(rows, definition, { ...state, isPaused, dueAt })
+    })
+  }
+
+  /** Commits what `plan` returns if the rows are unchanged, and otherwise plans again. Returns the rows of the last plan. */
+  async #update(
+    id: string,
+    call: CallOptions,
+    plan: (rows: ScheduleRows) => Operation[],
+  ): Promise<ScheduleRows> {
+    for (;;) {
+      const rows = await this.#read(id, call)
+      const commit = { comparisons: rows.comparisons, operations: withoutRepeats(plan(rows)) }
+      if (commit.operations.length === 0 || (await this.#context.store.commit(commit, call)).committed)
+        return rows
+    }
+  }
+
+  /** Writes the state, and moves the timer. */
+  #advance(rows: ScheduleRows, { settings }: Definition, state: State): Operation[] {
+    const queue = this.#queue.name
+    const timer = timerFor(rows.id, settings, state)
+    return [putState(queue, rows.id, state), ...this.#deleteTimer(rows), ...putTimer(queue, timer)]
+  }
+
+  #deleteTimer({ id, definition, state }: ScheduleRows): Operation[] {
+    const timer =
+      definition && timerFor(id, definition.settings, this.#occurrences.stateOf(definition, state))
+    return timer === undefined ? [] : [{ kind: 'delete', key: timerKey(this.#queue.name, timer) }]
+  }
+
+  async #read(id: string, call: CallOptions): Promise<ScheduleRows> {
+    return (await readSchedules(this.#context.store, this.#queue.name, [id], call))[0]!
+  }
+
+  #require({ id, definition, error }: ScheduleRows): Definition {
+    if (error !== undefined) throw error
+    const found = `the queue ${this.#queue.name} has no schedule ${described(id)}`
+    return definition ?? refuseArgument(found, 'check the id, or create it with schedules.put')
+  }
+
+  async #describe({
+    id,
+    definition,
+    state: stored,
+    error,
+  }: ScheduleRows): Promise<StoredSchedule<Data> | undefined> {
+    if (error !== undefined) throw error
+    if (definition === undefined) return undefined
+    const state = this.#occurrences.stateOf(definition, stored)
+    const { isPaused = false, lastJobId, fired = 0, skipped = 0 } = state
+    const timer = timerFor(id, definition.settings, state)
+    return {
+      ...{
+        id,
+        ...definition.settings,
+        when: whenOf(state.when),
+        data: await this.#queue.read(definition.data),
+      },
+      ...{ isPaused, nextAt: timer && dateOf(timer.atMs), lastJobId, fired, skipped },
+    }
+  }
+
+  #callOf(
+    method: string,
+    id: string,
+    options: CallOptions,
+    names: Names<CallOptions> = callNames,
+  ): CallOptions {
+    checkScheduleId(id)
+    checkOptionNames(this.#context, options, { call: `schedules.${method}`, names })
+    const call = { signal: options.signal, timeoutMs: options.timeoutMs }
+    validateCallOptions(call)
+    return call
+  }
+}

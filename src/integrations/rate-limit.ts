@@ -1,0 +1,94 @@
+import { BackgroundTask } from '../blocks/core/background-task.ts'
+import { checkOptionNames } from '../blocks/core/check-option-names.ts'
+import { hasCode, isTransient } from '../blocks/core/classify-error.ts'
+import { Limiter } from '../blocks/limiter/limiter.ts'
+import { KEY_CHARACTERS_MAX } from '../blocks/limiter/limiter-rows.ts'
+import type { Names } from '../foundation/check-names.ts'
+import { described } from '../foundation/described.ts'
+import { internal } from '../foundation/internal.ts'
+import { refuseArgument } from '../ports/key-value/limits.ts'
+import { validateCallOptions } from '../ports/key-value/validation.ts'
+import { fingerprintOf } from '../runtime/node/fingerprint.ts'
+
+export interface RateLimitOptions<Request> {
+  /**
+   * Returns whose allowance a request uses, such as its user or address. All requests without a key share one allowance,
+   * so omitting a header does not avoid the limit.
+   */
+  readonly key: (request: Request) => string | null | undefined | Promise<string | null | undefined>
+  /** Returns the units that a request takes (default 1). A request that costs 0 is not limited. */
+  readonly cost?: ((request: Request) => number | Promise<number>) | undefined
+  /** Lets requests through while the store cannot be reached. By default they get 503. */
+  readonly failOpen?: boolean | undefined
+  /** How long a request waits for the store (default 5,000). */
+  readonly timeoutMs?: number | undefined
+}
+
+/** The response that replaces the handler's. */
+interface Refusal {
+  readonly status: 429 | 500 | 503
+  readonly headers: Readonly<Record<string, string>>
+  readonly text: string
+}
+
+const optionNames: Names<RateLimitOptions<unknown>> = {
+  key: true,
+  cost: true,
+  failOpen: true,
+  timeoutMs: true,
+}
+const NO_KEY = '(no key)'
+
+/** The part of the `rateLimit` middleware that all frameworks share. The function resolves to undefined for a request that may proceed. */
+export function rateLimitCheck<Request>(
+  limiter: Limiter,
+  options: RateLimitOptions<Request>,
+): (request: Request) => Promise<Refusal | undefined> {
+  if (!(limiter instanceof Limiter))
+    refuseArgument(
+      `rateLimit expects a limiter first, but got ${described(limiter)}`,
+      'pass what `dure.limiter` returns',
+    )
+  const context = limiter[internal]
+  checkOptionNames(context, options, { call: 'rateLimit', names: optionNames })
+  const { key: keyOf, cost: costOf = () => 1, failOpen = false, timeoutMs } = options
+  if (typeof keyOf !== 'function')
+    refuseArgument(`key is ${described(keyOf)}`, 'pass a function from the request to its user or address')
+  if (typeof costOf !== 'function')
+    refuseArgument(`cost is ${described(costOf)}`, 'pass a function from the request to a number')
+  if (typeof failOpen !== 'boolean') refuseArgument(`failOpen is ${described(failOpen)}`, 'use true or false')
+  validateCallOptions({ timeoutMs })
+  // Logs an outage when it starts and when it ends, and not for each request.
+  const task = new BackgroundTask(context, { where: `limiter ${limiter.name}`, action: 'check requests' })
+  return async (request) => {
+    const cost = await costOf(request)
+    if (cost === 0) return undefined
+    const key = storedKeyOf(await keyOf(request))
+    try {
+      const { isAllowed, retryAfterMs } = await limiter.take(key, { cost, timeoutMs })
+      task.succeeded()
+      return isAllowed ? undefined : refusal(429, 'Too Many Requests', retryAfterMs)
+    } catch (error) {
+      // A bad key or cost is a bug of the application, for the framework's error handler.
+      if (hasCode(error, 'invalid')) throw error
+      task.failed(error)
+      if (!isTransient(error) && !hasCode(error, 'closed')) return refusal(500, 'Internal Server Error')
+      return failOpen ? undefined : refusal(503, 'Service Unavailable', 1_000)
+    }
+  }
+}
+
+/** The key usually comes from the client, so no string may cause an error. */
+function storedKeyOf(key: string | null | undefined): string {
+  if (typeof key !== 'string') return key ?? NO_KEY
+  return key.length > KEY_CHARACTERS_MAX ? fingerprintOf(key) : key.toWellFormed() || NO_KEY
+}
+
+const refusal = (status: Refusal['status'], text: string, retryAfterMs?: number): Refusal => ({
+  status,
+  text,
+  headers: {
+    'content-type': 'text/plain; charset=utf-8',
+    ...(retryAfterMs !== undefined && { 'retry-after': String(Math.ceil(retryAfterMs / 1_000)) }),
+  },
+})

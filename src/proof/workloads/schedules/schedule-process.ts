@@ -1,0 +1,88 @@
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
+import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
+import type { Job } from '../../../blocks/queue/job-handler.ts'
+import { Queue } from '../../../blocks/queue/queue.ts'
+import { Transactions } from '../../../blocks/transaction/transact.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { WorkerContext } from '../workload.ts'
+
+export const EVERY_MS = 1_000
+/** A schedule that is further behind than this has not caught up. */
+const LAG_MS_MAX = 3 * EVERY_MS
+
+/** A process that puts schedules and works on their queue. Each job records its occurrence in the transaction that confirms it. */
+export class ScheduleProcess {
+  readonly #context: WorkerContext
+  readonly #session: ClaimSession
+  readonly #transactions: Transactions
+  readonly #queue: Queue<string, void>
+  /** How often each job has run, by its id. */
+  readonly #runs: Keyspace<number>
+  #worker: Promise<AsyncDisposable> | undefined
+
+  constructor(context: WorkerContext, name: string) {
+    this.#context = context
+    this.#session = new ClaimSession(context)
+    this.#transactions = new Transactions(context)
+    this.#queue = new Queue(context, this.#session, name)
+    this.#runs = new Keyspace(context.store, name)
+  }
+
+  work(): void {
+    this.#worker ??= this.#queue.work((job) => this.#record(job), {
+      concurrency: 4,
+      attempts: 1_000,
+      backoffMs: 200,
+    })
+  }
+
+  put(id: string, inTransaction: boolean, timeoutMs: number): Promise<void> {
+    // A priority that changes makes some puts rewrite the definition while it fires.
+    const options = {
+      catchUp: 'all',
+      spreadMs: 100,
+      priority: this.#context.runtime.random.integer(0, 1),
+    } as const
+    const { schedules } = this.#queue
+    const when = { everyMs: EVERY_MS }
+    if (!inTransaction) return schedules.put(id, when, id, { ...options, timeoutMs })
+    return this.#transactions.run((tx) => schedules.put(id, when, id, { ...options, tx }), { timeoutMs })
+  }
+
+  /** Ends the claims of the process, which does not know that yet, and goes on firing. */
+  die(): Promise<void> {
+    return this.#session.close()
+  }
+
+  async close(): Promise<void> {
+    await (await this.#worker)?.[Symbol.asyncDispose]()
+    await this.#session.close()
+  }
+
+  /** Pauses the schedules. Returns for each how often it has fired, followed by the occurrence of each run. */
+  async drain(timeoutMs: number): Promise<Map<string, number[]>> {
+    const { schedules } = this.#queue
+    const call = { timeoutMs }
+    const found = new Map<string, number[]>()
+    for await (const { id, nextAt } of schedules.list(call)) {
+      if (nextAt !== undefined && nextAt.getTime() < this.#context.runtime.clock.wallMs() - LAG_MS_MAX)
+        throw new DureError('unavailable', `the schedule ${id} has not caught up yet`)
+      await schedules.pause(id, call)
+      found.set(id, [(await schedules.get(id, call))!.fired])
+    }
+    const { waiting, delayed, running } = await this.#queue.count(call)
+    if (waiting + delayed + running > 0) throw new DureError('unavailable', 'some jobs are not done yet')
+    for await (const { key, value } of this.#runs.list(call)) {
+      const [id, time] = key.split('/')
+      found.get(id!)?.push(...Array<number>(value).fill(new Date(time!).getTime()))
+    }
+    return found
+  }
+
+  #record(job: Job<string>): Promise<void> {
+    return this.#transactions.run(async (tx) => {
+      tx.put(this.#runs, job.id, ((await tx.get(this.#runs, job.id)).value ?? 0) + 1)
+      tx.confirm(job)
+    })
+  }
+}
