@@ -42,6 +42,7 @@ import { addPacelcCommand } from './pacelc/pacelc-command.ts'
 import { withEngineAddress } from './parse/engine-address.ts'
 import { addPartitionCommands } from './partition/partition-commands.ts'
 import { addProjectionCommand } from './projection/projection-command.ts'
+import { addJobCommands } from './queue/job-commands.ts'
 import { addQueueCommands } from './queue/queue-commands.ts'
 import { addSagaCommands } from './saga/saga-commands.ts'
 import { addScheduleCommands } from './schedule/schedule-commands.ts'
@@ -109,6 +110,7 @@ export function createProgram(context: CommandContext, version: string, args: re
   program.hook('preAction', (_program, command) => checkStoreFlags(context, command, args))
   program.commandsGroup('Jobs, events and sagas:')
   addQueueCommands(program, context)
+  addJobCommands(program, context)
   addScheduleCommands(program, context)
   addDeadLetterCommands(program, context)
   addTopicCommands(program, context)

@@ -105,6 +105,24 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     await using _keyedWorker = await keyed.work(({ data }) => data + 1)
     for (const job of await keyed.addMany([2, 2, 2])) expect(await job.result()).toBe(3)
     expect([await keyed.replayDeadLetters(), await keyed.discardDeadLetters()]).toEqual([0, 0])
+    const late = mail.get((await mail.add(1, { debounce: { key: 'a', delayMs: 60_000 } })).id)
+    expect([await late.retry(), await late.result()]).toEqual([true, 2])
+    const [cancelled] = await mail.addMany([1, 2], { delayMs: 60_000 })
+    expect([await mail.get(cancelled!.id).cancel(), await mail.clear()]).toEqual([true, 1])
+  },
+  async 'worker:exports'(dure) {
+    const exports = dure.queue('exports')
+    const [reported, aborted] = [withResolvers<void>(), withResolvers<unknown>()]
+    const worker = await exports.work(async (job) => {
+      job.signal.addEventListener('abort', aborted.resolve)
+      await job.report(1).then(reported.resolve)
+      await aborted.promise
+    })
+    const { id } = await exports.add(1)
+    await reported.promise
+    expect(await exports.get(id).cancel()).toBe(true)
+    await worker.close()
+    await exports.remove()
   },
   async 'reader:+queue/mail'(dure) {
     const running = withResolvers<void>()
@@ -115,7 +133,12 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     })
     await node.admin.queue('mail').addMany([1, 2], { key: 'acme' })
     await running.promise
-    const counts = await dure.queue('mail').count().finally(finished.resolve)
+    const read = async () => {
+      const [job] = await collect(dure.queue('mail').list({ state: 'running' }))
+      return { handle: dure.queue('mail').get(job!.id), counts: await dure.queue('mail').count() }
+    }
+    const { handle, counts } = await read().finally(finished.resolve)
+    expect((await collect(handle.watch())).at(-1)).toMatchObject({ state: 'done' })
     expect(counts).toMatchObject({ running: 1, waiting: 1 })
     await collect(dure.queue('mail').deadLetters())
   },

@@ -1,5 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
@@ -7,6 +8,7 @@ import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './j
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 
+export { hasEnded, JOB_PHASES, type JobPhase, type JobState } from './handle/job-state.ts'
 export type { PerKey }
 
 export interface QueueSummary extends JobCounts {
@@ -89,6 +91,13 @@ export async function* countQueues(
 export async function* queueNames(store: KeyValueStore, options?: ReadOptions): AsyncGenerator<string> {
   // The internal queues of sagas begin with `+`.
   for await (const name of listNames(store, '+queue\0', options)) if (!name.startsWith('+')) yield name
+}
+
+/** Whether anything is stored for the queue. */
+export async function hasRows(store: KeyValueStore, queue: string, options?: ReadOptions): Promise<boolean> {
+  const range = prefixRange(utf8(`+queue\0${queue}\0`))
+  for await (const _ of store.range(range, { ...options, limit: 1, valueBytesMax: 0 })) return true
+  return false
 }
 
 /** The stored `perKey` limits of a queue, or undefined if it has none. */

@@ -5,17 +5,19 @@ import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { fromTo } from '../parse/arguments.ts'
 import { runQueueWorkers } from '../worker/run-workers.ts'
+import { clearQueue, removeQueue } from './clear-queue.ts'
 import { listQueues } from './list-queues.ts'
 
 export function addQueueCommands(program: Command, context: CommandContext): void {
   const queue = withExamples(program.command('queue'), [
     ['dure queue list', 'counts the waiting, delayed, running and failed jobs'],
     ['dure queue pause mails', 'workers claim no jobs until dure queue resume mails'],
+    ['dure queue clear mails --yes', 'cancels all waiting and delayed jobs'],
     [
       'dure queue run mails --processes 1-8 -- node worker.js',
       'runs 1 to 8 worker processes, depending on the backlog',
     ],
-  ]).description('job queues: list, pause, resume, run')
+  ]).description('job queues: list, pause, resume, clear, remove, run')
   queue
     .command('list')
     .description('show the job counts of each queue, its longest wait, and its perKey limits')
@@ -28,6 +30,16 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
     .command('resume <queue>')
     .description('let workers claim jobs again')
     .action((name, _own, command) => setPaused(context, name, false, command.optsWithGlobals()))
+  queue
+    .command('clear <queue>')
+    .description('cancel all waiting and delayed jobs; running jobs and dead letters stay')
+    .option('--yes', 'do not ask for confirmation')
+    .action((name, _own, command) => clearQueue(context, name, command.optsWithGlobals()))
+  queue
+    .command('remove <queue>')
+    .description('permanently delete a queue that has no jobs, with its dead letters, results and schedules')
+    .option('--yes', 'do not ask for confirmation')
+    .action((name, _own, command) => removeQueue(context, name, command.optsWithGlobals()))
   queue
     .command('run <queue> <program...>')
     .description('run a worker program, and scale the number of its processes with the backlog')

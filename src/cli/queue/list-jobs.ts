@@ -1,0 +1,76 @@
+import { Dure } from '../../app/dure.ts'
+import type { JobPhase, JobState } from '../../blocks/queue/inspect.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { printable } from '../output/style.ts'
+import { type Cell, type Column, renderTable } from '../output/table.ts'
+import { formatRelative, formatValue, jobToJson, oneLine, tones } from './format-job.ts'
+
+/** The default limit of the table. JSON is streamed, and has no default limit. */
+export const TABLE_ROWS = 50
+const KEY_CHARACTERS_MAX = 24
+const DETAIL_CHARACTERS_MAX = 48
+
+const COLUMNS: readonly Column[] = ['ID', 'KEY', 'STATE', 'ATTEMPTS', 'TIME', 'DETAIL'].map((title) => ({
+  title,
+  align: title === 'ATTEMPTS' ? 'right' : 'left',
+}))
+
+interface ListOptions extends GlobalOptions {
+  readonly state?: JobPhase
+  readonly key?: string
+  readonly limit?: number
+  readonly after?: string
+}
+
+/** `dure job list`. */
+export async function listJobs(context: CommandContext, queue: string, options: ListOptions): Promise<void> {
+  const { timeoutMs, state, key, after, json, limit = json ? Number.POSITIVE_INFINITY : TABLE_ROWS } = options
+  const rows: Cell[][] = []
+  let count = 0
+  let cursor = ''
+  const hasMore = await withStore(context, options, 'job list', async (store) => {
+    for await (const job of new Dure(store).queue(queue).list({ state, key, after, timeoutMs })) {
+      if (count++ === limit) return true
+      if (json) await writeJson(context, jobToJson(job))
+      else rows.push(rowOf(job))
+      cursor = job.cursor
+    }
+    return false
+  })
+  if (rows.length > 0) {
+    const isUsed = (_: unknown, at: number): boolean => rows.some((row) => row[at]!.text !== '')
+    const cells = rows.map((row) => row.filter(isUsed))
+    await writeData(context, renderTable(COLUMNS.filter(isUsed), cells, context.styles.stdout))
+  }
+  if (hasMore) say(context, `there are more jobs: continue with --after ${cursor}`)
+  if (count > 0 || json) return
+  const which = [after !== undefined && 'more', state, 'jobs', key !== undefined && `with the key ${printable(key)}`]
+  say(context, `${queue} has no ${which.filter(Boolean).join(' ')}`)
+}
+
+const rowOf = (job: JobState): Cell[] => [
+  { text: printable(job.id) },
+  { text: oneLine(job.key ?? '', KEY_CHARACTERS_MAX) },
+  { text: job.state, tone: tones[job.state] },
+  { text: String(job.attempts) },
+  { text: timeOf(job) },
+  detailOf(job),
+]
+
+function timeOf({ state, addedAtMs, dueAtMs, endedAtMs }: JobState): string {
+  if (endedAtMs !== undefined) return `ended ${formatRelative(Math.min(endedAtMs, Date.now()))}`
+  if (state === 'delayed') return `due ${formatRelative(dueAtMs!)}`
+  return addedAtMs === undefined ? '' : `added ${formatRelative(Math.min(addedAtMs, Date.now()))}`
+}
+
+/** The field that says most about a job in its state. */
+function detailOf({ state, data, progress, result, error }: JobState): Cell {
+  const labelled = (label: string, value: unknown): Cell => ({
+    text: value === undefined ? '' : `${label} ${formatValue(value, DETAIL_CHARACTERS_MAX - label.length - 1)}`,
+  })
+  if (state === 'running' && progress !== undefined) return labelled('progress', progress)
+  if (error !== undefined && state !== 'running' && state !== 'expired')
+    return { text: oneLine(error, DETAIL_CHARACTERS_MAX), tone: state === 'cancelled' ? 'plain' : 'bad' }
+  return state === 'done' ? labelled('result', result) : labelled('data', data)
+}
