@@ -3,9 +3,11 @@ import { DureError } from '../../foundation/errors.ts'
 import { type Resolvers, withResolvers } from '../../foundation/with-resolvers.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import { confirmationOf } from '../core/claim/claim.ts'
+import { comparisonsOf, confirmationOf } from '../core/claim/claim.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { checkDelay } from '../core/failure-policy.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
+import { Snooze } from './job-failures.ts'
 import type { AttemptControl, Job, WorkOptions } from './job-handler.ts'
 
 /** `tx.confirm` of a batch has to fit into one commit, together with a few writes of the application. */
@@ -151,8 +153,25 @@ export class BatchCollector<Data, Result> {
         else outcome.resolve(own?.value as Result)
       }
     } catch (error) {
-      for (const { outcome } of members) outcome.reject(error)
+      const spared = await this.#sparedBy(error, members)
+      for (const [at, { outcome }] of members.entries()) outcome.reject(spared[at] ? new Snooze(0) : error)
     }
+  }
+
+  /**
+   * A handler may fail because one of its jobs was cancelled: that aborts the job's signal, and the store refuses to
+   * confirm the batch. Returns for each job whether it is one of the others, which run again without using an attempt.
+   */
+  async #sparedBy(error: unknown, members: readonly Member<Data, Result>[]): Promise<boolean[]> {
+    const { store } = this.#context
+    const jobs = members.map(({ job }) => job)
+    const hasCancelled = jobs.some(({ signal }) => hasCode(signal.reason, 'job-cancelled'))
+    if (!hasCancelled && !hasCode(error, 'lease-lost')) return []
+    const comparisons = comparisonsOf(jobs, store)
+    // If the claims cannot be checked, the handler's error stands, and is reported for each job.
+    const result = await store.commit({ comparisons, operations: [] }).catch(() => undefined)
+    if (result === undefined || result.committed) return []
+    return comparisons.map(({ version }, at) => result.found[at] === version)
   }
 }
 

@@ -66,7 +66,7 @@ export function deadLetterOf(
   failedAt: number,
   details: ErrorDetails,
 ): Operation {
-  const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority, group, failures } = job
+  const { id, addedAt, begun, isOnce = false, errors = ['', ''], priority, group, failures, keepMs } = job
   const metadata: DeadLetterMetadata = {
     id,
     addedAt,
@@ -78,6 +78,7 @@ export function deadLetterOf(
     details,
     group,
     failures,
+    keepMs,
   }
   const value = Buffer.concat([utf8(`${JSON.stringify(metadata)}\n`), job.data])
   return { kind: 'put', key: rowKey(queue, 'dead', id), value }
@@ -216,10 +217,21 @@ function changeOf(
   const remove: Operation = { kind: 'delete', key: row.key }
   if (action === 'discard') return { comparison, operations: [remove] }
   const { metadata, data } = decodeLetter(row)
-  const { id, errors = ['', ''], priority, isOnce, group, failures } = metadata
+  const { id, errors = ['', ''], priority, isOnce, group, failures, keepMs } = metadata
   const { atMs, order } = nextMoment(runtime)
   const position = { id, priority, dueAt: atMs, order }
-  const job = { ...position, addedAt: atMs, begun: 0, isOnce, isMoved: true, errors, failures, group, data }
+  const job = {
+    ...position,
+    addedAt: atMs,
+    begun: 0,
+    isOnce,
+    isMoved: true,
+    errors,
+    failures,
+    group,
+    data,
+    keepMs,
+  }
   const outcome = (['end', 'checkpoint'] as const).map(
     (kind): Operation => ({ kind: 'delete', key: rowKey(queue, kind, id) }),
   )

@@ -7,12 +7,13 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkDelay } from '../core/failure-policy.ts'
+import { findJob } from './handle/find-job.ts'
 import { type JobContent, rowKey, type StoredJob } from './job-rows.ts'
 
 const KEY_CHARACTERS_MAX = 256
 const DEFAULT_MAX_FACTOR = 10
-/** How often a job checks whether its predecessor has ended. */
-const PREDECESSOR_POLL_MS = 250
+/** A job checks whether its predecessor has ended after a tenth of the time that it has waited, within these bounds. */
+const PREDECESSOR_POLL_MS = { min: 250, max: 30_000 } as const
 
 /** Merges a burst of adds into one job. After the last add, a job always starts with that add's data. */
 export interface Debounce {
@@ -48,7 +49,7 @@ export function checkDebounce(debounce: Debounce): Debounce & { readonly delayMs
  * - `next`: the id of the job that has not started. An add creates a job only if this row is absent.
  * - `run`: the id of the job that has started, and then also its data.
  */
-const debounceKey = (queue: string, key: string, row: 'data' | 'next' | 'run'): Uint8Array =>
+export const debounceKey = (queue: string, key: string, row: 'data' | 'next' | 'run'): Uint8Array =>
   rowKey(queue, 'debounce', `${row}\0${key}`)
 
 const withLine = (line: string | number, data: Uint8Array = utf8('')): Uint8Array =>
@@ -75,7 +76,8 @@ export function debounceWrites(
 
 /** Merges the add into the job that has not started, or else creates one. Returns the id of that job. */
 export async function addDebounced(
-  { store }: BlockContext,
+  context: BlockContext,
+  queue: string,
   job: {
     readonly id: string
     readonly operations: readonly Operation[]
@@ -84,12 +86,16 @@ export async function addDebounced(
   },
   options: CallOptions,
 ): Promise<string> {
+  const { store } = context
   const { key } = job.unused
   for (;;) {
     const { value, version } = await store.get(key, options)
-    const operations = value === undefined ? [job.always, ...job.operations] : [job.always]
+    // A worker of an earlier release ends a job without deleting this row, which would then swallow every add.
+    const merges =
+      value !== undefined && (await findJob(context, queue, text(value), options)).live !== undefined
+    const operations = merges ? [job.always] : [job.always, ...job.operations]
     const { committed } = await store.commit({ comparisons: [{ key, version }], operations }, options)
-    if (committed) return value === undefined ? job.id : text(value)
+    if (committed) return merges ? text(value) : job.id
   }
 }
 
@@ -98,6 +104,8 @@ export interface DebouncedJob<Job> {
   readonly job: Job
   /** Holds until a job of the debounce key starts or ends. */
   readonly running: Comparison
+  /** Holds until a job of the debounce key is created, starts, or is cancelled before it has started. */
+  readonly next: Comparison
   readonly hasPredecessor: boolean
   /** The `data` row, unless the job has its final data. */
   readonly latest: Comparison | undefined
@@ -110,13 +118,13 @@ export async function readDebounced<Job extends StoredJob>(
   options?: CallOptions,
 ): Promise<DebouncedJob<Job>> {
   const debounce = job.debounce!
-  const keys = [debounceKey(queue, debounce.key, 'data'), debounceKey(queue, debounce.key, 'run')]
+  const keys = (['data', 'run', 'next'] as const).map((row) => debounceKey(queue, debounce.key, row))
   const rows = await getMany(store, keys, options)
-  const [latest, started] = rows.map(splitLine)
+  const [latest, started] = rows.slice(0, 2).map(splitLine)
   const isStarted = started?.line === job.id
   const hasFinalData = isStarted && started.data.length > 0
-  // A predecessor that is starting has yet to read the `data` row.
-  const sharesData = !isStarted && started?.data.length === 0
+  // The `data` row is needed by a successor, and by a predecessor that is starting and has yet to read it.
+  const sharesData = isStarted ? rows[2]!.exists : started?.data.length === 0
   return {
     job: {
       ...job,
@@ -124,11 +132,12 @@ export async function readDebounced<Job extends StoredJob>(
       debounce: {
         ...debounce,
         isStarted,
-        sharesData,
+        ownsData: !hasFinalData && !sharesData,
         dueAt: isStarted ? 0 : Math.min(Number(latest?.line ?? 0), debounce.latestAt),
       },
     },
     running: { key: keys[1]!, version: rows[1]!.version },
+    next: { key: keys[2]!, version: rows[2]!.version },
     hasPredecessor: started !== undefined && !isStarted,
     latest: hasFinalData ? undefined : { key: keys[0]!, version: rows[0]!.version },
   }
@@ -149,12 +158,16 @@ export async function startDebounced<Job extends StoredJob>(
   const keyOf = (row: 'next' | 'run'): Uint8Array => debounceKey(queue, claimed.debounce!.key, row)
   const claim = { key: claimed.key, version: claimed.version }
   for (;;) {
-    const { job, running, hasPredecessor, latest } = await readDebounced(context, queue, claimed)
+    const { job, running, next, hasPredecessor, latest } = await readDebounced(context, queue, claimed)
     if (latest === undefined) return job
     if (!job.debounce!.isStarted) {
       const nowMs = runtime.clock.wallMs()
-      const dueAt = Math.max(job.debounce!.dueAt!, hasPredecessor ? nowMs + PREDECESSOR_POLL_MS : 0)
+      const dueAt = job.debounce!.dueAt!
       if (dueAt > nowMs) return dueAt
+      if (hasPredecessor) {
+        const { min, max } = PREDECESSOR_POLL_MS
+        return nowMs + Math.min(Math.max((nowMs - Math.max(dueAt, job.addedAt)) / 10, min), max)
+      }
       const operations: Operation[] = [
         { kind: 'delete', key: keyOf('next') },
         { kind: 'put', key: keyOf('run'), value: withLine(job.id) },
@@ -163,17 +176,10 @@ export async function startDebounced<Job extends StoredJob>(
       if (!result.committed && result.found[0] !== claim.version) return undefined
       continue
     }
-    const keep: Operation = { kind: 'put', key: keyOf('run'), value: withLine(job.id, job.data) }
-    const noSuccessor = { key: keyOf('next'), version: absent }
-    const remove: Operation = { kind: 'delete', key: latest.key }
-    const alone = await store.commit({
-      comparisons: [claim, running, noSuccessor],
-      operations: [keep, remove],
-    })
-    const result = alone.committed
-      ? alone
-      : await store.commit({ comparisons: [claim, running], operations: [keep] })
-    if (result.committed) return job
+    const operations: Operation[] = [{ kind: 'put', key: keyOf('run'), value: withLine(job.id, job.data) }]
+    if (job.debounce!.ownsData) operations.push({ kind: 'delete', key: latest.key })
+    const result = await store.commit({ comparisons: [claim, running, next], operations })
+    if (result.committed) return { ...job, debounce: { ...job.debounce!, ownsData: false } }
     if (result.found[0] !== claim.version) return undefined
   }
 }
@@ -181,8 +187,8 @@ export async function startDebounced<Job extends StoredJob>(
 /** The operations that free the debounce key when a job ends. The job comes from `readDebounced` or `startDebounced`. */
 export function endDebounced(
   queue: string,
-  { key, isStarted, sharesData }: NonNullable<JobContent['debounce']>,
+  { key, isStarted, ownsData }: NonNullable<JobContent['debounce']>,
 ): Operation[] {
-  const rows = isStarted ? (['run'] as const) : sharesData ? (['next'] as const) : (['next', 'data'] as const)
+  const rows = [isStarted ? 'run' : 'next', ...(ownsData ? (['data'] as const) : [])] as const
   return rows.map((row) => ({ kind: 'delete', key: debounceKey(queue, key, row) }))
 }

@@ -12,15 +12,16 @@ import { checkDelay, FailurePolicy } from '../core/failure-policy.ts'
 import { HandlerRun } from '../core/handler-run.ts'
 import { logOf } from '../core/monitor.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
-import { readDebounced, startDebounced } from './debounce.ts'
+import { startDebounced } from './debounce.ts'
 import { JobCompleter } from './job-completer.ts'
-import { type Completion, JobFailures } from './job-failures.ts'
+import { type Completion, JobFailures, Snooze } from './job-failures.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
 import { dequeue, enqueue, putProgress, reschedule, withoutRepeats } from './job-moves.ts'
 import {
   completionOperations,
   confirmation,
   type EncodedOutcome,
+  endProgress,
   expiredOutcome,
   isPending,
   lostResult,
@@ -31,6 +32,12 @@ import {
 import { ProgressWriter } from './job-progress.ts'
 import { isExpired, rowKey } from './job-rows.ts'
 import { attemptName, type RunningJob, RunningJobs } from './running-jobs.ts'
+
+/**
+ * The commit that confirms a batch has no room for the progress of its jobs, which is stored with their results instead.
+ * If the worker dies in between, the reports expire after this time.
+ */
+const BATCH_PROGRESS_TTL_MS = 30 * 24 * 60 * 60_000
 
 interface Dependencies<Data, Result> {
   readonly task: Task<Data, Result>
@@ -46,17 +53,6 @@ interface Dependencies<Data, Result> {
 
 /** How the handler ended. */
 type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
-
-/** What `job.snooze` throws. */
-class Snooze extends Error {
-  override readonly name = 'Snooze'
-  readonly snoozeMs: number
-
-  constructor(snoozeMs: number) {
-    super('job.snooze() ends the handler by throwing: do not catch this')
-    this.snoozeMs = snoozeMs
-  }
-}
 
 function snooze(delayMs: number): never {
   checkDelay('the argument of job.snooze', delayMs)
@@ -125,13 +121,11 @@ export class JobExecutor<Data, Result> {
     if (!keepsResults) return found
     const unstarted = { ...found, begun: found.begun - 1 }
     if (isExpired(unstarted, context.runtime.clock.wallMs())) {
-      const job =
-        found.debounce === undefined ? unstarted : (await readDebounced(context, queue, unstarted)).job
       const { where } = this.#dependencies
-      const message = `${where}: job ${job.id} expired before its first attempt`
+      const message = `${where}: job ${found.id} expired before its first attempt`
       return {
-        operations: completionOperations(this.#outcomes, job, expiredOutcome()),
-        report: () => logOf(context).warn({ event: 'job-expired', where, job: job.id }, message),
+        operations: completionOperations(this.#outcomes, unstarted, expiredOutcome()),
+        report: () => logOf(context).warn({ event: 'job-expired', where, job: found.id }, message),
       }
     }
     const started = found.debounce === undefined ? found : await startDebounced(context, queue, found)
@@ -168,6 +162,8 @@ export class JobExecutor<Data, Result> {
       const value = await run.run(async () => {
         if (claimed.progress !== undefined) job.progress = JSON.parse(text(claimed.progress))
         job.data = await task.read(claimed.data)
+        // The attempt may have been cancelled or released while an asynchronous schema was reading its data.
+        if (attempt.ended !== undefined) throw attempt.ended.reason
         return this.#encode(claimed, await task.run(job, control))
       })
       outcome = { value }
@@ -186,18 +182,18 @@ export class JobExecutor<Data, Result> {
         : await this.#afterError(attempt, job, outcome.error)
     freeSlot()
     if (completion === undefined || (completion && (await this.#store(claimed, completion)))) return
-    if (task.keepsResults) await this.#completeConfirmed(claimed, outcome)
+    if (task.keepsResults) await this.#completeConfirmed(latest(attempt), outcome)
   }
 
   #jobOf(attempt: Attempt): Job<Data> & { data: Data; progress: unknown } {
     const { store, runtime } = this.#context
-    const { queue, keepsResults } = this.#dependencies.task
+    const { queue, keepsResults, batchSize = 1 } = this.#dependencies.task
     const outcomes = this.#outcomes
     const { id, key, version, lease, group, begun } = attempt.claimed
     const claim = claimOf(store, [{ key, version }], lease.signal, {
       get operations() {
         return keepsResults
-          ? confirmation(outcomes, latest(attempt))
+          ? confirmation(outcomes, batchSize > 1 ? attempt.claimed : latest(attempt))
           : dequeue(runtime, queue, attempt.claimed)
       },
       confirmed: () => (attempt.isConfirmed = true),
@@ -206,7 +202,10 @@ export class JobExecutor<Data, Result> {
     if (keepsResults)
       Object.defineProperty(claim, 'signal', { enumerable: true, get: () => attempt.run.signal })
     const report = (progress: unknown): Promise<void> => {
-      attempt.progress ??= new ProgressWriter(this.#context, { queue, id, claim: { key, version } })
+      attempt.progress ??= new ProgressWriter(this.#context, {
+        ...{ queue, id, claim: { key, version }, ttlMs: batchSize > 1 ? BATCH_PROGRESS_TTL_MS : undefined },
+        isConfirmed: async () => attempt.isConfirmed || isPending(this.#context, queue, attempt.claimed),
+      })
       if (attempt.hasEnded) attempt.progress.end()
       return attempt.progress.report(progress)
     }
@@ -306,7 +305,7 @@ export class JobExecutor<Data, Result> {
           )
     await this.#completer.write({
       lease: claimed.lease,
-      operations: [resultRow(this.#outcomes, claimed, value)],
+      operations: [resultRow(this.#outcomes, claimed, value), ...endProgress(this.#outcomes, claimed)],
     })
   }
 }

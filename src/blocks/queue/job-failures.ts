@@ -15,12 +15,26 @@ import type { FailedAttempt, StoredJob } from './job-rows.ts'
 /** A job keeps its first failure and its latest ones. */
 const FAILURES_MAX = 10
 const FAILURE_CHARACTERS_MAX = 300
+/** An error may quote binary data, whose JSON escapes would not fit into a row beside the largest job data. */
+const BYTES_PER_CHARACTER_MAX = 3
+const ERROR_CHARACTERS_MAX = 2_000
 
 /** The writes that end an attempt. */
 export interface Completion {
   readonly operations: readonly Operation[]
   /** Called once the operations are stored. */
   readonly report?: () => void
+}
+
+/** What `job.snooze` throws. */
+export class Snooze extends Error {
+  override readonly name = 'Snooze'
+  readonly snoozeMs: number
+
+  constructor(snoozeMs: number) {
+    super('job.snooze() ends the handler by throwing: do not catch this')
+    this.snoozeMs = snoozeMs
+  }
 }
 
 interface Dependencies {
@@ -55,7 +69,7 @@ export class JobFailures {
     const counted = { ...claimed, begun, spared, failedAt, isLost: false }
     if (decision.action === 'retry' && decision.isSnoozed)
       return { operations: reschedule(outcomes.queue, counted, nowMs + decision.delayMs) }
-    const last = errorText(error)
+    const last = truncated(errorText(error), ERROR_CHARACTERS_MAX)
     const details = errorDetails(error, runtime)
     const failure = { attempt: claimed.begun, failedAtMs: Math.ceil(nowMs), error: last }
     const errors = [claimed.errors?.[0] ?? last, last] as const
@@ -98,10 +112,13 @@ export class JobFailures {
   }
 }
 
+function truncated(error: string, charactersMax: number): string {
+  const start = error.slice(0, charactersMax).toWellFormed()
+  const fits = Buffer.byteLength(JSON.stringify(start)) - 2 <= BYTES_PER_CHARACTER_MAX * charactersMax
+  return fits ? start : start.slice(0, charactersMax / 2).toWellFormed()
+}
+
 function withFailure(failures: readonly FailedAttempt[] = [], failure: FailedAttempt): FailedAttempt[] {
-  const all = [
-    ...failures,
-    { ...failure, error: failure.error.slice(0, FAILURE_CHARACTERS_MAX).toWellFormed() },
-  ]
+  const all = [...failures, { ...failure, error: truncated(failure.error, FAILURE_CHARACTERS_MAX) }]
   return all.length > FAILURES_MAX ? all.toSpliced(1, 1) : all
 }

@@ -113,12 +113,17 @@ export function completionOperations(
       ttlMs: IDEMPOTENT_TTL_MS,
     })
   else if (job.isMoved) operations.push({ kind: 'delete', key: rowKey(queue, 'used', job.id) })
-  if (job.progress !== undefined && keepMs !== 0)
-    operations.push(...putProgress(queue, job, ttlMsOf(outcomes, job)))
-  else if (job.progress !== undefined || job.hasProgress)
-    operations.push({ kind: 'delete', key: rowKey(queue, 'checkpoint', job.id) })
+  operations.push(...endProgress(outcomes, job))
   if (job.debounce !== undefined) operations.push(...endDebounced(queue, job.debounce))
   return operations
+}
+
+/** Makes the progress of a job expire with its outcome. */
+export function endProgress(outcomes: Outcomes, job: CompletedJob): Operation[] {
+  const { queue, keepMs } = outcomes
+  if (job.progress !== undefined && keepMs !== 0) return putProgress(queue, job, ttlMsOf(outcomes, job))
+  const hasRow = job.progress !== undefined || job.hasProgress
+  return hasRow ? [{ kind: 'delete', key: rowKey(queue, 'checkpoint', job.id) }] : []
 }
 
 /** What `tx.confirm` writes. The worker replaces the pending mark when the handler has returned. */

@@ -14,6 +14,9 @@ interface ReportingJob {
   readonly queue: string
   readonly id: string
   readonly claim: Comparison
+  /** Whether this attempt has confirmed the job. Its latest report is then stored together with its result. */
+  readonly isConfirmed: () => Promise<boolean>
+  readonly ttlMs: number | undefined
 }
 
 /**
@@ -76,10 +79,11 @@ export class ProgressWriter {
 
   /** An outage of the store must not fail the job, so an error is only logged. */
   async #write(value: Uint8Array): Promise<void> {
-    const { queue, id, claim } = this.#job
-    const operations = [{ kind: 'put', key: rowKey(queue, 'checkpoint', id), value } as const]
+    const { queue, id, claim, isConfirmed, ttlMs } = this.#job
+    const operations = [{ kind: 'put', key: rowKey(queue, 'checkpoint', id), value, ttlMs } as const]
     try {
-      this.#isLost = !(await this.#context.store.commit({ comparisons: [claim], operations })).committed
+      const { committed } = await this.#context.store.commit({ comparisons: [claim], operations })
+      this.#isLost = !committed && !(await isConfirmed())
     } catch (err) {
       const where = `queue ${queue}`
       const message = `${where}: the progress of job ${id} could not be stored: ${errorText(err)}`

@@ -87,6 +87,8 @@ export interface JobMetadata {
   readonly failures?: readonly FailedAttempt[] | undefined
   /** The time after which it must not start its first attempt. */
   readonly expiresAt?: number | undefined
+  /** The `keepMs` of the queue that added it, for a process that cancels it without knowing that option. */
+  readonly keepMs?: number | undefined
   /** Whether it has left the position that its id contains, so that it has a locator. */
   readonly isMoved?: boolean | undefined
   /** Whether an earlier attempt has reported progress. One whose claim was lost may have done so without setting this. */
@@ -98,7 +100,8 @@ export interface JobMetadata {
         readonly latestAt: number
         readonly dueAt?: number
         readonly isStarted?: boolean
-        readonly sharesData?: boolean
+        /** Whether the `data` row exists only for this job. */
+        readonly ownsData?: boolean
       }
     | undefined
   /** The span that added it, as `traceparent`. */
@@ -185,6 +188,7 @@ export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data:
     details: job.details,
     failures: job.failures,
     expiresAt: job.expiresAt,
+    keepMs: job.keepMs,
     isMoved: job.isMoved,
     hasProgress: job.hasProgress || job.progress !== undefined || undefined,
     debounce: job.debounce && { key: job.debounce.key, latestAt: job.debounce.latestAt },

@@ -65,13 +65,14 @@ export interface Captured {
   readonly data: Uint8Array
   readonly moment: Moment
   readonly group: string | undefined
+  readonly keepMs?: number | undefined
 }
 
 /** Validates the options and builds the rows of a job. */
 export function newJob(
   runtime: BlockRuntime,
   queue: string,
-  { data, moment, group }: Captured,
+  { data, moment, group, keepMs }: Captured,
   options: JobOptions,
 ): NewJob {
   const { priority = 0, idempotencyKey, expiresInMs } = options
@@ -97,13 +98,12 @@ export function newJob(
   const stored: JobContent = {
     ...{ id, priority, dueAt, order: moment.order, addedAt, begun: 0, isOnce, group, data },
     trace: currentTraceParent(),
-    expiresAt:
-      expiresInMs === undefined
-        ? undefined
-        : dueAt + (debounce ? debounce.delayMsMax - debounce.delayMs : 0) + expiresInMs,
+    expiresAt: expiresInMs === undefined ? undefined : dueAt + expiresInMs,
+    keepMs: keepMs || undefined,
     debounce: debounce && { key: debounce.key, latestAt: addedAt + debounce.delayMsMax },
   }
-  const operations = enqueue(queue, stored)
+  // The data of a debounced job is in a row of its key until the job starts.
+  const operations = enqueue(queue, debounce === undefined ? stored : { ...stored, data: new Uint8Array() })
   if (debounce !== undefined) {
     const { always, create, unused } = debounceWrites(queue, stored, debounce.key)
     return { id, operations: [...operations, create], unused, always, stored }
@@ -124,6 +124,11 @@ function dueTimeOf({ clock }: BlockRuntime, addedAt: number, options: JobOptions
     refuseArgument(
       'the job has both debounce and idempotencyKey',
       'use one of them: a duplicate is dropped, but a debounced add replaces the data',
+    )
+  if (debounce !== undefined && options.expiresInMs !== undefined)
+    refuseArgument(
+      'the job has both debounce and expiresInMs',
+      'use one of them: an expired job would drop the later adds that were merged into it',
     )
   if (runAt !== undefined) {
     const atMs = runAt instanceof Date ? runAt.getTime() : runAt

@@ -176,6 +176,7 @@ export class Queue<Data, Result = void> {
       if (job.always !== undefined) {
         const id = await addDebounced(
           this.#context,
+          this.name,
           { ...job, unused: job.unused!, always: job.always },
           call,
         )
@@ -425,7 +426,7 @@ export class Queue<Data, Result = void> {
   }
 
   #create(captured: Captured, options: JobOptions): NewJob {
-    return newJob(this.#context.runtime, this.name, captured, options)
+    return newJob(this.#context.runtime, this.name, { ...captured, keepMs: this.#keepMs }, options)
   }
 
   #added({ id, stored: { expiresAt } }: NewJob, isDuplicate: boolean): AddedJob<Result> {

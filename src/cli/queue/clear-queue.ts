@@ -10,7 +10,8 @@ import { formatCount } from '../output/format.ts'
 
 type Options = GlobalOptions & { readonly yes?: boolean }
 
-const counted = (count: number, noun: string): string => `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`
+const counted = (count: number, noun: string): string =>
+  `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`
 
 /** `dure queue clear`. */
 export async function clearQueue(context: CommandContext, name: string, options: Options): Promise<void> {

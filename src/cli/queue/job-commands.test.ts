@@ -18,10 +18,14 @@ test('jobs are listed by state and key, page by page', async () => {
   await queue.add('one', { idempotencyKey: 'a' })
   await queue.add('two', { idempotencyKey: 'b', key: 'acme', delayMs: 3_600_000 })
   await queue.add('three', { idempotencyKey: 'c' })
-  expect((await run('job', 'cancel', 'hooks', 'c', '--reason', 'a duplicate')).stderr).toBe('c was cancelled\n')
+  expect((await run('job', 'cancel', 'hooks', 'c', '--reason', 'a duplicate')).stderr).toBe(
+    'c was cancelled\n',
+  )
 
   const first = await run('job', 'list', 'hooks', '--limit', '1')
-  expect(first.stdout).toMatch(/^ID +STATE +ATTEMPTS +TIME +DETAIL\na +waiting +0 +added .* ago +data "one"\n$/)
+  expect(first.stdout).toMatch(
+    /^ID +STATE +ATTEMPTS +TIME +DETAIL\na +waiting +0 +added .* ago +data "one"\n$/,
+  )
   const rest = await run('job', 'list', 'hooks', '--after', /--after (\S+)/.exec(first.stderr)![1]!)
   expect(rest.stdout).toMatch(/^ID +KEY .*\nb +acme +delayed +0 +due in .*\nc +cancelled .* a duplicate\n$/)
   expect(rest.stderr).toBe('')
@@ -30,7 +34,9 @@ test('jobs are listed by state and key, page by page', async () => {
     dueAt: expect.stringMatching(/Z$/),
   })
   expect((await run('job', 'list', 'hooks', '--state', 'done')).stderr).toBe('hooks has no done jobs\n')
-  expect((await run('job', 'list', 'hooks', '--state', 'active')).stderr).toContain('waiting, delayed, running')
+  expect((await run('job', 'list', 'hooks', '--state', 'active')).stderr).toContain(
+    'waiting, delayed, running',
+  )
   expect((await run('job', 'list', 'hooks', '--after', 'b')).code).toBe(64)
 })
 

@@ -39,11 +39,15 @@ export function addJobCommands(program: Command, context: CommandContext): void 
     .command('cancel <queue> <id>')
     .description('cancel a job that has not ended; a running handler is aborted and fenced off')
     .option('--reason <text>', 'stored with the job, and reported to callers that await its result')
-    .action((queue, id, _own, command) => changeJob(context, 'cancel', { queue, id }, command.optsWithGlobals()))
+    .action((queue, id, _own, command) =>
+      changeJob(context, 'cancel', { queue, id }, command.optsWithGlobals()),
+    )
   job
     .command('retry <queue> <id>')
     .description('enqueue a dead letter again, or make a delayed job due now')
-    .action((queue, id, _own, command) => changeJob(context, 'retry', { queue, id }, command.optsWithGlobals()))
+    .action((queue, id, _own, command) =>
+      changeJob(context, 'retry', { queue, id }, command.optsWithGlobals()),
+    )
 }
 
 const outcomes = {
@@ -60,7 +64,9 @@ async function changeJob(
   const { timeoutMs, reason = 'cancelled with dure job cancel' } = options
   await withStore(context, options, `job ${action}`, async (store) => {
     const job = new Dure(store).queue(queue).get(id)
-    const isChanged = await (action === 'cancel' ? job.cancel(reason, { timeoutMs }) : job.retry({ timeoutMs }))
+    const isChanged = await (action === 'cancel'
+      ? job.cancel(reason, { timeoutMs })
+      : job.retry({ timeoutMs }))
     if (options.json) await writeJson(context, { id, isChanged })
     if (isChanged) return say(context, `${printable(id)} ${outcomes[action].done}`)
     context.exitCode = exitCodes.no

@@ -45,7 +45,12 @@ export async function listJobs(context: CommandContext, queue: string, options: 
   }
   if (hasMore) say(context, `there are more jobs: continue with --after ${cursor}`)
   if (count > 0 || json) return
-  const which = [after !== undefined && 'more', state, 'jobs', key !== undefined && `with the key ${printable(key)}`]
+  const which = [
+    after !== undefined && 'more',
+    state,
+    'jobs',
+    key !== undefined && `with the key ${printable(key)}`,
+  ]
   say(context, `${queue} has no ${which.filter(Boolean).join(' ')}`)
 }
 
@@ -67,7 +72,8 @@ function timeOf({ state, addedAtMs, dueAtMs, endedAtMs }: JobState): string {
 /** The field that says most about a job in its state. */
 function detailOf({ state, data, progress, result, error }: JobState): Cell {
   const labelled = (label: string, value: unknown): Cell => ({
-    text: value === undefined ? '' : `${label} ${formatValue(value, DETAIL_CHARACTERS_MAX - label.length - 1)}`,
+    text:
+      value === undefined ? '' : `${label} ${formatValue(value, DETAIL_CHARACTERS_MAX - label.length - 1)}`,
   })
   if (state === 'running' && progress !== undefined) return labelled('progress', progress)
   if (error !== undefined && state !== 'running' && state !== 'expired')

@@ -1,14 +1,17 @@
-import { utf8 } from '../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
-import type { CallOptions, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { CallOptions, Operation, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { countThatFits } from '../commit-size.ts'
+import { debounceKey } from '../debounce.ts'
 import { countJobs } from '../job-counts.ts'
 import { withoutRepeats } from '../job-moves.ts'
 import { decodeJobOrError, kindOf, partRange, positionOf, withoutLabel } from '../job-rows.ts'
+import { Section } from '../keys/group-rows.ts'
 import { cancellationOf, type Ending } from './end-job.ts'
-import { decodeLive, type QueueReader } from './job-state.ts'
+import { findJob } from './find-job.ts'
+import type { QueueReader } from './job-state.ts'
 import { pagesOfKeys } from './list-jobs.ts'
 
 /** Bounds the memory for job data. */
@@ -26,8 +29,32 @@ export async function clearQueue(target: Target, options?: CallOptions): Promise
         count += await cancelAll(target, keys.slice(at, at + JOBS_PER_READ), options)
     }
   }
+  // Workers move a debounced job from row to row while it waits, so the pass above may have missed it.
+  for await (const page of pagesOfKeys(
+    target.context,
+    prefixRange(debounceKey(target.queue, '', 'next')),
+    options,
+  ))
+    for (const key of page) count += await cancelDebounced(target, key, options)
   return count
 }
+
+/** Cancels the job that the `next` row of a debounce key names, unless it starts first. */
+async function cancelDebounced(target: Target, key: Uint8Array, options?: CallOptions): Promise<number> {
+  const { context, queue } = target
+  const { value, version } = await context.store.get(key, options)
+  if (value === undefined) return 0
+  do {
+    const { live } = await findJob(context, queue, text(value), options)
+    if (live === undefined || isMalformed(live)) return 0
+    if ((await cancelAll(target, [live.key], options)) > 0) return 1
+  } while ((await context.store.get(key, options)).version === version)
+  return 0
+}
+
+/** A worker dead-letters a malformed row. */
+const isMalformed = (row: StoredRow): boolean =>
+  decodeJobOrError(kindOf(row.key) === 'run' ? withoutLabel(row).row : row) instanceof Error
 
 async function cancelAll(target: Target, all: readonly Uint8Array[], options?: CallOptions): Promise<number> {
   const { store } = target.context
@@ -37,18 +64,16 @@ async function cancelAll(target: Target, all: readonly Uint8Array[], options?: C
     const found = await Promise.all(
       stored.map(async ({ value, version }, at): Promise<Ending[]> => {
         const live = value && { key: keys[at]!, value, version }
-        if (live === undefined) return []
-        // A worker dead-letters a malformed row.
-        if (decodeJobOrError(kindOf(live.key) === 'run' ? withoutLabel(live).row : live) instanceof Error)
-          return []
-        const { session } = decodeLive(live)
-        if (session !== undefined && (await store.get(utf8(session), options)).exists) return []
-        return [await cancellationOf(target, { live }, 'the queue was cleared', options)]
+        if (live === undefined || isMalformed(live)) return []
+        const ending = await cancellationOf(target, { live }, 'the queue was cleared', options)
+        const isRunning =
+          ending.runsIn !== undefined && (await store.get(utf8(ending.runsIn), options)).exists
+        return isRunning ? [] : [ending]
       }),
     )
     const refused: Uint8Array[] = []
     for (let endings = found.flat(); endings.length > 0; ) {
-      const batch = endings.slice(0, countThatFits(endings))
+      const batch = firstBatchOf(endings)
       const comparisons = batch.flatMap((ending) => ending.comparisons)
       const operations = withoutRepeats(batch.flatMap((ending) => ending.operations))
       if ((await store.commit({ comparisons, operations }, options)).committed) count += batch.length
@@ -58,6 +83,18 @@ async function cancelAll(target: Target, all: readonly Uint8Array[], options?: C
     keys = refused
   }
   return count
+}
+
+/** Two jobs of one debounce key need separate commits, because each decides by the other which rows to delete. */
+function firstBatchOf(endings: readonly Ending[]): readonly Ending[] {
+  const fitting = endings.slice(0, countThatFits(endings))
+  const compared = new Set<string>()
+  const end = fitting.findIndex(
+    ({ comparisons }) =>
+      comparisons.some(({ key }) => compared.size === compared.add(text(key)).size) ||
+      compared.size > limits.commitOperationsMax,
+  )
+  return end === -1 ? fitting : fitting.slice(0, end)
 }
 
 /**
@@ -72,10 +109,11 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
       'stop its producers, call clear(), and wait for the running jobs',
     )
   }
-  // Keys may have left state rows, which have to go before their range can be compared as empty.
+  // Keys may have left state rows, which have to go before their range can be compared as empty. A slot belongs to a job.
   const leftovers: Uint8Array[] = []
   for await (const page of pagesOfKeys(context, partRange(queue, 'group'), options)) {
-    if (page.some((key) => positionOf(key) !== undefined)) await refuse()
+    if (page.some((key) => !text(key).endsWith(`\0${Section.state}`) || positionOf(key) !== undefined))
+      await refuse()
     leftovers.push(...page)
   }
   const remove = async (

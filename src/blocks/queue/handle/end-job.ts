@@ -17,6 +17,8 @@ export interface Ending {
   readonly operations: readonly Operation[]
   /** Whether the job ends as expired, because that happened first. */
   readonly isExpired: boolean
+  /** The session of the worker that runs the job, if any. A debounced job that is claimed only to be postponed has none. */
+  readonly runsIn: string | undefined
 }
 
 /** Builds the cancellation of a job that has not ended. Deleting a `run` row fences off the handler. */
@@ -36,7 +38,7 @@ export async function cancellationOf(
   const outcome = hasExpired ? expiredOutcome() : cancelledOutcome(reason)
   // The slot of a key is freed below.
   const operations = completionOperations(
-    { runtime, queue, keepMs },
+    { runtime, queue, keepMs: keepMs || (job.keepMs ?? keepMs) },
     { ...job, hasProgress, slot: undefined },
     outcome,
   )
@@ -50,6 +52,13 @@ export async function cancellationOf(
       ttlMs: CANCEL_NOTICE_TTL_MS,
     })
   }
-  const comparisons = [{ key: job.key, version: job.version }, ...(debounced ? [debounced.running] : [])]
-  return { comparisons, operations: withoutRepeats(operations), isExpired: hasExpired }
+  const comparisons: Comparison[] = [{ key: job.key, version: job.version }]
+  if (debounced !== undefined) comparisons.push(debounced.running, debounced.next)
+  const isClaimed = session !== undefined && debounced?.job.debounce?.isStarted !== false
+  return {
+    comparisons,
+    operations: withoutRepeats(operations),
+    isExpired: hasExpired,
+    runsIn: isClaimed ? session : undefined,
+  }
 }

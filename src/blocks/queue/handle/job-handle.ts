@@ -9,12 +9,20 @@ import { aborted } from '../../core/block-context.ts'
 import { type AwaitOptions, rangeOfRow } from '../../core/rows/await-row.ts'
 import { waitForChange } from '../../core/rows/wait-for-change.ts'
 import { replayDeadLetter } from '../dead-letters.ts'
+import { readDebounced } from '../debounce.ts'
 import { reschedule, withdraw, withoutRepeats } from '../job-moves.ts'
 import { expiredError } from '../job-outcome.ts'
 import { isDue, rowKey } from '../job-rows.ts'
 import { cancellationOf } from './end-job.ts'
 import { findJob, type JobRows } from './find-job.ts'
-import { decodeLive, hasEnded, type JobState, type QueueReader, stateOf } from './job-state.ts'
+import {
+  decodeLive,
+  hasEnded,
+  isResultPending,
+  type JobState,
+  type QueueReader,
+  stateOf,
+} from './job-state.ts'
 
 const REASON_CHARACTERS_MAX = 2_000
 /** No row changes when a worker dies or a job expires. */
@@ -73,19 +81,24 @@ export class JobHandle<Data = unknown, Result = unknown> {
     const { context, queue } = this.#queue
     const { signal = new AbortController().signal } = options
     const task = new BackgroundTask(context, { where: `queue ${queue}`, action: `watch job ${this.id}` })
-    for (let previous: JobState<Data, Result> | undefined; ; ) {
-      const { from, rows, state } = await task.retry(signal, async () => {
+    let previous: JobState<Data, Result> | undefined
+    /** The state of a job that is confirmed, while its handler has yet to return the result. */
+    let confirmed: typeof previous
+    for (;;) {
+      const { from, rows, state, isPending } = await task.retry(signal, async () => {
         const cursor = await context.store.cursor({ signal })
         const found = await this.#find({ signal })
         return {
           from: cursor,
           rows: found,
-          state: await stateOf<Data, Result>(this.#queue, this.id, found, { signal }),
+          state: (await stateOf<Data, Result>(this.#queue, this.id, found, { signal })) ?? confirmed,
+          isPending: await isResultPending(this.#queue, this.id, found, { signal }),
         }
       })
       if (state === undefined) throw this.#unknown()
-      if (!isDeepStrictEqual(state, previous)) yield state
-      if (hasEnded(state.state)) return
+      if (isPending) confirmed = state
+      else if (hasEnded(state.state)) return void (yield state)
+      else if (!isDeepStrictEqual(state, previous)) yield state
       previous = state
       const dueInMs =
         state.state === 'delayed' ? state.dueAtMs! - context.runtime.clock.wallMs() : WATCH_POLL_MS
@@ -96,7 +109,7 @@ export class JobHandle<Data = unknown, Result = unknown> {
         signal,
         leaseSignal: changed.signal,
       }
-      const waits = [rows.live!.key, rowKey(queue, 'checkpoint', this.id)].map((key) =>
+      const waits = [(rows.live ?? rows.end)!.key, rowKey(queue, 'checkpoint', this.id)].map((key) =>
         // After a failed watch the next read finds the changes, or reports the error.
         waitForChange(context, rangeOfRow(key), wait).catch(() => undefined),
       )
@@ -116,8 +129,9 @@ export class JobHandle<Data = unknown, Result = unknown> {
     for (;;) {
       const rows = await this.#find(options)
       if (rows.live === undefined) return false
-      const { isExpired, ...commit } = await cancellationOf(this.#queue, rows, short, options)
-      if ((await this.#queue.context.store.commit(commit, options)).committed) return !isExpired
+      const { comparisons, operations, isExpired } = await cancellationOf(this.#queue, rows, short, options)
+      if ((await this.#queue.context.store.commit({ comparisons, operations }, options)).committed)
+        return !isExpired
     }
   }
 
@@ -136,7 +150,9 @@ export class JobHandle<Data = unknown, Result = unknown> {
       }
       const { job, session } = decodeLive(live)
       const nowMs = context.runtime.clock.wallMs()
-      if (session !== undefined || isDue(job, nowMs)) return false
+      const latest = job.debounce && (await readDebounced(context, queue, job, options)).job.debounce
+      const dueAt = Math.max(job.dueAt, latest?.dueAt ?? 0)
+      if (session !== undefined || isDue({ ...job, dueAt }, nowMs)) return false
       const debounce = job.debounce && { ...job.debounce, latestAt: 0 }
       const operations = withoutRepeats([
         ...withdraw(context.runtime, queue, { ...job, slot: undefined }),

@@ -103,6 +103,21 @@ export async function stateOf<Data, Result>(
   return Object.fromEntries(fields) as unknown as JobState<Data, Result>
 }
 
+/** Whether a transaction has confirmed the job, and a live worker has yet to store its result. */
+export async function isResultPending(
+  { context, queue }: QueueReader<unknown>,
+  id: string,
+  { live, end }: JobRows,
+  options?: CallOptions,
+): Promise<boolean> {
+  const pending =
+    live === undefined && end !== undefined ? decodeOutcome(queue, id, end.value).pending : undefined
+  if (pending === undefined) return false
+  if ((await context.store.get(utf8(pending.session), options)).exists) return true
+  // The worker may have stored the result just before it closed its session.
+  return (await context.store.get(end!.key, options)).version !== end!.version
+}
+
 async function liveState<Data>(
   reader: QueueReader<Data>,
   row: StoredRow,
@@ -114,10 +129,13 @@ async function liveState<Data>(
     stored.debounce === undefined ? stored : (await readDebounced(context, queue, stored, options)).job
   const dueAt = Math.max(job.dueAt, job.debounce?.dueAt ?? 0)
   const nowMs = context.runtime.clock.wallMs()
-  const isRunning = session !== undefined && (await context.store.get(utf8(session), options)).exists
+  // A worker also claims a debounced job just to postpone it, which is not an attempt.
+  const isPostponed = session !== undefined && job.debounce?.isStarted === false
+  const isRunning =
+    session !== undefined && !isPostponed && (await context.store.get(utf8(session), options)).exists
   const waits = isExpired(job, nowMs) ? 'expired' : isDue({ ...job, dueAt }, nowMs) ? 'waiting' : 'delayed'
   return {
-    ...(await commonState(reader, job, job.data)),
+    ...(await commonState(reader, isPostponed ? { ...job, begun: job.begun - 1 } : job, job.data)),
     state: isRunning ? 'running' : waits,
     priority: job.priority,
     dueAtMs: dueAt,

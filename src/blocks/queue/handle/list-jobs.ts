@@ -35,7 +35,7 @@ const listNames: Names<ListJobsOptions> = { state: true, key: true, limit: true,
 
 /** The kinds of rows in the order of a listing, with the states that they can have. */
 const KINDS: readonly (readonly [RowKind, readonly JobPhase[]])[] = [
-  ['run', ['running', 'waiting']],
+  ['run', ['running', 'waiting', 'delayed']],
   ['job', ['waiting', 'delayed', 'expired']],
   ['group', ['waiting', 'delayed', 'expired']],
   ['dead', ['failed']],
@@ -60,6 +60,8 @@ export async function* listJobs<Data, Result>(
   const group = keyOf({}, undefined, key)
   const call = { signal, timeoutMs }
   const start = after === undefined ? undefined : decodeCursor(queue, after)
+  // Later adds postpone a debounced job without moving its row, so its key does not show that it is delayed.
+  const keysShow = state === 'delayed' && (await hasDebouncedJobs(reader, call)) ? undefined : state
   let remaining = limit
   for (const [kind, phases] of KINDS.slice(start?.at ?? 0)) {
     if ((state !== undefined && !phases.includes(state)) || (group !== undefined && kind === 'job')) continue
@@ -70,7 +72,7 @@ export async function* listJobs<Data, Result>(
     const range = start !== undefined && kindOf(start.from) === kind ? { ...whole, from: start.from } : whole
     for await (const page of pagesOfKeys(context, range, call)) {
       const nowMs = context.runtime.clock.wallMs()
-      const keys = page.filter((each) => mayMatch(each, kind, state, nowMs))
+      const keys = page.filter((each) => mayMatch(each, kind, keysShow, nowMs))
       for (let at = 0; at < keys.length; at += JOBS_PER_READ) {
         for (const job of await readJobs<Data, Result>(reader, keys.slice(at, at + JOBS_PER_READ), call)) {
           if ((state !== undefined && job.state !== state) || (group !== undefined && job.key !== group))
@@ -98,6 +100,15 @@ export async function* pagesOfKeys(
     if (keys.length < KEYS_PER_PAGE) return
     from = Buffer.concat([keys.at(-1)!, Buffer.of(0)])
   }
+}
+
+async function hasDebouncedJobs(
+  { context, queue }: QueueReader<unknown>,
+  call: CallOptions,
+): Promise<boolean> {
+  const options = { ...call, limit: 1, valueBytesMax: 0 }
+  for await (const _ of context.store.range(partRange(queue, 'debounce'), options)) return true
+  return false
 }
 
 /** Filters by the key of a row, so that the data of other jobs is not fetched. */
