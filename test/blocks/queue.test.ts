@@ -6,11 +6,12 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { eventually } from '../promises/eventually.ts'
+import { jobControlSuite } from './job-control-suite.ts'
 import { limiterSuite } from './limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, latch, queueSuite } from './queue-suite.ts'
 import { scheduleSuite } from './schedule-suite.ts'
 
-// `test/engines/queue.test.ts` runs the suite on PostgreSQL and etcd.
+// `test/engines/queue.test.ts` runs the suites on PostgreSQL and etcd.
 
 const PATIENT = { timeout: 60_000 }
 const directory = mkdtempSync(join(tmpdir(), 'dure-queue-'))
@@ -25,6 +26,7 @@ describe('in a directory', PATIENT, () => {
   queueSuite(() => [dure, dure])
   scheduleSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
+  describe('job control', () => jobControlSuite(() => [dure, dure]))
 })
 
 describe('on a cluster', PATIENT, () => {
@@ -38,6 +40,7 @@ describe('on a cluster', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  describe('job control', () => jobControlSuite(() => clients))
 })
 
 test(
@@ -75,5 +78,36 @@ test(
       none: [interrupted],
     })
     await eventually(() => queue.count()).toMatchObject({ ...EMPTY, delayed: 1 })
+  },
+)
+
+test(
+  'job control survives a restore: progress, a running debounced job and its successor',
+  PATIENT,
+  async () => {
+    const [file, into] = [join(directory, 'control-backup'), join(directory, 'control-restored')]
+    const debounce = { key: 'doc', delayMs: 0 }
+    {
+      await using dure = await open({ directory: join(directory, 'control') })
+      const queue = dure.queue<string>('index')
+      const worker = await queue.work((job) => job.report('half').then(() => new Promise(() => {})))
+      const { id } = await queue.add('first', { debounce })
+      await eventually(() => queue.get(id).state()).toMatchObject({ progress: 'half' })
+      for (const data of ['second', 'third']) await queue.add(data, { debounce })
+      await dure.backup(file)
+      await worker.close({ timeoutMs: 0 })
+    }
+    const { code, stderr } = await runInProcess(['restore', file, '--into', into, '--embedded'])
+    expect(code, stderr).toBe(0)
+
+    await using dure = await open({ directory: into })
+    const runs: unknown[] = []
+    await using _worker = await dure
+      .queue('index')
+      .work(({ data, progress }) => void runs.push([data, progress]), { concurrency: 2 })
+    await eventually(() => runs).toEqual([
+      ['first', 'half'],
+      ['third', undefined],
+    ])
   },
 )

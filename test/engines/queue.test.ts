@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { jobControlSuite } from '../blocks/job-control-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../blocks/queue-suite.ts'
 import { scheduleSuite } from '../blocks/schedule-suite.ts'
@@ -25,6 +26,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  describe('job control', () => jobControlSuite(() => clients))
 
   async function inSql(end: 'commit' | 'rollback', run: (tx: pg.Client) => Promise<unknown>): Promise<void> {
     const tx = new pg.Client(server.url)
@@ -86,6 +88,25 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
     await eventually(() => queue!.count()).toMatchObject(EMPTY)
   })
 
+  test('job control in SQL transactions: debounced adds are merged in the order of their commits', async () => {
+    const [queue, other] = clients.map((dure) => dure.queue<string>('staged-debounce'))
+    const debounce = { key: 'doc', delayMs: 20 }
+    await inSql('commit', async (tx) => {
+      for (const data of ['first', 'second']) await queue!.add(data, { tx, debounce })
+      await other!.add('outside', { debounce })
+    })
+    await inSql('rollback', (tx) => queue!.add('rolled back', { tx, debounce }))
+    const runs: string[] = []
+    await using _worker = await other!.work(async ({ data }) => {
+      if (runs.push(data) > 1) return
+      await inSql('commit', (tx) =>
+        clients[0].transact((own) => own.add(queue!, 'last', { debounce }), { tx }),
+      )
+    })
+    await eventually(() => runs).toEqual(['second', 'last'])
+    await eventually(() => queue!.count()).toMatchObject(EMPTY)
+  })
+
   test('a keyed job that is confirmed in an SQL transaction frees its slot only if that commits', async () => {
     const [dure] = clients
     await inSql('commit', (tx) => tx.query('create table sent (id serial, n int)'))
@@ -125,4 +146,5 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  describe('job control', () => jobControlSuite(() => clients))
 })
