@@ -28,6 +28,7 @@ export const workloadNames = [
   'jobs',
   'schedules',
   'limiter',
+  'job-control',
   'event-store',
   'projections',
   'overlap',

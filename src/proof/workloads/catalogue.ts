@@ -5,6 +5,7 @@ import { elections, locks, permits } from './claims/claims.ts'
 import { counter } from './counter/counter.ts'
 import { databases } from './databases/databases.ts'
 import { eventStore } from './event-store/event-store.ts'
+import { jobControl } from './job-control/job-control.ts'
 import { jobs } from './jobs/jobs.ts'
 import { additions } from './leaderless/additions.ts'
 import { carts } from './leaderless/carts.ts'
@@ -64,6 +65,7 @@ export const workloads: readonly Workload[] = [
   jobs,
   schedules,
   limiter,
+  jobControl,
   eventStore,
   projections,
   overlap,

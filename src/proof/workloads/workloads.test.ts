@@ -55,6 +55,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   jobs: ['lost-update'],
   schedules: ['torn-commit'],
   limiter: ['lost-update'],
+  'job-control': ['lost-update'],
   'event-store': ['lost-update', 'stale-read', 'torn-commit'],
   projections: ['stale-read'],
   overlap: ['stale-read'],
@@ -80,6 +81,7 @@ const unhurried: Readonly<Record<string, number>> = { topics: 20, 'event-store':
 const fewCalls: Readonly<Record<string, number>> = {
   jobs: 15_000,
   schedules: 15_000,
+  'job-control': 10_000,
   sagas: 15_000,
   reservations: 15_000,
 }

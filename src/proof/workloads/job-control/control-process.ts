@@ -1,0 +1,189 @@
+import { isDeepStrictEqual } from 'node:util'
+import { pause, sleep } from '../../../blocks/core/block-context.ts'
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
+import type { Closable } from '../../../blocks/core/graceful-close.ts'
+import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
+import type { Job } from '../../../blocks/queue/job-handler.ts'
+import { partRange } from '../../../blocks/queue/job-rows.ts'
+import { Queue } from '../../../blocks/queue/queue.ts'
+import { Transactions } from '../../../blocks/transaction/transact.ts'
+import type { Tx } from '../../../blocks/transaction/tx.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { HistoryValue } from '../../verify/history/event.ts'
+import { WorkerGroup } from '../worker-group.ts'
+import type { WorkerContext } from '../workload.ts'
+
+const TIMEOUT_MS = 500
+/** Handlers ignore their signal. Most end quickly, and the others confirm around their timeout, or well after it. */
+const WORK_MS = { quick: 150, slow: 2 * TIMEOUT_MS } as const
+const SLOW_RATE = 0.3
+const CLOSE_MS_MAX = 50
+const TRANSACTION_MS = 2_000
+/** The adds of a debounce key are about this far apart, so that many arrive while its job starts. */
+const DEBOUNCE_MS = 60
+const ADDS_PER_DEBOUNCE_KEY = 4
+const PROBE_WAIT_MS = 1_000
+/** No job is dead-lettered, so a debounced add always ends in a confirmed run. */
+const WORK_OPTIONS = { timeoutMs: TIMEOUT_MS, attempts: 1_000, backoffMs: 20, outageMs: 0 } as const
+
+/** The name of the log of a debounced add, which is also its debounce key. */
+export const debounceKeyOf = (value: number): string =>
+  `debounce ${Math.floor(value / ADDS_PER_DEBOUNCE_KEY)}`
+export const jobLogOf = (value: number): string => `job ${value}`
+
+/** A handler writes `start` while it holds its claim, and `confirm` in the transaction that confirms its job. */
+export type LogEntry = readonly [event: 'start' | 'confirm', token: number, data: number]
+
+/** A process that adds and cancels jobs, and runs workers for them. */
+export class ControlProcess {
+  readonly #context: WorkerContext
+  readonly #place: string
+  readonly #session: ClaimSession
+  readonly #transactions: Transactions
+  readonly #jobs: Queue<number>
+  readonly #debounced: Queue<number>
+  readonly #logs: Keyspace<readonly LogEntry[]>
+  readonly #closing: Promise<void>[] = []
+  #workers: WorkerGroup
+
+  constructor(context: WorkerContext, place: string) {
+    this.#context = context
+    this.#place = place
+    this.#session = new ClaimSession(context)
+    this.#transactions = new Transactions(context)
+    this.#jobs = new Queue(context, this.#session, `${place}jobs`, { perKey: { concurrency: 2 } })
+    this.#debounced = new Queue(context, this.#session, `${place}debounced`, { keepMs: 0 })
+    this.#logs = new Keyspace(context.store, `${place}logs`)
+    this.#workers = this.#newWorkers()
+  }
+
+  work(): void {
+    this.#workers.start()
+  }
+
+  /** Replaces the workers. The old ones release the jobs that do not end at once. */
+  restart(): void {
+    this.#closing.push(this.#workers.close())
+    this.#workers = this.#newWorkers()
+    this.work()
+  }
+
+  async add(value: number, timeoutMs: number): Promise<void> {
+    const key = value % 2 === 0 ? undefined : `tenant ${value % 14}`
+    await this.#jobs.add(value, { idempotencyKey: `${value}`, key, timeoutMs })
+  }
+
+  /** Returns true if this call cancelled the job, and otherwise the job's state just afterwards. */
+  async cancel(value: number, timeoutMs: number): Promise<true | string> {
+    const job = this.#jobs.get(`${value}`)
+    if (await job.cancel('a test', { timeoutMs })) return true
+    return (await job.state({ timeoutMs }))?.state ?? 'absent'
+  }
+
+  async debounce(value: number, timeoutMs: number): Promise<void> {
+    const debounce = { key: debounceKeyOf(value), delayMs: DEBOUNCE_MS, delayMsMax: 2 * DEBOUNCE_MS }
+    const options = { debounce, key: value % 3 === 0 ? debounce.key : undefined }
+    if (this.#context.runtime.random.next() < 0.5) await this.#debounced.add(value, { ...options, timeoutMs })
+    else await this.#transactions.run((tx) => tx.add(this.#debounced, value, options), { timeoutMs })
+  }
+
+  /**
+   * Closes the only worker of a new queue while its handler hangs. Returns the state and the attempts of the job afterwards,
+   * or undefined if a fault has made them meaningless: a lost claim does use an attempt.
+   */
+  async probeShutdown(number: number, timeoutMs: number): Promise<readonly [string, number] | undefined> {
+    const { runtime } = this.#context
+    const queue = new Queue<null>(this.#context, this.#session, `${this.#place}shutdown-${number}`)
+    const variants = [{}, { key: 'tenant' }, { debounce: { key: 'only', delayMs: 0 } }]
+    const { id } = await queue.add(null, { ...variants[number % variants.length], timeoutMs })
+    const before = this.#session.current
+    const started = new AbortController()
+    const worker = await queue.work(() => new Promise(() => started.abort()))
+    await pause(runtime, PROBE_WAIT_MS, started.signal)
+    const closed = new AbortController()
+    this.#closing.push(worker.close().finally(() => closed.abort()))
+    await worker.close({ timeoutMs: 0 })
+    await pause(runtime, PROBE_WAIT_MS, closed.signal)
+    if (!started.signal.aborted || !closed.signal.aborted || before?.lease.signal.aborted !== false)
+      return undefined
+    const job = await queue.get(id).state({ timeoutMs })
+    return [job?.state ?? 'absent', job?.attempts ?? 0]
+  }
+
+  /** Ends the session. The jobs of this process pass to others, while its handlers keep running. */
+  die(): Promise<void> {
+    this.#workers.stopStarting()
+    return this.#session.close()
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#closing, this.#workers.close()])
+    await this.#session.close()
+  }
+
+  /**
+   * Returns the logs by their names, the state of each job by its id, and `left`. Throws while jobs or debounce rows are
+   * left, unless `isStalled` says that they will stay.
+   */
+  async drained(timeoutMs: number, isStalled: (left: number) => boolean): Promise<Map<string, HistoryValue>> {
+    const call = { timeoutMs }
+    let left = 0
+    for (const queue of [this.#jobs, this.#debounced]) {
+      const { waiting, delayed, running } = await queue.count(call)
+      left += waiting + delayed + running
+    }
+    for await (const _ of this.#context.store.range(partRange(this.#debounced.name, 'debounce'), call)) left++
+    if (left > 0 && !isStalled(left))
+      throw new DureError('unavailable', `${left} jobs or debounce rows are left`)
+    const readStates = async (): Promise<Map<string, HistoryValue>> => {
+      const states = new Map<string, HistoryValue>()
+      for await (const { id, state } of this.#jobs.list(call)) states.set(id, state)
+      return states
+    }
+    const states = await readStates()
+    const found = new Map(states).set('left', left)
+    for await (const { key, value } of this.#logs.list(call)) found.set(key, value)
+    // An add with an unknown outcome may have committed meanwhile.
+    const isLate = [...states.values()].some(
+      (state) => state === 'waiting' || state === 'running' || state === 'delayed',
+    )
+    if (left === 0 && (isLate || !isDeepStrictEqual(states, await readStates())))
+      throw new DureError('unavailable', 'a job changed during the final reads')
+    return found
+  }
+
+  #newWorkers(): WorkerGroup {
+    const { random } = this.#context.runtime
+    const impatient = async (starting: Promise<Closable>): Promise<AsyncDisposable> => {
+      const worker = await starting
+      return { [Symbol.asyncDispose]: () => worker.close({ timeoutMs: random.integer(0, CLOSE_MS_MAX) }) }
+    }
+    const work = (queue: Queue<number>, logOf: (value: number) => string) => () =>
+      impatient(queue.work((job) => this.#handle(job, logOf(job.data)), { ...WORK_OPTIONS, concurrency: 4 }))
+    return new WorkerGroup(this.#context.runtime, [
+      work(this.#jobs, jobLogOf),
+      work(this.#debounced, debounceKeyOf),
+    ])
+  }
+
+  async #handle(job: Job<number>, log: string): Promise<void> {
+    const { runtime } = this.#context
+    const append = async (tx: Tx, event: LogEntry[0]): Promise<void> => {
+      const { value: before = [] } = await tx.get(this.#logs, log)
+      tx.put(this.#logs, log, [...before, [event, job.token, job.data]])
+    }
+    await this.#transactions.run((tx) => append(tx, 'start'), { holding: job, timeoutMs: TRANSACTION_MS })
+    void job.report(job.attempt)
+    await sleep(
+      runtime,
+      runtime.random.integer(0, WORK_MS[runtime.random.next() < SLOW_RATE ? 'slow' : 'quick']),
+    )
+    await this.#transactions.run(
+      async (tx) => {
+        await append(tx, 'confirm')
+        tx.confirm(job)
+      },
+      { timeoutMs: TRANSACTION_MS },
+    )
+  }
+}
