@@ -104,6 +104,7 @@ export const operatorTools = {
     'src/blocks/keyspace/create-keyspace.ts',
     'src/blocks/keyspace/query/order.ts',
     'src/blocks/keyspace/query/query.ts',
+    'src/blocks/queue/handle/job-state.ts',
     'src/blocks/saga/saga-run.ts',
     'src/blocks/service/service.ts',
     'src/blocks/topic/choreography.ts',

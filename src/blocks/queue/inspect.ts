@@ -8,7 +8,6 @@ import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './j
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 
-export { hasEnded, JOB_PHASES, type JobPhase, type JobState } from './handle/job-state.ts'
 export type { PerKey }
 
 export interface QueueSummary extends JobCounts {

@@ -1,4 +1,4 @@
-import type { JobPhase, JobState } from '../../blocks/queue/inspect.ts'
+import type { JobPhase, JobState } from '../../blocks/queue/handle/job-state.ts'
 import { stringifyAnyDepth } from '../../foundation/json-depth.ts'
 import { formatDuration } from '../output/format.ts'
 import { printable, type Tone } from '../output/style.ts'

@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander'
 import { Dure } from '../../app/dure.ts'
-import { JOB_PHASES } from '../../blocks/queue/inspect.ts'
+import { JOB_PHASES } from '../../blocks/queue/handle/job-state.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'

@@ -1,5 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import type { JobPhase, JobState } from '../../blocks/queue/inspect.ts'
+import type { JobPhase, JobState } from '../../blocks/queue/handle/job-state.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { printable } from '../output/style.ts'

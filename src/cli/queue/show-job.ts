@@ -1,5 +1,5 @@
 import { Dure } from '../../app/dure.ts'
-import { hasEnded, type JobState } from '../../blocks/queue/inspect.ts'
+import { hasEnded, type JobState } from '../../blocks/queue/handle/job-state.ts'
 import { formatErrorDetails } from '../../foundation/error-details.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
