@@ -11,8 +11,8 @@ import { concatBytes, equalBytes, text } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 
-/** No run lasts so long, in virtual time. */
-const RUN_MS_MAX = 60 * 60_000
+/** A run does not wait for the expiry of rows that live this long, such as results and cancellation notices of jobs. */
+const LONG_TTL_MS = 5 * 60_000
 
 export interface ExpectedRow {
   readonly version: number
@@ -227,7 +227,7 @@ export class ExpectedState {
         throw new UnexpectedStep(`entry ${index} told another value of ${key}`)
       const expiresAtMs = ttlMs === undefined ? Number.POSITIVE_INFINITY : this.logTimeMs + ttlMs
       this.rows.set(key, { version: result.version, value, expiresAtMs, lease })
-      if (ttlMs !== undefined && ttlMs < RUN_MS_MAX) this.#timed.add(key)
+      if (ttlMs !== undefined && ttlMs < LONG_TTL_MS) this.#timed.add(key)
       if (lease !== undefined) this.leases.get(lease)!.keys.add(key)
     }
   }
