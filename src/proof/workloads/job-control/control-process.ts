@@ -128,12 +128,15 @@ export class ControlProcess {
   async drained(timeoutMs: number, isStalled: (left: number) => boolean): Promise<Map<string, HistoryValue>> {
     const call = { timeoutMs }
     let left = 0
+    let hasDelayed = false
     for (const queue of [this.#jobs, this.#debounced]) {
       const { waiting, delayed, running } = await queue.count(call)
       left += waiting + delayed + running
+      hasDelayed ||= delayed > 0
     }
     for await (const _ of this.#context.store.range(partRange(this.#debounced.name, 'debounce'), call)) left++
-    if (left > 0 && !isStalled(left))
+    // A delay from a clock that is ahead is not a stall. NaN differs from every count, and so restarts the detector.
+    if (left > 0 && !isStalled(hasDelayed ? Number.NaN : left))
       throw new DureError('unavailable', `${left} jobs or debounce rows are left`)
     const readStates = async (): Promise<Map<string, HistoryValue>> => {
       const states = new Map<string, HistoryValue>()
