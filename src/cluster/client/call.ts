@@ -13,13 +13,13 @@ export interface CallDependencies {
   isClosed: boolean
 }
 
-/** One attempt waits no longer than this before the next one asks elsewhere; twice as long after each that nobody answered. */
+/** Timeout of the first attempt, after which another node is tried. It doubles with each unanswered attempt. */
 export const ATTEMPT_MS_MAX = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
 
 /**
- * One call of a client, from its beginning to its one end: attempts until an answer that is final, or the deadline. It
- * remembers whether any attempt may have happened; then no later refusal makes it `failed`.
+ * One client call: it retries until it gets a final response or reaches its deadline, and ends exactly once.
+ * If any attempt may have taken effect, a later refusal cannot make the outcome `failed`.
  */
 export class Call<Value> {
   readonly #dependencies: CallDependencies
@@ -33,7 +33,7 @@ export class Call<Value> {
   #problem: string | undefined
   #atEnd: (() => void) | undefined
 
-  /** `repeatsUnknown`: whether an attempt that may have happened is followed by another one. */
+  /** `repeatsUnknown`: whether to retry after an attempt whose outcome is unknown. */
   constructor(
     dependencies: CallDependencies,
     timeoutMs: number,
@@ -51,12 +51,12 @@ export class Call<Value> {
     return this.#attempts
   }
 
-  /** Some attempt may have happened. */
+  /** Whether an attempt may have taken effect. */
   get isUnknown(): boolean {
     return this.#isUnknown
   }
 
-  /** What the last attempt met with. */
+  /** Why the last attempt failed. */
   get problem(): string | undefined {
     return this.#problem
   }
@@ -66,7 +66,7 @@ export class Call<Value> {
     this.#atEnd = run
   }
 
-  /** What was set up for the attempts so far is over; the call goes on. */
+  /** Runs the cleanup registered with `onEnd`, without ending the call. */
   endStage(): void {
     const run = this.#atEnd
     this.#atEnd = undefined
@@ -83,13 +83,13 @@ export class Call<Value> {
     this.#done(error, undefined)
   }
 
-  /** `onResponse` gets everything but errors that are worth another attempt. */
+  /** `onResponse` receives every response except retryable errors. */
   send(makeRequest: () => Request, onResponse: (response: Response) => void): void {
     const { runtime, transport, isClosed } = this.#dependencies
     if (isClosed) return this.fail(this.#error('closed', 'the client was closed'))
     const leftMs = this.#deadlineMs - runtime.clock.monotonicMs()
     if (leftMs <= 0) return this.fail(this.#outOfTime(undefined))
-    // An attempt that cannot be repeated gets all the time.
+    // An attempt that cannot be retried gets all the remaining time.
     const attemptMs = this.#repeatsUnknown
       ? backoffMs({ firstMs: ATTEMPT_MS_MAX, maxMs: leftMs }, this.#unanswered)
       : leftMs
@@ -108,8 +108,8 @@ export class Call<Value> {
   }
 
   /**
-   * Waits, not sent, until somebody lets it go on or fails it; at its deadline it ends by itself. `problem` then says
-   * what it has been waiting for.
+   * Suspends the call until it is resumed, is failed, or reaches its deadline. `problem` describes what it
+   * was waiting for, for the timeout error.
    */
   park(resume: () => void, problem: () => string | undefined, gaveUp: () => void = () => {}): ParkedCall {
     const { runtime } = this.#dependencies
@@ -158,7 +158,7 @@ export interface ParkedCall {
   fail(error: DureError): void
 }
 
-/** An answer that is none to this request: a node of another mind. */
+/** The error for a response whose type does not match the request. */
 export const unexpected = (response: Response): DureError =>
   new DureError(
     'protocol',

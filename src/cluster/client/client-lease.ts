@@ -10,7 +10,7 @@ import type { RunCall } from './run-call.ts'
 
 const RELEASE_TIMEOUT_MS = 5_000
 
-/** The port's promises around a lease that the client's keeper keeps alive. */
+/** Implements the port's `Lease` for a lease that the client's `LeaseRenewer` keeps alive. */
 export class ClientLease implements Lease {
   readonly id: string
   readonly token: FencingToken
@@ -20,9 +20,9 @@ export class ClientLease implements Lease {
   readonly #run: RunCall
   readonly #renewed: RenewedLease
   readonly #onOver: () => void
-  /** Made when somebody asks for the signal: a program may hold many leases. */
+  /** Created on first use of the signal, because a program may hold many leases. */
   #controller: AbortController | undefined
-  /** Why it is over. */
+  /** Why the lease ended. */
   #reason: DureError | undefined
   #released: Promise<void> | undefined
   #stopListening: () => void = () => {}
@@ -47,14 +47,14 @@ export class ClientLease implements Lease {
     return this.#controller.signal
   }
 
-  /** For the command of a put. Throws `lease-lost` when it is known to be over. */
+  /** The lease id for a put command. Throws `lease-lost` if the lease is known to have ended. */
   checkedId(): LeaseId {
     this.#checkExpiry()
     if (this.#reason !== undefined) throw this.#reason
     return this.#renewed.id
   }
 
-  /** Releases it when this signal fires. */
+  /** Releases the lease when the signal aborts. */
   releaseWith(signal: AbortSignal | undefined): void {
     if (signal === undefined) return
     const release = (): void => void this.release().catch(() => undefined)
@@ -68,13 +68,13 @@ export class ClientLease implements Lease {
     const releasing = this.#release(options)
     this.#released = releasing
     releasing.catch(() => {
-      // The next call tries again.
+      // Lets the next call retry the release.
       if (this.#released === releasing) this.#released = undefined
     })
     return releasing
   }
 
-  /** Best effort, for the end of the store: what cannot be released runs out by itself. */
+  /** Best-effort release when the store closes. A lease that cannot be released expires. */
   giveUp(timeoutMs: number): void {
     this.#released = this.#release({ timeoutMs: Math.max(1, timeoutMs) }).catch(() => undefined)
   }
@@ -91,7 +91,7 @@ export class ClientLease implements Lease {
     )
   }
 
-  /** A process that was paused gets to its code before it gets to its timers. */
+  /** Checks the clock directly: after a process pause, application code may run before the timers fire. */
   #checkExpiry(): void {
     const { id, ttlMs, aliveUntilMs } = this.#renewed
     if (this.#reason === undefined && this.#runtime.clock.monotonicMs() >= aliveUntilMs) {

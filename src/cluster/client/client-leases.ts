@@ -33,17 +33,20 @@ export class ClientLeases {
 
   readonly isOwn = (lease: Lease): boolean => this.#own.has(lease)
 
-  /** For the command of a put. Throws `lease-lost` when it is known to be over: nothing needs to be sent. */
+  /**
+   * The lease id for a put command. Throws `lease-lost`, without a request, if the lease is known to have
+   * ended.
+   */
   idOf(lease: Lease): LeaseId {
     return this.#own.get(lease)!()
   }
 
-  /** A lease that somebody else keeps alive, to be named in puts of this store. */
+  /** Registers a lease that is renewed elsewhere, so that puts on this store can use it. */
   add(lease: Lease, id: LeaseId): void {
     this.#own.set(lease, () => id)
   }
 
-  /** Best effort, for the end of the store: what cannot be released runs out by itself. */
+  /** Best-effort release when the store closes. A lease that cannot be released expires. */
   giveUp(timeoutMs: number): void {
     for (const lease of [...this.#held]) lease.giveUp(timeoutMs)
   }
@@ -53,7 +56,7 @@ export class ClientLeases {
     try {
       return await this.#run<GrantedLease>(options, true, (timeoutMs, done) =>
         this.#client.leases.grant(ttlMs, timeoutMs, (error, granted) => {
-          // Granted to a caller who has gone: it would only lie there until it runs out.
+          // The caller no longer waits for the grant, so end the lease instead of leaving it to expire.
           if (!isWanted && granted !== undefined) this.#client.leases.end(granted.id, timeoutMs, () => {})
           done(error, granted)
         }),

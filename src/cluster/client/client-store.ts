@@ -52,8 +52,8 @@ import { ReroutingWatch } from './partitions/rerouting-watch.ts'
 import { scanSnapshot } from './partitions/snapshot-scan.ts'
 
 /**
- * The key-value port on a cluster: finds the group that each key lies in. Most keys lie in the first one, and a client learns that there
- * are others when a node refuses one.
+ * Implements the key-value port on a cluster by routing each key to its Raft group. Most keys belong to the
+ * first group; the client learns of other groups when a node refuses a key.
  */
 export class ClientStore implements KeyValueStore {
   readonly guarantees: Guarantees
@@ -69,7 +69,7 @@ export class ClientStore implements KeyValueStore {
     ofRange: (range) => this.#groupsWithin(range),
   }
 
-  /** `client` is that of the first group. */
+  /** `client` is the client of the first group. */
   constructor(runtime: Runtime, client: Client, guarantees: Guarantees, onClose?: () => Promise<void>) {
     this.guarantees = guarantees
     this.#runtime = runtime
@@ -102,7 +102,7 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
-  /** In a partition a commit may have to wait for an intent, and one over two partitions takes two rounds. */
+  /** False in partitions, where a commit may wait for an intent and a cross-partition commit takes two rounds. */
   prefersSharedCalls(key: Uint8Array): boolean {
     return this.#maps.all.size === 0 || this.#maps.groupOf(key) === FIRST_GROUP
   }
@@ -115,7 +115,7 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
-  /** Only keyspaces without a leader have it, and any node serves those. */
+  /** Only leaderless keyspaces support `update`, and any node can serve them. */
   update(key: Uint8Array, changes: readonly ValueChange[], options?: SessionOptions): Promise<Written> {
     return this.#first.update(key, changes, options)
   }
@@ -158,7 +158,7 @@ export class ClientStore implements KeyValueStore {
     return this.partialRange(range, options)
   }
 
-  /** Without `onMissing` all partitions must answer. */
+  /** Without `onMissing`, every partition must respond. */
   async *partialRange(
     range: KeyRange,
     options: RangeOptions,
@@ -181,7 +181,7 @@ export class ClientStore implements KeyValueStore {
     const name = isRange(range) ? splittableKeyspace(range) : undefined
     if (name === undefined) return this.#first.watch(range, options)
     const { revision } = this.#maps
-    // The caller may write into its bytes while the watch goes on.
+    // Copy the bounds, because the caller may modify its arrays while the watch runs.
     const own = { from: range.from.slice(), to: range.to!.slice() }
     const known = this.#watchSplit(name, own, options)
     if (known !== undefined) return known
@@ -201,7 +201,7 @@ export class ClientStore implements KeyValueStore {
     return new ReroutingWatch({ found, first, next })
   }
 
-  /** What follows the watch of a keyspace that was split meanwhile, while it had no keys. */
+  /** Returns the watch that replaces `before` when the keyspace was split, while still empty, during the watch. */
   async #watchFromSplit(
     name: string,
     range: BoundedRange,
@@ -220,12 +220,16 @@ export class ClientStore implements KeyValueStore {
     return readCursor(cursor).position.index <= (this.#maps.all.get(name)?.wholeUntil ?? 0) + 1
   }
 
-  /** Undefined when the watch begins in the first group: the keyspace is not split as far as is known, or was not at the cursor. */
+  /**
+   * Returns undefined if the watch must start in the first group: the keyspace is not known to be split, or
+   * was not yet split at the cursor.
+   */
   #watchSplit(name: string, range: BoundedRange, { from, signal }: WatchOptions = {}): Watch | undefined {
     if (!this.#maps.all.has(name)) return undefined
     if (from !== undefined && !isOfPartitions(from)) {
       if (this.#isBeforeSplit(name, from)) return undefined
-      // A later one is refused as invalid, or a loop that takes a new cursor after `compacted` would never end.
+      // A later cursor is refused as `invalid`. Otherwise a loop that takes a new cursor after `compacted`
+      // would never end.
       if (readCursor(from).position.index <= this.#maps.versionOf(name))
         return new ReroutingWatch({ found: Promise.reject(noCursorInPartitions(name)) })
     }
@@ -254,8 +258,8 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Cuts it off for good, as the death of its process looks from outside: nothing it asks gets out, nothing is released.
-   * For tests of what others then see; `close` still has to follow.
+   * Simulates a process crash in tests: no further request is sent and nothing is released. `close` must
+   * still be called.
    */
   abandon(): void {
     for (const store of [this.#first, ...this.#others.values()]) store.abandon()
@@ -266,7 +270,8 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Runs a call in the group that has all of its keys, and `runOver` where they lie in several; elsewhere when they turn out to lie elsewhere.
+   * Calls `run` if one group owns all the keys, and `runOver` if they span several groups. Retries if a newer
+   * partition map shows that the keys belong elsewhere.
    */
   async #at<Value>(
     groupsOf: () => GroupId | ReadonlySet<GroupId>,
@@ -288,12 +293,15 @@ export class ClientStore implements KeyValueStore {
     }
   }
 
-  /** Whether another try may find the keys: a node refused them, and the maps are others than when we asked. */
+  /**
+   * Whether a retry may succeed: a node refused the keys, and the partition maps have changed since the
+   * request.
+   */
   async #mayHelp(error: unknown, revision: number, options: CallOptions = {}): Promise<boolean> {
     return isRefusal(error) && (await this.#maps.grewSince(revision, options))
   }
 
-  /** Whatever is no list of keys is refused by the first store, as ever. */
+  /** Invalid arguments go to the first group's store, which validates and rejects them. */
   #groupsOf(keys: readonly Uint8Array[]): ReadonlySet<GroupId> {
     if (this.#maps.all.size === 0 || !Array.isArray(keys)) return firstOnly
     return new Set(keys.map((key) => this.#groupOf(key)))
@@ -331,7 +339,7 @@ export class ClientStore implements KeyValueStore {
     return store
   }
 
-  /** A node that names a version from before partitions is only behind, so its word does not count. */
+  /** A node that reports a version older than partitions is merely lagging, so its response is ignored. */
   async #supportsSnapshotReads(options: CallOptions): Promise<boolean> {
     const isBehind = !(await this.#first.usesProtocol(PARTITIONS_VERSION, options))
     return isBehind || this.#first.usesProtocol(SHARED_LEASES_VERSION, options)

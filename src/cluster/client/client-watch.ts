@@ -14,13 +14,13 @@ interface Waiting {
 export interface ClientWatchDependencies {
   readonly open: (events: WatchEvents) => WatchStream
   readonly signal: AbortSignal | undefined
-  /** Nothing is left of it. */
+  /** Called when the watch has ended. */
   readonly over: (watch: ClientWatch) => void
 }
 
 const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
-/** The port's watch on a `WatchStream`: promises, a signal, and cursors as text. */
+/** Implements the port's `Watch` on a `WatchStream`, adding promises, an abort signal and string cursors. */
 export class ClientWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #dependencies: ClientWatchDependencies
@@ -30,12 +30,12 @@ export class ClientWatch implements Watch {
   #neverReady: (error: DureError) => void = () => {}
   #isReady = false
   #isStopped = false
-  /** What is being handed over. */
+  /** The batch that is being delivered. */
   #batch: ChangeBatch | undefined
   #at = 0
   #handedOver: Cursor | undefined
   #count = 0
-  /** Thrown once all that came before it was handed over; undefined for an end without one. */
+  /** `error` is thrown after all earlier changes are delivered. It is undefined for a normal end. */
   #end: { readonly error: DureError | undefined } | undefined
 
   constructor(dependencies: ClientWatchDependencies) {
@@ -44,7 +44,7 @@ export class ClientWatch implements Watch {
       this.#becomeReady = resolve
       this.#neverReady = reject
     })
-    // Whoever does not wait for it hears the same from the loop.
+    // A caller that does not await `ready` gets the same error from the iterator.
     this.ready.catch(() => {})
     this.#stream = dependencies.open({
       ready: (position) => this.#opened(position),
@@ -60,7 +60,10 @@ export class ClientWatch implements Watch {
     }
   }
 
-  /** Changes that it has handed over. Whoever waits for one runs a little later than this grows, and `cursor` with it. */
+  /**
+   * The number of changes delivered. The count and `cursor` advance slightly before the waiting consumer
+   * resumes.
+   */
   get count(): number {
     return this.#count
   }
@@ -94,7 +97,7 @@ export class ClientWatch implements Watch {
     this.#stop(undefined)
   }
 
-  /** At once, whatever has been received. */
+  /** Ends the watch immediately, discarding undelivered changes. */
   stop(error: DureError): void {
     this.#stop(error)
   }
@@ -143,7 +146,7 @@ export class ClientWatch implements Watch {
   }
 
   #stop(error: DureError | undefined): void {
-    // What was not handed over will not be, and whoever goes on from the cursor must be shown it.
+    // Fix the cursor before the undelivered changes, so that a watch resumed from it receives them.
     this.#handedOver = this.cursor
     this.#isStopped = true
     this.#batch = undefined
@@ -158,11 +161,11 @@ export class ClientWatch implements Watch {
     this.#dependencies.signal?.removeEventListener('abort', this.#abort)
     this.#dependencies.over(this)
     this.#neverReady(error ?? new DureError('closed', 'the watch was closed'))
-    // Somebody waits only when all that came was handed over.
+    // Consumers wait only when every received change has been delivered.
     for (const waiting of this.#waiting.splice(0)) this.#atEnd().then(waiting.resolve, waiting.reject)
   }
 
-  /** The error once, then nothing more: as a generator does. */
+  /** Throws the error once and then reports `done`, as a generator does. */
   #atEnd(): Promise<IteratorResult<Change, undefined>> {
     const error = this.#end?.error
     if (error === undefined) return Promise.resolve(DONE)
@@ -171,7 +174,7 @@ export class ClientWatch implements Watch {
   }
 }
 
-/** The caller's own bytes: a view would pin a whole message, or let the caller write into the node's memory. */
+/** Copies the bytes: a view would retain the whole message, or let the caller modify the node's memory. */
 function changeOf({ key, value, version, ordinal }: WireChange, history: number): Change {
   const cursor = cursorOf({ history, index: version as number as CursorPosition['index'], ordinal })
   const own = new Uint8Array(key)

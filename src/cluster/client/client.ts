@@ -37,7 +37,7 @@ export interface AcknowledgedTransaction extends Transaction {
   readonly requirements?: WriteRequirements
 }
 
-/** As the port's, with the ids of leases, and ranges as they travel. */
+/** The port's transaction, with lease ids instead of leases and ranges in their wire form. */
 export interface ClientTransaction extends Omit<AcknowledgedTransaction, 'operations' | 'ranges'> {
   /** Never empty. */
   readonly ranges?: readonly CommandRange[]
@@ -46,21 +46,21 @@ export interface ClientTransaction extends Omit<AcknowledgedTransaction, 'operat
 
 export interface Page {
   readonly rows: readonly StoredRow[]
-  /** Of transactions over several partitions that held something of it. */
+  /** The intents that cross-partition transactions hold on the keys that were read. */
   readonly intents: readonly StoredRow[]
   readonly next: Uint8Array | undefined
-  /** To be given with the request for the next page. */
+  /** The snapshot id to send with the request for the next page. */
   readonly snapshot: number
 }
 
 export type PageRequest = Extract<Request, { kind: 'range' | 'get-many' }>
 
 /**
- * The client of a cluster, with callbacks: opens a session, numbers its writes, retries what may be retried until the
- * deadline, and tells `failed` from `unknown`. `ClientStore` puts promises around it.
+ * The callback-based cluster client. It opens a session, numbers its writes, retries until the deadline, and
+ * distinguishes the outcomes `failed` and `unknown`. `ClientStore` wraps it in promises.
  *
- * A write carries the same `(session, sequence)` in every attempt, so it happens once. What one attempt leaves
- * unknown, a later attempt may settle; without that, the whole call is unknown.
+ * Every attempt of a write carries the same `(session, sequence)`, so the write is applied at most once. A
+ * later attempt may resolve an unknown outcome; otherwise the outcome of the whole call is unknown.
  */
 export class Client {
   readonly leases: LeaseCalls
@@ -124,20 +124,20 @@ export class Client {
     )
   }
 
-  /** Lets the snapshot of an unfinished range go; best effort. */
+  /** Releases the snapshot of an unfinished range read (best effort). */
   endRange(snapshot: number): void {
     const { isClosed, transport } = this.#dependencies
     if (!isClosed) transport.request({ kind: 'end-range', snapshot }, ATTEMPT_MS_MAX, () => {})
   }
 
-  /** Of the protocol that the cluster uses, as far as the node that answers has come. */
+  /** The cluster's protocol version, as known to the responding node, which may lag. */
   protocolVersion(timeoutMs: number, done: Done<number>): void {
     const call = new Call(this.#dependencies, timeoutMs, done)
     call.send(
       () => ({ kind: 'status' }),
       (response) => {
         if (response.status !== 'json') return call.fail(unexpected(response))
-        // The first release does not say it.
+        // The first release does not report a version.
         const { protocol_version = PROTOCOL_VERSION_MIN } = JSON.parse(response.json) as {
           readonly protocol_version?: number
         }
@@ -146,12 +146,12 @@ export class Client {
     )
   }
 
-  /** The place of now. */
+  /** Requests the current position of the change feed. */
   cursor(timeoutMs: number, done: Done<CursorPosition>): void {
     requestCurrentPosition(new Call(this.#dependencies, timeoutMs, done))
   }
 
-  /** Not started: the caller says when. From the place of now unless said. */
+  /** Creates a watch stream, which the caller must start. `from` defaults to the current position. */
   watch(
     range: KeyRange,
     from: CursorPosition | undefined,
@@ -167,7 +167,7 @@ export class Client {
     const isSure = this.#writes.isReady || this.#group !== FIRST_GROUP
     const settings = isSure ? undefined : settingsOf(transaction)
     if (settings === undefined) return this.#commitInSession(call, transaction)
-    // A session needs a leader, and the keyspace may need none: the nearest node knows.
+    // A session needs a leader, but the keyspace may be leaderless. Ask the nearest node for its settings.
     call.send(
       () => ({ kind: 'get', key: settings, consistency: 'eventual' }),
       (response) => {
@@ -184,7 +184,7 @@ export class Client {
     this.#writes.send(call, claimWrite(call, request))
   }
 
-  /** Never sent again when it may have happened: it would count twice. */
+  /** Not retried after an unknown outcome, because the update could be applied twice. */
   update(key: Uint8Array, changes: string, timeoutMs: number, done: Done<Written>): void {
     const call = new Call(this.#dependencies, timeoutMs, done, { repeatsUnknown: false })
     const end = key.indexOf(0)
@@ -217,7 +217,7 @@ export class Client {
     )
   }
 
-  /** A question about partitions, which travels as JSON. */
+  /** Sends a request about partitions, encoded as JSON. */
   requestKeyspace<Result>(
     action: 'resolve' | 'snapshot',
     asked: object,
@@ -254,13 +254,16 @@ export class Client {
     })
   }
 
-  /** From now on nothing that is asked gets out. For tests of what others then see. */
+  /** Drops all further requests, so that tests can simulate a crashed client. */
   sever(): void {
     const { runtime, transport } = this.#dependencies
     this.#dependencies.transport = new SeveredTransport(runtime, transport)
   }
 
-  /** Best effort, before `close`: the cluster forgets this client at once. `done` comes within `timeoutMs`. */
+  /**
+   * Ends the session before `close`, so that the cluster frees it immediately (best effort). Calls `done`
+   * within `timeoutMs`.
+   */
   endSession(timeoutMs: number, done: () => void): void {
     const { isClosed, transport } = this.#dependencies
     if (isClosed || transport instanceof SeveredTransport) return done()
@@ -275,7 +278,7 @@ export class Client {
   }
 }
 
-/** Values that were written without knowing of each other. */
+/** Builds a read result from siblings, which are concurrently written values of one key. */
 function siblingsIn(rows: readonly StoredRow[]): Stored {
   const [first] = rows
   if (first === undefined) return { exists: false, value: undefined, version: absent }
@@ -283,7 +286,7 @@ function siblingsIn(rows: readonly StoredRow[]): Stored {
   return { exists: true, value: first.value, version: first.version, ...(rows.length > 1 && { siblings }) }
 }
 
-/** Where the settings of the keyspace would be that a write is for; undefined where there can be none. */
+/** The settings key of the keyspace that a write targets, or undefined if the key cannot have settings. */
 function settingsOf({ operations }: ClientTransaction): Uint8Array | undefined {
   const key = operations[0]?.key
   const end = key?.indexOf(0) ?? 0
@@ -293,7 +296,10 @@ function settingsOf({ operations }: ClientTransaction): Uint8Array | undefined {
 /** Keys of blocks begin with a plus sign. */
 const FIRST_OF_BLOCKS = 0x2b
 
-/** Told apart by a key of the caller's, in any process and any session; or not at all, where there is no leader. */
+/**
+ * A commit without a session is deduplicated by the caller's idempotency key, across processes and sessions.
+ * In a leaderless keyspace it is not deduplicated.
+ */
 function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTransaction): void {
   const { idempotencyKey = '', comparisons = [], ranges, operations, acknowledge, requirements } = transaction
   const none = { session: sessionId(0), sequence: 0, lowWater: 0 }
@@ -317,7 +323,10 @@ function commitWithoutSession(call: Call<CommitResult>, transaction: ClientTrans
   )
 }
 
-/** The first rows of a partition's first page may be intents on what was read, unless these were asked for. */
+/**
+ * Counts the intent rows that precede the data in a partition's first page. Returns 0 if the request itself
+ * reads intents.
+ */
 function intentsBefore(request: PageRequest, rows: readonly StoredRow[]): number {
   const [asked] = request.kind === 'get-many' ? request.keys : [request.from]
   if (asked !== undefined && keyOfIntent(asked) !== undefined) return 0

@@ -3,12 +3,13 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { Client } from './client.ts'
 import type { RunCall } from './run-call.ts'
 
-/** A cluster that has just begun, or was updated, raises its version soon. */
+/** A new or freshly upgraded cluster raises its version soon. */
 const RETRY_INTERVAL_MS = 1_000
 
 /**
- * Which protocol version the cluster uses. A node hangs up on a request that it does not know, so newer kinds are sent only when every
- * member knows them. The version never falls: once it is high enough nobody is asked any more.
+ * Tracks the cluster's protocol version. A node closes the connection on an unknown request, so newer request
+ * kinds are sent only when every member supports them. The version never decreases, so a sufficient version
+ * is cached.
  */
 export class ClusterProtocol {
   readonly #runtime: Runtime
@@ -28,7 +29,7 @@ export class ClusterProtocol {
     return this.#inUse >= version
   }
 
-  /** As `reaches`, but never says no from memory. */
+  /** Like `reaches`, but never returns false from the cache. */
   reachesNow(version: number, options: CallOptions): Promise<boolean> {
     this.#retryAtMs = Number.NEGATIVE_INFINITY
     return this.reaches(version, options)

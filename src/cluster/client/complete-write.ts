@@ -10,7 +10,10 @@ import { leaseExpired } from './renewed-lease.ts'
 
 type CommittedResult = Extract<CommandResult, { kind: 'committed' }>
 
-/** Ends a write by what the state machine answered: this settles what earlier attempts left open. */
+/**
+ * Completes a write with the state machine's result, which also resolves earlier attempts with an unknown
+ * outcome.
+ */
 export function completeWrite(call: Call<CommitResult>, result: CommandResult): void {
   switch (result.kind) {
     case 'committed':
@@ -30,7 +33,7 @@ const committed = ({ version, existed, numbers }: CommittedResult): CommitResult
   ...(numbers && { numbers }),
 })
 
-/** Ends a call by a result that is none of those it asked for. */
+/** Fails a call whose result is a refusal or is of an unexpected kind. */
 export function completeRefusedWrite(
   call: Pick<Call<unknown>, 'fail' | 'isUnknown'>,
   result: CommandResult,

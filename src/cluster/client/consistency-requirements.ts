@@ -5,17 +5,20 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
 import type { Consistency, ReadRequirements, WriteRequirements } from '../wire/envelope/envelope.ts'
 
-/** Whether a read asks for more than a level that every cluster knows. */
+/** Whether a read needs more than the consistency levels that every cluster version supports. */
 export const hasRequirements = ({ consistency, session, read }: ReadOptions): boolean =>
   consistency === 'causal' || session !== undefined || read !== undefined
 
-/** The level of a read whose demands cannot be sent: a strong read meets all of them. Undefined for the level of the keyspace. */
+/**
+ * The level for a read whose requirements cannot be sent; a strong read satisfies all of them. Undefined
+ * selects the keyspace's own level.
+ */
 export function plainLevel(options: ReadOptions): 'strong' | 'eventual' | undefined {
   if (hasRequirements(options)) return 'strong'
   return options.consistency && (options.consistency === 'eventual' ? 'eventual' : 'strong')
 }
 
-/** A session only ever raises the level of a read. */
+/** A session can raise the consistency level of a read, but never lowers it. */
 export function readWithRequirements(
   key: Uint8Array,
   { consistency, session, read = 0 }: ReadOptions,
@@ -28,7 +31,7 @@ export function readWithRequirements(
   }
 }
 
-/** Undefined for a write that any node understands. */
+/** Returns undefined for a write without requirements, which every node version supports. */
 export function writeRequirements(
   key: Uint8Array,
   { session, replaces }: Pick<WriteOptions, 'session' | 'replaces'>,
@@ -40,6 +43,9 @@ export function writeRequirements(
   refuseArgument('`replaces` is the entry of another key', 'give what get returned for this key')
 }
 
-/** The dots that a node sent, tied to their key: those of another key would remove values that nobody saw. */
+/**
+ * Binds the dots that a node sent to their key. Used with another key, they would remove values that were
+ * never read.
+ */
 export const contextOf = (key: Uint8Array, dots: Uint8Array): string =>
   `${checksum(key).toString(36)}/${text(dots)}`

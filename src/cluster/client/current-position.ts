@@ -1,7 +1,7 @@
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { type Call, unexpected } from './call.ts'
 
-/** Ends the call with the place of now: after everything that finished before it. */
+/** Completes the call with the current feed position, which follows every write that finished before the call. */
 export function requestCurrentPosition(call: Call<CursorPosition>): void {
   call.send(
     () => ({ kind: 'cursor' }),

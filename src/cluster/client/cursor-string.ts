@@ -4,12 +4,12 @@ import { refuseCursor } from '../../ports/key-value/validation.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
-/** Numbers in base 36, lowest form only: history, index, ordinal, and the group unless it is the first. */
+/** Canonical base-36 numbers: history, index, ordinal, and the group unless it is the first. */
 const FORM = /^([0-9a-z]{1,7})-([0-9a-z]{1,11})-([0-9a-z]{1,11})(?:-([0-9a-z]{1,11}))?$/
 const HISTORY_MAX = 0xffff_ffff
 
 /**
- * A place in the change feed of a group, as text. Users store it, so every form that was ever given stays valid.
+ * Formats a feed position as a cursor. Users store cursors, so every released format must stay valid.
  *
  * ```ts
  * cursorOf({ history: 7, index: logIndex(40), ordinal: 1 }) // '7-14-1'
@@ -21,7 +21,7 @@ export const cursorOf = ({ history, index, ordinal }: CursorPosition, group: Gro
     `${history.toString(36)}-${index.toString(36)}-${ordinal.toString(36)}${groupSuffix(group, 36)}`,
   )
 
-/** The group and place that a cursor names. Errors: `invalid` for a text that is no cursor. */
+/** Parses a cursor into its group and position. Throws `invalid` if the string is not a cursor. */
 export function readCursor(cursor: Cursor): { readonly group: GroupId; readonly position: CursorPosition } {
   const parts = FORM.exec(cursor)
   if (parts === null) return refuseCursor(cursor)
@@ -36,7 +36,7 @@ export function readCursor(cursor: Cursor): { readonly group: GroupId; readonly 
   return found
 }
 
-/** The place that a cursor names in a store of one group. Errors: `invalid`, also for a cursor of another group. */
+/** Parses a cursor of the first group. Throws `invalid` if it is malformed or belongs to another group. */
 export function positionOf(cursor: Cursor): CursorPosition {
   const { group, position } = readCursor(cursor)
   requireFirstGroup(group, `the cursor ${cursor}`)

@@ -1,7 +1,7 @@
 import { DureError, type ErrorCode } from '../../foundation/errors.ts'
 import type { ErrorResponse } from '../wire/envelope/envelope.ts'
 
-/** An error as it travels: `failed` and final unless said otherwise. */
+/** Builds an error response. By default its outcome is `failed` and it is not retryable. */
 export function errorResponse(
   code: ErrorCode,
   message: string,
@@ -20,6 +20,6 @@ export function errorResponse(
   }
 }
 
-/** What a caller is told of it. */
+/** Converts an error response to the error that the caller receives. */
 export const errorOf = ({ code, message, outcome, retryable, retryAfterMs }: ErrorResponse): DureError =>
   new DureError(code, message, { outcome, retryable, ...(retryAfterMs > 0 && { retryAfterMs }) })

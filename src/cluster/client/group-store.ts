@@ -77,22 +77,22 @@ import { withCallerStack } from './with-caller-stack.ts'
 
 const CALL_TIMEOUT_MS = 5_000
 const CLOSE_TIMEOUT_MS = 2_000
-/** For the end of its session: a cluster that does not answer holds nobody up. */
+/** Bounds the wait for the session to end, so that an unresponsive cluster does not block `close`. */
 const END_SESSION_MS_MAX = 500
-/** The protocol version from which on nodes read several keys at one moment, and ranges backwards. */
+/** The first protocol version with multi-key snapshot reads and reverse range reads. */
 const NEW_READS_VERSION = 4
 
-/** What the store of a partition asks when a transaction over several of them is in the way. */
+/** What a partition's store needs when a cross-partition transaction holds one of its keys. */
 export interface PartitionSupport {
   /** The store of the first group, which has the leases. */
   readonly first: GroupStore
-  /** Whether what was read with these intents lacks something that had happened before. */
+  /** Whether a read that found these intents missed a transaction that had already committed. */
   isOld(intents: readonly StoredRow[], options: CallOptions): Promise<boolean>
-  /** Comes back when the key may be free. */
+  /** Resolves when the key may no longer be held. */
   free(key: Uint8Array, options: CallOptions): Promise<unknown>
 }
 
-/** The key-value port on one group, by its `Client`: promises, signals and pages around its callbacks. */
+/** Implements the key-value port for one Raft group, adding promises, abort signals and paging to its `Client`. */
 export class GroupStore implements KeyValueStore {
   readonly guarantees: Guarantees
   readonly manualLeases: ManualLeases
@@ -102,13 +102,13 @@ export class GroupStore implements KeyValueStore {
   readonly #runtime: Runtime
   readonly #client: Client
   readonly #onClose: () => Promise<void>
-  /** Ends the calls that are open when the store is closed. */
+  /** The calls in flight, which `close` fails. */
   readonly #open = new IndexedSet<OpenCall>()
   readonly #watches = new Set<ClientWatch>()
   #closing: Promise<void> | undefined
   readonly #run: RunCall = (...call) => this.#call(...call)
   readonly #partition: PartitionSupport | undefined
-  /** Of reads that ask for none. All nodes of a cluster that has refused one because of its keyspace know `own`. */
+  /** The default read level. Once a keyspace has refused a strong read, all nodes are known to support `own`. */
   #usualLevel: 'strong' | 'own' = 'strong'
 
   constructor(
@@ -132,7 +132,7 @@ export class GroupStore implements KeyValueStore {
   async get(key: Uint8Array, options: ReadOptions = {}): Promise<Stored> {
     validateKey(key)
     validateReadOptions(options)
-    // Together with what holds it.
+    // `getMany` also returns any intent on the key.
     if (this.#partition !== undefined) return (await this.getMany([key], options))[0]!
     if (hasRequirements(options) && (await this.#protocol.reachesNow(SESSIONS_VERSION, options))) {
       const { consistency, requirements } = readWithRequirements(key, options)
@@ -157,7 +157,8 @@ export class GroupStore implements KeyValueStore {
     validateKeys(keys)
     validateReadOptions(options)
     const isOld = !(await this.#protocol.reaches(NEW_READS_VERSION, options))
-    // Partitions are newer than such reads, so a node that denies them is only behind.
+    // Partitions are newer than multi-key reads, so in a partition a node that reports an older version is
+    // merely lagging.
     if (isOld && this.#partition === undefined) return emulateGetMany(this, keys, options)
     const level = this.#usualLevel
     try {
@@ -224,7 +225,7 @@ export class GroupStore implements KeyValueStore {
       const paged = { ...this.#atLevel(options), ...part, sendsHints }
       yield* read(this.#client, this.#run, range, paged, this.#isOld(options))
     } catch (error) {
-      // It was refused before its first row.
+      // The read was refused before it returned a row, so it is safe to restart.
       if (!this.#learnsLevel(error, level, options)) throw error
       yield* this.range(range, options, part)
     }
@@ -234,7 +235,7 @@ export class GroupStore implements KeyValueStore {
     return { ...options, consistency: plainLevel(options) ?? this.#usualLevel }
   }
 
-  /** Whether a read at this level was refused only because its keyspace has no leader, and nobody asked for a strong read. */
+  /** Switches the default level to `own` if a read without a level was refused by a leaderless keyspace. */
   #learnsLevel(error: unknown, level: 'strong' | 'own', options: ReadOptions): boolean {
     const isRefused = error instanceof DureError && error.code === 'unsupported'
     if (!isRefused || plainLevel(options) !== undefined || level === 'own') return false
@@ -246,7 +247,7 @@ export class GroupStore implements KeyValueStore {
     validateWatch(range, options)
     const from = options.from === undefined ? undefined : positionOf(options.from)
     const { from: first, to } = range
-    // The caller may write into its bytes while the watch goes on.
+    // Copy the bounds, because the caller may modify its arrays while the watch runs.
     const own = { from: owned(first), to: to && owned(to) }
     const watch = new ClientWatch({
       open: (events) => this.#client.watch(own, from, events),
@@ -272,7 +273,7 @@ export class GroupStore implements KeyValueStore {
     return this.#leases.take(options)
   }
 
-  /** `others` still need its connections until they are closed. */
+  /** `others` resolves when the stores that share these connections have closed. */
   close(options: { readonly timeoutMs?: number } = {}, others?: Promise<unknown>): Promise<void> {
     this.#closing ??= this.#close(options.timeoutMs ?? CLOSE_TIMEOUT_MS, others)
     return this.#closing
@@ -281,7 +282,7 @@ export class GroupStore implements KeyValueStore {
   async #close(timeoutMs: number, others?: Promise<unknown>): Promise<void> {
     const startedMs = this.#runtime.clock.monotonicMs()
     for (const watch of this.#watches) watch.stop(new DureError('closed', 'the store was closed'))
-    // Until now calls are still accepted: these are the last.
+    // The lease releases are the last calls that the store accepts.
     if (this.#partition === undefined) this.#leases.giveUp(timeoutMs)
     await this.#drained(timeoutMs)
     const closed = new DureError('closed', 'the store was closed while this call was open', {
@@ -291,17 +292,14 @@ export class GroupStore implements KeyValueStore {
     const leftMs = timeoutMs - (this.#runtime.clock.monotonicMs() - startedMs)
     const endMs = leftMs > 0 ? Math.min(leftMs, END_SESSION_MS_MAX) : END_SESSION_MS_MAX
     const ended = new Promise<void>((resolve) => this.#client.endSession(endMs, resolve))
-    // Without time left it is sent all the same.
+    // The request is sent even if no time is left to wait for the response.
     if (leftMs > 0) await ended
     if (others !== undefined) await others
     this.#client.close()
     await this.#onClose()
   }
 
-  /**
-   * Cuts it off for good, as the death of its process looks from outside: nothing it asks gets out, nothing is released.
-   * For tests of what others then see; `close` still has to follow.
-   */
+  /** Simulates a crash in tests: nothing more is sent or released. `close` must still be called. */
   abandon(): void {
     this.#client.sever()
   }
@@ -330,13 +328,13 @@ export class GroupStore implements KeyValueStore {
     )
   }
 
-  /** As `commit`, but a key that a transaction over several partitions holds ends it (`lockedKeyIn`). */
+  /** Like `commit`, but fails if a cross-partition transaction holds a key (see `lockedKeyIn`). */
   async commitOnce(transaction: Transaction, options: CallOptions): Promise<CommitResult> {
     validateTransaction(transaction, this.#leases.isOwn)
     return this.#send(transaction, options)
   }
 
-  /** Asks a node to settle a transaction over several partitions. */
+  /** Asks a node to resolve a cross-partition transaction. */
   resolveTransaction(asked: ResolveRequest, options: CallOptions): Promise<boolean> {
     return this.#call(options, false, (timeoutMs, done) =>
       this.#client.requestKeyspace('resolve', asked, timeoutMs, done),
@@ -353,7 +351,7 @@ export class GroupStore implements KeyValueStore {
     return this.#protocol.reachesNow(version, options)
   }
 
-  /** The arguments were checked. */
+  /** Expects validated arguments. */
   async #commit(transaction: AcknowledgedTransaction, options: WriteOptions): Promise<CommitResult> {
     const isPlain = options.session === undefined && options.replaces === undefined
     const send = isPlain ? this.#send : this.#sendWithDemands
@@ -372,7 +370,7 @@ export class GroupStore implements KeyValueStore {
     }
   }
 
-  /** Tells the node what the write must follow, and the session what was written. */
+  /** Sends the write with its ordering requirements, and records the written version in the read session. */
   async #sendWithDemands(transaction: AcknowledgedTransaction, options: WriteOptions): Promise<CommitResult> {
     const { operations } = transaction
     const requirements = operations.length === 1 ? writeRequirements(operations[0]!.key, options) : undefined
@@ -391,7 +389,7 @@ export class GroupStore implements KeyValueStore {
     return result
   }
 
-  /** Nothing for reads that may be old anyway. */
+  /** Eventual reads may be stale anyway, so they skip the check. */
   #isOld(options: ReadOptions): IsOld {
     const { signal, timeoutMs } = options
     const partition = this.#partition
@@ -408,7 +406,7 @@ export class GroupStore implements KeyValueStore {
     return isNew ? call.catch(refusedByOldNode) : call
   }
 
-  /** With the ids of its leases. Throws `lease-lost` when one is known to be over. */
+  /** Replaces leases with their ids. Throws `lease-lost` if a lease is known to have ended. */
   #forCommand(transaction: AcknowledgedTransaction): ClientTransaction {
     const { ranges, operations } = transaction
     const isPlain = operations.every((operation) => operation.kind !== 'append' && !hasLease(operation))

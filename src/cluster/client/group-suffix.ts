@@ -1,12 +1,12 @@
 import { type GroupId, groupId } from '../../foundation/ids.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
-/** The group of every text that names none. */
+/** The group of a cursor or lease id without a group suffix. */
 export const FIRST_GROUP = groupId(0)
 
 /**
- * What stands at the end of a cursor or of a lease's id for its Raft group: nothing for the first one. So texts from before
- * there were several groups stay valid, and programs of that time can read what a store with one group gives.
+ * The Raft group suffix of a cursor or lease id. It is empty for the first group, so strings from releases
+ * without groups stay valid, and those releases can parse the strings of a single-group store.
  *
  * ```ts
  * groupSuffix(groupId(0), 10) // ''
@@ -16,7 +16,7 @@ export const FIRST_GROUP = groupId(0)
 export const groupSuffix = (group: GroupId, radix: 10 | 36): string =>
   group === FIRST_GROUP ? '' : `-${group.toString(radix)}`
 
-/** Errors: `invalid` for any group but the first: a store has no other yet. */
+/** Throws `invalid` for any group but the first. */
 export function requireFirstGroup(group: GroupId, what: string): void {
   if (group === FIRST_GROUP) return
   const advice = 'use it with the store that gave it'

@@ -4,25 +4,25 @@ import { encodeCommand } from '../wire/command/codec.ts'
 import { ATTEMPT_MS_MAX, Call, type CallDependencies, unexpected } from './call.ts'
 import { aliveUntil, leaseDoubtful, leaseExpired, type RenewedLease } from './renewed-lease.ts'
 
-/** One command takes little of the state machine's time, so that others get their turn. */
+/** Limits the time that one keep-alive command occupies the state machine. */
 const LEASES_MAX = 1_000
 const ATTEMPT_MS_MIN = 50
 
 /**
- * Leases of the same time to live that are kept alive together: due after a third of it, tried again and again until an
- * answer comes or the time is over. While there is silence at least two attempts fit in.
+ * Leases with the same TTL that are renewed by one command. Renewal is due after a third of the TTL, and is
+ * retried until a response arrives or the leases expire. At least two unanswered attempts fit in that time.
  */
 export class LeaseBatch {
   readonly #dependencies: CallDependencies
   readonly #ttlMs: number
   readonly #leases = new Set<RenewedLease>()
   readonly #onEmpty: () => void
-  /** When the first of them would be due. */
+  /** When the earliest lease is due for renewal. */
   #dueMs: number
   #isSending = false
   #next: Timer
   #end: Timer
-  /** When `#end` fires: no lease is over before that. */
+  /** When `#end` fires. No lease expires earlier. */
   #endMs: number
 
   constructor(dependencies: CallDependencies, first: RenewedLease, onEmpty: () => void) {
@@ -36,7 +36,7 @@ export class LeaseBatch {
     this.#end = dependencies.runtime.timer(this.#untilMs(this.#endMs), () => this.#expire())
   }
 
-  /** Whether it could join: it must be due at about the same time. */
+  /** Adds the lease if it is due at about the same time as the batch. Returns whether it was added. */
   add(lease: RenewedLease): boolean {
     const dueMs = lease.aliveUntilMs - (lease.ttlMs * 2) / 3
     const isNear = Math.abs(dueMs - this.#dueMs) <= this.#ttlMs / 12
@@ -65,7 +65,7 @@ export class LeaseBatch {
       if (this.#leases.size === 0) return
       if (kept !== undefined) return this.#renewed(leases, kept, sentMs)
       if (this.#dependencies.isClosed) return
-      // What cannot be answered now may be in a moment, by another node.
+      // Retry shortly: another node may be able to respond.
       this.#next = this.#dependencies.runtime.timer(ATTEMPT_MS_MIN, () => this.#send())
     })
     call.send(
@@ -92,7 +92,7 @@ export class LeaseBatch {
     this.#endAt(aliveUntilMs)
   }
 
-  /** No keep-alive was answered in time: those that may be gone are taken for lost. */
+  /** No keep-alive was acknowledged in time, so leases that may have expired are treated as lost. */
   #expire(): void {
     const nowMs = this.#dependencies.runtime.clock.monotonicMs()
     let nextMs = Number.POSITIVE_INFINITY

@@ -6,7 +6,7 @@ import { completeRefusedWrite } from './complete-write.ts'
 import { aliveUntil, type GrantedLease } from './renewed-lease.ts'
 import type { SessionWrites } from './session-writes.ts'
 
-/** What a client asks the cluster about leases, one call each. */
+/** The client's lease requests: grant, keep alive and end. */
 export class LeaseCalls {
   readonly #dependencies: CallDependencies
   readonly #writes: SessionWrites
@@ -16,18 +16,18 @@ export class LeaseCalls {
     this.#writes = writes
   }
 
-  /** Ends with a lease of which at least half of its time is left. */
+  /** Returns a lease that has at least half of its TTL left. */
   grant(ttlMs: number, timeoutMs: number, done: Done<GrantedLease>): void {
     this.#grant(new Call<GrantedLease>(this.#dependencies, timeoutMs, done), ttlMs)
   }
 
-  /** Ends with whether it is there and lives on. */
+  /** Renews the lease. The result is false if it no longer exists. */
   keep(id: LeaseId, timeoutMs: number, done: Done<boolean>): void {
     const call = new Call<boolean>(this.#dependencies, timeoutMs, done)
     this.#renew(call, id, (kept) => call.succeed(kept))
   }
 
-  /** Ends with whether there was one. Its keys are removed. */
+  /** Ends the lease and removes its keys. The result is whether it existed. */
   end(id: LeaseId, timeoutMs: number, done: Done<boolean>): void {
     const call = new Call<boolean>(this.#dependencies, timeoutMs, done)
     call.send(
@@ -56,7 +56,7 @@ export class LeaseCalls {
     })
   }
 
-  /** A grant that was long on its way may be over already: it is kept alive first, or another one taken. */
+  /** A slow grant may already have expired, so it is renewed first, or replaced if it is gone. */
   #handOver(call: Call<GrantedLease>, granted: GrantedLease): void {
     const { clock } = this.#dependencies.runtime
     const sentMs = clock.monotonicMs()

@@ -42,7 +42,7 @@ const keep = (id: number, ttlMs = TTL_MS) => {
   const lease = { id: leaseId(id), token: id as FencingToken, ttlMs, aliveUntilMs }
   return client.renewer.keep(lease, (error) => lost.push({ id, error }))
 }
-/** Answers what waits, now and later, until so much time has passed. */
+/** Responds to pending and new requests for `ms` milliseconds. */
 const answering = (response: Response, ms: number): number => {
   let answered = 0
   for (const endMs = world.nowMs + ms; world.nowMs < endMs; passMs(10)) {

@@ -4,17 +4,17 @@ import { LeaseBatch } from './lease-batch.ts'
 import type { GrantedLease, RenewedLease } from './renewed-lease.ts'
 
 /**
- * Keeps leases alive, many with one command, and says when one is lost: at once when the cluster no longer has it, and no
- * later than the cluster may expire it when no answer comes.
+ * Renews leases in batches and reports a lost lease: immediately if the cluster no longer has it, and
+ * otherwise, when renewals get no response, before the cluster can expire it.
  *
  * ```ts
- * const kept = keeper.keep(granted, (reason) => controller.abort(reason))
+ * const kept = renewer.keep(granted, (reason) => controller.abort(reason))
  * ```
  */
 export class LeaseRenewer {
   readonly #dependencies: CallDependencies
   readonly #batches = new Map<RenewedLease, LeaseBatch>()
-  /** The newest batch of each time to live: another lease may still join it. */
+  /** The newest batch for each TTL, which further leases may join. */
   readonly #newest = new Map<number, LeaseBatch>()
 
   constructor(dependencies: CallDependencies) {
@@ -35,13 +35,13 @@ export class LeaseRenewer {
     return lease
   }
 
-  /** Nothing more is done for it; it runs out by itself unless it is ended. */
+  /** Stops renewing the lease. It expires unless the caller ends it. */
   drop(lease: RenewedLease): void {
     this.#batches.get(lease)?.remove(lease)
     this.#batches.delete(lease)
   }
 
-  /** The client is closed: nothing can be kept alive any more. */
+  /** Reports every lease as lost, because a closed client cannot renew them. */
   close(): void {
     for (const [lease, batch] of [...this.#batches]) {
       batch.remove(lease)

@@ -2,11 +2,11 @@ import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, groupId, type LeaseId, leaseId } from '../../foundation/ids.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
-/** Decimal numbers, lowest form only: the lease, and its group unless it is the first. */
+/** Canonical decimal numbers: the lease id, and its group unless it is the first. */
 const FORM = /^([1-9]\d{0,15})(?:-([1-9]\d{0,15}))?$/
 
 /**
- * The id of a lease as users and HTTP have it. Leases are numbered in each group by itself.
+ * Formats a lease id for users and the HTTP API. Each group numbers its leases independently.
  *
  * ```ts
  * leaseString(leaseId(55)) // '55'
@@ -16,7 +16,7 @@ const FORM = /^([1-9]\d{0,15})(?:-([1-9]\d{0,15}))?$/
 export const leaseString = (id: LeaseId, group: GroupId = FIRST_GROUP): string =>
   `${id}${groupSuffix(group, 10)}`
 
-/** Errors: `invalid` for a text that is no id of a lease. */
+/** Throws `invalid` if the string is not a lease id. */
 export function parseLeaseString(text: string): { readonly group: GroupId; readonly id: LeaseId } {
   const [, id, group = '0'] = FORM.exec(text) ?? []
   if (Number.isSafeInteger(Number(id)) && Number.isSafeInteger(Number(group))) {
@@ -28,7 +28,7 @@ export function parseLeaseString(text: string): { readonly group: GroupId; reado
   )
 }
 
-/** The lease that a text names in a store of one group. Errors: `invalid`, also for a lease of another group. */
+/** Parses a lease id of the first group. Throws `invalid` if it is malformed or belongs to another group. */
 export function leaseOf(text: string): LeaseId {
   const { group, id } = parseLeaseString(text)
   requireFirstGroup(group, `the lease ${text}`)

@@ -8,7 +8,7 @@ import { leaseOf, leaseString } from './lease-string.ts'
 import type { RunCall } from './run-call.ts'
 
 /**
- * Leases whose holders are elsewhere and keep them alive themselves, by id: what HTTP's routes stand on.
+ * Leases that remote holders renew themselves, by id. The HTTP lease routes use them.
  *
  * ```ts
  * const { id } = await store.manualLeases.grant(10_000)
@@ -39,7 +39,7 @@ export class ManualLeases {
     return { id: leaseString(id), token }
   }
 
-  /** Whether it is there and lives on. */
+  /** Renews the lease. Resolves to false if it no longer exists. */
   keepAlive(id: string, options: CallOptions = {}): Promise<boolean> {
     validateCallOptions(options)
     const lease = leaseOf(id)
@@ -48,7 +48,7 @@ export class ManualLeases {
     )
   }
 
-  /** Whether there was one. */
+  /** Ends the lease. Resolves to whether it existed. */
   release(id: string, options: CallOptions = {}): Promise<boolean> {
     validateCallOptions(options)
     const lease = leaseOf(id)
@@ -57,7 +57,7 @@ export class ManualLeases {
     )
   }
 
-  /** Good for puts of this store; nothing is known of it here. */
+  /** Returns a handle for use in puts on this store, without checking that the lease exists. */
   named(id: string): Pick<Lease, 'id'> & Lease {
     const parsed = leaseOf(id)
     const lease = new NamedLease(parsed, () => this.release(id))
@@ -66,7 +66,7 @@ export class ManualLeases {
   }
 }
 
-/** Its time to live and token are those of its holder, not known here. */
+/** A lease known only by its id. Its TTL is unknown here, and its signal never aborts. */
 class NamedLease implements Lease {
   readonly id: string
   readonly token: FencingToken

@@ -21,19 +21,22 @@ export const departureRequest = (action: 'drain' | 'undo' | 'report', node: numb
 })
 
 export interface MemberCallOptions {
-  /** How long to try; 5,000 unless said. A change that has to wait for another one, or for a learner, is tried again. */
+  /**
+   * The timeout (default 5,000). A change that must wait for another change, or for a learner, is retried
+   * until then.
+   */
   readonly timeoutMs?: number
 }
 
 export interface MemberToAdd {
   readonly node: number
-  /** Where peers and clients will reach it, `host:port`. */
+  /** The `host:port` at which peers and clients will reach the node. */
   readonly peerAddress: string
   readonly httpAddress?: string
 }
 
 /**
- * Changes who belongs to a cluster, while it runs.
+ * Changes the membership of a running cluster.
  *
  * ```ts
  * const members = await connectMembers({ addresses: ['127.0.0.1:7001'] })
@@ -42,8 +45,8 @@ export interface MemberToAdd {
  * await members.remove(2)
  * ```
  *
- * Each resolves once the change is in force, and may be repeated without harm: what is so already stays so. Errors:
- * `invalid` for what makes no sense, `unavailable` for what may be possible later, `unknown` outcomes as everywhere.
+ * Each method is idempotent and resolves once the change is in effect. It throws `invalid` for an impossible
+ * change and `unavailable` for one that may succeed later. As with any write, the outcome may be `unknown`.
  */
 export class MembersClient {
   readonly #dependencies: CallDependencies
@@ -54,7 +57,10 @@ export class MembersClient {
     this.#onClose = onClose
   }
 
-  /** A learner: it copies everything, and decides nothing until it is promoted. Then start its node. */
+  /**
+   * Adds a learner, which replicates all data but does not vote until it is promoted. Start its node
+   * afterwards.
+   */
   add({ node, peerAddress, httpAddress = '' }: MemberToAdd, options?: MemberCallOptions): Promise<void> {
     return this.#change(
       { change: 'add', node: nodeId(node), peerAddress, httpAddress, force: false },
@@ -62,7 +68,7 @@ export class MembersClient {
     )
   }
 
-  /** A learner that has caught up becomes a voter; waits for it as long as the call may take. */
+  /** Promotes a learner to a voter, waiting up to the timeout for it to catch up. */
   promote(node: number, options?: MemberCallOptions & { readonly force?: boolean }): Promise<void> {
     return this.#change({ ...of(nodeId(node), options), change: 'promote' }, options)
   }
@@ -92,14 +98,14 @@ export class MembersClient {
     await this.#departure('undo', node, options)
   }
 
-  /** What one node says of itself and of all members, parsed: a `NodeStatus`. */
+  /** Returns one node's `NodeStatus`, which describes that node and all members. */
   status<Status>(options: MemberCallOptions = {}): Promise<Status> {
     return this.#json({ kind: 'status' }, options.timeoutMs ?? TIMEOUT_MS)
   }
 
   /**
-   * Of a keyspace that was made with settings: compares and repairs its copies, or says which nodes keep a key, or how much each has. One try
-   * for what looks at all keys, because that may take long.
+   * Administers a keyspace that was created with settings: repairs its replicas, locates a key, or reports
+   * each node's share. Actions that scan all keys may take long, so they are not retried.
    */
   keyspace<Result>(request: Omit<KeyspaceRequest, 'kind'>, timeoutMs: number): Promise<Result> {
     if (request.action === 'where') return this.#json({ kind: 'keyspace', ...request }, timeoutMs)
@@ -112,7 +118,7 @@ export class MembersClient {
     })
   }
 
-  /** Which nodes keep a partition and which leads it, as its leader says. */
+  /** Asks a partition's leader which nodes replicate the partition and which one leads it. */
   partition<Result>(id: number, timeoutMs: number): Promise<Result> {
     return this.keyspace({ action: 'where', name: '+partitions', key: `${id}`, changes: '' }, timeoutMs)
   }
@@ -128,7 +134,7 @@ export class MembersClient {
     await this.close()
   }
 
-  /** Undefined from an older node, which takes the request for one about an unknown keyspace. */
+  /** Returns undefined from an older node, which interprets the request as naming an unknown keyspace. */
   async #departure<Result>(
     action: Parameters<typeof departureRequest>[0],
     node: number,

@@ -6,7 +6,7 @@ import type { Client, Page } from './client.ts'
 import { type IsOld, isNeverOld, type LevelOptions, owned } from './read-range.ts'
 import type { RunCall } from './run-call.ts'
 
-/** The keys as they were at one moment: of one snapshot, in as many answers as their values take. */
+/** Reads the keys from one snapshot, in as many responses as their values need. */
 export async function readKeys(
   client: Client,
   run: RunCall,
@@ -19,7 +19,7 @@ export async function readKeys(
       const found = await readPages(client, run, keys, options, isOld)
       if (found !== undefined) return found
     } catch (error) {
-      // Its node is gone, or was slow: another snapshot is as good.
+      // The snapshot's node is gone or was too slow, so restart with a new snapshot.
       if (!(error instanceof DureError) || error.code !== 'snapshot-expired') throw error
     }
   }
@@ -50,7 +50,7 @@ async function readPages(
   }
 }
 
-/** The rows stand in the order of the keys, without those that do not exist. A page that is not the last ends with a row. */
+/** Rows arrive in key-list order, and absent keys are omitted. Every page but the last ends with a row. */
 function addPage(found: Stored[], keys: readonly Uint8Array[], { rows, next }: Page): void {
   let at = 0
   for (const key of keys) {

@@ -9,7 +9,7 @@ import type { RunCall } from './run-call.ts'
 const PAGE_ROWS = 1_000
 const RENEWAL_MS_MAX = 5_000
 
-/** For a range that is one part of a list over several partitions. */
+/** Options for a range read that is one part of a scan over several partitions. */
 export interface PartOptions {
   readonly firstPageSize?: number | undefined
   readonly views?: OpenViews | undefined
@@ -21,16 +21,16 @@ type PagedOptions = RangeOptions &
     readonly sendsHints?: boolean
   }
 
-/** Options of a read as it is sent. */
+/** Read options with the consistency level that is sent. */
 export type LevelOptions<Options extends ReadOptions> = Omit<Options, 'consistency'> & {
   readonly consistency: Consistency
 }
 
-/** Whether a snapshot lacks what transactions had done whose intents were found in it. */
+/** Whether a snapshot misses the committed writes of the transactions whose intents it contains. */
 export type IsOld = (intents: readonly StoredRow[]) => Promise<boolean>
 export const isNeverOld: IsOld = async () => false
 
-/** The rows of a range, page by page as they are taken, all of one snapshot. */
+/** Yields the rows of a range from one snapshot, fetching pages on demand. */
 export async function* readRange(
   client: Client,
   run: RunCall,
@@ -50,7 +50,8 @@ export async function* readRange(
   let left = options.limit ?? Number.POSITIVE_INFINITY
   let { from, to } = range
   let snapshot = 0
-  // It asks for the first row again, which is never the last one: that would end the view.
+  // Renews the snapshot by rereading the first row. That is never the last row, whose read would release the
+  // snapshot.
   const leaveViews = views?.add(() => {
     if (snapshot === 0) return
     const first = { from: range.from, to: range.to, limit: 1 }
@@ -69,7 +70,7 @@ export async function* readRange(
       }
       const page: Page = await run(options, false, (timeoutMs, done) => client.page(request, timeoutMs, done))
       snapshot = page.next === undefined ? 0 : page.snapshot
-      // They come with the first page: nothing was handed over yet.
+      // Intents arrive with the first page, so no row has been yielded yet.
       if (page.intents.length > 0 && (await isOld(page.intents))) {
         if (snapshot !== 0) client.endRange(snapshot)
         snapshot = 0
@@ -91,7 +92,7 @@ export async function* readRange(
   }
 }
 
-/** Backwards from nodes that do not know how: all of the range is read, and as many of the last rows kept as are wanted. */
+/** Emulates a reverse read on older nodes: reads the whole range and keeps the last `limit` rows. */
 export async function* readToTheEnd(
   client: Client,
   run: RunCall,
@@ -110,7 +111,7 @@ export async function* readToTheEnd(
   }
 }
 
-/** The caller's own: a view would pin a whole message, or let the caller write into the table. */
+/** Copies bytes for the caller: a view would retain the whole message, or let the caller modify the table. */
 export const owned = (bytes: Uint8Array): Uint8Array =>
   bytes.length > IN_HEAP_BYTES_MAX ? new Uint8Array(bytes) : smallCopy(bytes, 0, bytes.length)
 

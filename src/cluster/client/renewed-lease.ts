@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
 import type { FencingToken } from '../../ports/key-value/lease.ts'
 
-/** A lease as the cluster granted it, and how long it is certainly there if nobody keeps it alive. */
+/** A granted lease, and the time until which it is certain to exist without renewal. */
 export interface GrantedLease {
   readonly id: LeaseId
   readonly token: FencingToken
@@ -16,13 +16,13 @@ export interface RenewedLease {
   readonly id: LeaseId
   readonly ttlMs: number
   aliveUntilMs: number
-  /** Called once at most, and not after `drop`. */
+  /** Called at most once, and never after `drop`. */
   readonly lost: (reason: DureError) => void
 }
 
 /**
- * Until when a lease is certainly alive that was granted or kept by a request sent at `sentMs`: the cluster counts from
- * later on. Less one percent, for clocks that do not run at quite the same rate.
+ * The time until which a lease is certain to exist, if it was granted or renewed by a request sent at
+ * `sentMs`. The cluster starts counting later. One percent is subtracted for clock drift.
  */
 export const aliveUntil = (sentMs: number, ttlMs: number): number => sentMs + ttlMs * 0.99
 

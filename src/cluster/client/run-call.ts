@@ -1,7 +1,7 @@
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { Done } from './call.ts'
 
-/** Makes a promise of a call with callbacks, under the options of the port. */
+/** Wraps a callback-based call in a promise, applying the port's call options. */
 export type RunCall = <Value>(
   options: CallOptions,
   changes: boolean,

@@ -1,8 +1,8 @@
 import { assert } from '../../foundation/assert.ts'
 
 /**
- * The sequence numbers of one session: handed out in order, given back in any order. Everything below `lowWater` was
- * given back, so the cluster may forget its responses.
+ * The sequence numbers of one session, taken in order and released in any order. All numbers below `lowWater`
+ * are released, so the cluster may discard their responses.
  */
 export class SequenceWindow {
   #next = 1
@@ -17,7 +17,7 @@ export class SequenceWindow {
     return this.#next++
   }
 
-  /** Giving a number back twice does nothing. */
+  /** Releasing a number twice has no effect. */
   release(sequence: number): void {
     assert(sequence < this.#next, 'only a number that was taken is given back')
     if (sequence < this.#lowWater) return

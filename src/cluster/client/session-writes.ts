@@ -8,10 +8,10 @@ import { type Call, type CallDependencies, type ParkedCall, unexpected } from '.
 import { sessionExpired } from './complete-write.ts'
 import { type Session, SessionManager } from './session.ts'
 
-/** A session remembers the responses of what is in flight: more writes wait in line. */
+/** The session stores a response for each write in flight, so further writes wait in a queue. */
 const WRITES_IN_FLIGHT_MAX = 8_192
 
-/** What tells a write apart from a retry of it. */
+/** Identifies a write, so that the cluster can recognize its retries. */
 export interface WriteSequence {
   readonly session: SessionId
   readonly sequence: number
@@ -22,13 +22,13 @@ export interface SessionWrite {
   /** See `WriteOptions`. */
   readonly acknowledge?: number
   readonly requirements?: WriteRequirements
-  /** Made anew for each attempt. */
+  /** Called again for each attempt. */
   command(position: WriteSequence): Command
-  /** Ends the call, by every result but an expired session. */
+  /** Completes the call. Receives every result except an expired session. */
   completeWrite(result: CommandResult): void
 }
 
-/** Writes that the cluster tells apart by session and sequence number, so that each happens once. */
+/** Sends writes that the cluster deduplicates by session and sequence number. */
 export class SessionWrites {
   readonly #sessions: SessionManager
   readonly #queue = new Queue<ParkedCall>()
@@ -39,7 +39,7 @@ export class SessionWrites {
     this.#sessions = new SessionManager(dependencies)
   }
 
-  /** Whether the next write needs nobody's consent to be sent. */
+  /** Whether the session is open, so that the next write need not wait for it. */
   get isReady(): boolean {
     return this.#sessions.isOpen
   }
@@ -56,7 +56,7 @@ export class SessionWrites {
     })
   }
 
-  /** No more writes come, and nobody waits for the answer to one. */
+  /** Ends the session. There must be no further writes and none in flight. */
   end(timeoutMs: number, done: () => void): void {
     this.#sessions.end(timeoutMs, done)
   }
@@ -82,7 +82,7 @@ export class SessionWrites {
         if (response.status !== 'command') return call.fail(unexpected(response))
         if (response.result.kind !== 'session-expired') return write.completeWrite(response.result)
         this.#sessions.expired(session)
-        // It may have run under this session, and nobody can tell any more.
+        // An earlier attempt may have been applied in the expired session, so the outcome is unknown.
         if (call.attempts > attemptsBefore + 1) return call.fail(sessionExpired())
         mark('client/session-reopened')
         call.endStage()
@@ -91,7 +91,10 @@ export class SessionWrites {
     )
   }
 
-  /** Writes in line go on while there is room. In a loop: each may end at once, and so make room for the next. */
+  /**
+   * Resumes queued writes while there is room. It loops instead of recursing, because a resumed write may end
+   * immediately and free its slot.
+   */
   #release(): void {
     if (this.#isReleasing) return
     this.#isReleasing = true

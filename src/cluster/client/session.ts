@@ -5,7 +5,7 @@ import { encodeCommand } from '../wire/command/codec.ts'
 import { Call, type CallDependencies, type ParkedCall, unexpected } from './call.ts'
 import { SequenceWindow } from './sequence-window.ts'
 
-/** One attempt after the other; while somebody waits there is always another. */
+/** Timeout of one call to open a session. Another call follows as long as a write is waiting. */
 const OPEN_MS_MAX = 5_000
 
 /** A session of a client in the cluster, and the sequence numbers of its writes. */
@@ -14,13 +14,13 @@ export interface Session {
   readonly window: SequenceWindow
 }
 
-/** Opens a session when the first write asks for one, for all that wait; another one when it has expired. */
+/** Opens a session on the first write, shares it with all waiting writes, and reopens it after it expires. */
 export class SessionManager {
   readonly #dependencies: CallDependencies
   readonly #waiting = new Set<ParkedCall>()
   #session: Session | undefined
   #opening: Call<SessionId> | undefined
-  /** What kept the last try from opening one. */
+  /** Why the last attempt to open a session failed. */
   #problem: string | undefined
 
   constructor(dependencies: CallDependencies) {
@@ -31,7 +31,7 @@ export class SessionManager {
     return this.#session !== undefined
   }
 
-  /** Goes on with the session, now or once there is one. Each call that waits keeps its own deadline. */
+  /** Calls `resume` with the session, immediately or once it is open. Each waiting call keeps its own deadline. */
   use(call: Call<never> | Call<unknown>, resume: (session: Session) => void): void {
     if (this.#session !== undefined) return resume(this.#session)
     const parked = call.park(
@@ -43,12 +43,15 @@ export class SessionManager {
     if (this.#opening === undefined) this.#open()
   }
 
-  /** Nobody can answer for it any more: the next call opens another one. */
+  /** Discards an expired session, so that the next call opens a new one. */
   expired(session: Session): void {
     if (this.#session === session) this.#session = undefined
   }
 
-  /** So that the cluster keeps nothing of a client that closes. `done` comes in any case: a session that nobody uses goes by itself. */
+  /**
+   * Ends the session so that the cluster frees its state. `done` is called even on failure, because an idle
+   * session expires anyway.
+   */
   end(timeoutMs: number, done: () => void): void {
     const session = this.#session
     this.#session = undefined

@@ -3,7 +3,7 @@ import type { Request, Response } from '../wire/envelope/envelope.ts'
 import { errorResponse } from './error-response.ts'
 import type { OpenWatch, Transport } from './transport.ts'
 
-/** In place of a transport: nothing gets through any more, either way. */
+/** A transport that drops all traffic in both directions. */
 export class SeveredTransport implements Transport {
   readonly #runtime: Runtime
   readonly #severed: Transport

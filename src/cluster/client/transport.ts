@@ -5,30 +5,30 @@ import type { ErrorResponse, Request, Response } from '../wire/envelope/envelope
 /** `sequence` counts the batches of one watch from 1. */
 export type WatchReceiver = (sequence: number, batch: ChangeBatch) => void
 
-/** How a client's requests reach a cluster: over the network, or straight into the node of this process. */
+/** Carries a client's requests to a cluster: over the network, or directly to the node in this process. */
 export interface Transport {
   /**
-   * Sends one request. `done` comes exactly once, within about `timeoutMs`: with the answer, or with an error response
-   * of ours when none came (`unknown` when the request may have been received).
+   * Sends one request. Calls `done` exactly once, within about `timeoutMs`, with the response or with a
+   * locally created error. That error's outcome is `unknown` if the node may have received the request.
    */
   request(request: Request, timeoutMs: number, done: (response: Response) => void): void
   /**
-   * Opens a watch on one node. What is received may be late, there twice or missing: its numbers tell. `ended` comes
-   * once at most, perhaps before this returns, and not after `end()`.
+   * Opens a watch on one node. Batches may be delayed, duplicated or lost, which their sequence numbers
+   * reveal. `ended` is called at most once, possibly before this returns, and never after `end()`.
    */
   watch(
     request: Extract<Request, { kind: 'watch' }>,
     received: WatchReceiver,
     ended: (reason: ErrorResponse) => void,
   ): OpenWatch
-  /** The way to another group, over the same connections. It ends with this one. */
+  /** A transport to another group. It shares this transport's connections and closes with it. */
   toGroup(group: GroupId): Transport
   close(): void
 }
 
 export interface OpenWatch {
-  /** Lets the node send so many bytes in all, since it was opened. */
+  /** Sets the total number of bytes that the node may send, counted from the opening of the watch. */
   allow(allowedBytes: number): void
-  /** `isSilent`: the node said nothing for too long, so the next watch should ask another one. */
+  /** `isSilent`: the node sent nothing for too long, so the next watch should use another node. */
   end(isSilent?: boolean): void
 }

@@ -12,23 +12,23 @@ import { errorOf } from './error-response.ts'
 import type { OpenWatch } from './transport.ts'
 
 export interface WatchEvents {
-  /** A node has taken it, from this place on. */
+  /** A node has accepted the watch, starting at this position. */
   ready(position: CursorPosition): void
-  /** `take` has something, or `position` moved. */
+  /** `take` has a batch, or `position` has advanced. */
   received(): void
-  /** For good. What was received before can still be taken. */
+  /** The watch has ended permanently. Batches that were already received can still be taken. */
   ended(error: DureError): void
 }
 
-/** What a node may send ahead of the one who takes it, unless said. */
+/** The default number of bytes that a node may send ahead of the consumer. */
 const WINDOW_BYTES = 1 << 20
-/** One try to learn the place of now. */
+/** Timeout of one request for the current position. */
 const POSITION_MS_MAX = 5_000
-/** A node says something every two seconds, when nothing happens too. */
+/** A node sends a message every two seconds, even when nothing changes. */
 const SILENCE_MS_MAX = 6_000
 /** The timeout for the first message, which a node sends at once. It grows with each failed attempt. */
 const OPENING_TIMEOUT: Backoff = { firstMs: 1_000, maxMs: SILENCE_MS_MAX }
-/** A message that was overtaken gets this long to arrive. */
+/** How long to wait for a missing message after a later one has arrived. */
 const GAP_MS_MAX = 500
 const HELD_MESSAGES_MAX = 256
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 1_000, jitter: 'equal' }
@@ -41,21 +41,21 @@ const OVERLOADED_RESUMING_MS = 30_000
 interface Subscription {
   readonly openedMs: number
   watch: OpenWatch | undefined
-  /** The number of the message that comes next, and those that came too early. */
+  /** The next expected sequence number. `early` holds the messages that arrived out of order. */
   next: number
   readonly early: Map<number, ChangeBatch>
   heardMs: number
   gapSinceMs: number | undefined
-  /** Of its changes, in bytes. */
+  /** Bytes of changes that the consumer has taken. */
   taken: number
-  /** What was taken when the window was last moved. */
+  /** The value of `taken` when the window was last advanced. */
   granted: number
 }
 
 /**
- * The changes of a range, from one node after the other, with callbacks: finds its place, opens a watch there, and when
- * that ends, breaks or falls silent goes on from the last place it *received*, wherever a node serves it. So nothing is
- * missing and nothing comes twice, whatever the network does. Bounded: a node sends no more than a window ahead.
+ * A callback-based stream of the changes in a range. It opens a watch on one node. If that watch ends, breaks
+ * or falls silent, it resumes on any node from the last *received* position, so no network fault causes a gap
+ * or a duplicate. A node sends at most one window ahead of the consumer.
  */
 export class WatchStream {
   readonly #dependencies: CallDependencies
@@ -66,7 +66,7 @@ export class WatchStream {
   readonly #received: { batch: ChangeBatch; isCopy: boolean; readonly subscription: Subscription }[] = []
   #receivedBytes = 0
   #subscription: Subscription | undefined
-  /** The leg's watchdog, or the pause before the next leg. */
+  /** The current subscription's watchdog, or the delay before the next subscription. */
   #timer: Timer | undefined
   #failures = 0
   #overloadedSinceMs: number | undefined
@@ -93,7 +93,7 @@ export class WatchStream {
     else this.#open()
   }
 
-  /** Everything of the range up to here was received. */
+  /** All changes in the range up to this position have been received. */
   get position(): CursorPosition | undefined {
     return this.#position
   }
@@ -123,7 +123,7 @@ export class WatchStream {
     return batch
   }
 
-  /** Ends it from this side; no event follows. */
+  /** Closes the stream. No further event is emitted. */
   close(): void {
     if (this.#isOver) return
     this.#isOver = true
@@ -176,7 +176,7 @@ export class WatchStream {
     )
   }
 
-  /** What was received of an earlier leg counts as well: a taker that stands still costs a window and a half at most. */
+  /** Includes batches from earlier subscriptions, so a stalled consumer holds at most one and a half windows. */
   get #hasRoom(): boolean {
     return 2 * this.#receivedBytes <= this.#windowBytes
   }
@@ -185,7 +185,7 @@ export class WatchStream {
     if (subscription !== this.#subscription) return
     subscription.heardMs = this.#nowMs()
     this.#overloadedSinceMs = undefined
-    // A copy, or later than what made it useless.
+    // A duplicate, or a message that arrived too late to matter.
     if (sequence < subscription.next) return
     if (sequence > subscription.next) {
       subscription.early.set(sequence, batch)
@@ -198,7 +198,7 @@ export class WatchStream {
     }
     if (!this.#isReady) {
       this.#isReady = true
-      // The place before what came: whoever goes on from there misses nothing of it.
+      // Report the position before this batch, so that a watch resumed from it does not miss the batch.
       this.#events.ready(this.#position!)
       if (subscription !== this.#subscription) return
     }
@@ -216,7 +216,10 @@ export class WatchStream {
     this.#detachBatches()
   }
 
-  /** What nobody took at once waits as a copy: a slow taker costs its window, and not the messages that filled it. */
+  /**
+   * Copies the batches that were not taken immediately, so that a slow consumer retains only its window and
+   * not the larger messages behind it.
+   */
   #detachBatches(): void {
     for (let i = this.#received.length - 1; i >= 0; i--) {
       const waiting = this.#received[i]!
@@ -245,7 +248,7 @@ export class WatchStream {
       this.#received.push({ batch, isCopy: false, subscription })
       this.#receivedBytes += batch.sizeBytes
     } else if (subscription.granted > 0) {
-      // The last one may have been lost, and then the node waits for it.
+      // The last window update may have been lost, in which case the node is waiting for it.
       this.#allow(subscription)
     }
   }
@@ -256,7 +259,7 @@ export class WatchStream {
 
   #subscriptionEnded(subscription: Subscription, reason: ErrorResponse): void {
     if (subscription !== this.#subscription) return
-    // Nothing is left to be ended.
+    // The node has already ended the watch.
     subscription.watch = undefined
     if (reason.code === 'overloaded') return this.#overloaded(subscription, reason)
     if (reason.retryable) return this.#resumeElsewhere(subscription, false, reason.retryAfterMs)
@@ -275,7 +278,7 @@ export class WatchStream {
     else this.#fail(errorOf({ ...reason, retryable: true }))
   }
 
-  /** Looks again when the first of its patiences would be over. */
+  /** Schedules the next check for the earlier of the silence timeout and the gap timeout. */
   #checkLiveness(subscription: Subscription): void {
     this.#timer?.cancel()
     const isOpening = subscription.next === 1 && subscription.early.size === 0
@@ -289,7 +292,7 @@ export class WatchStream {
   }
 
   #resumeElsewhere(subscription: Subscription, isSilent: boolean, retryAfterMs = 0): void {
-    // One that served for a while was none that failed.
+    // A subscription that worked for a while resets the backoff.
     if (subscription.next > 1 && this.#nowMs() - subscription.openedMs > SILENCE_MS_MAX) this.#failures = 0
     this.#endSubscription(isSilent)
     this.#later(() => this.#open(), retryAfterMs)

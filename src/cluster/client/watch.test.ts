@@ -66,21 +66,21 @@ function batch(
   return [sequence, new ChangeBatch(changes, upTo)]
 }
 
-/** The leg that is open now. */
+/** The subscription that is currently open. */
 function subscription(): ScriptedWatch {
   const watch = transport.watches.at(-1)!
   expect(watch.isOver).toBe(false)
   return watch
 }
 
-/** A watch from entry 10 on that a node has taken. */
+/** A watch from entry 10 that a node has accepted. */
 function opened(): Watch {
   const watch = store.watch(everything, { from: cursorOf(position(10)) })
   subscription().received(...batch(1, [], position(10)))
   return watch
 }
 
-/** The same, and what it hands over. */
+/** An accepted watch, and the changes that it delivers. */
 function watching() {
   const watch = opened()
   return { watch, seen: collect(watch) }
@@ -101,7 +101,7 @@ function collect(watch: Watch) {
   return seen
 }
 
-/** Promises have settled. */
+/** Waits for pending promises to settle. */
 const settled = () => new Promise((resolve) => setImmediate(resolve))
 
 test('from now: the place is asked for at once, until somebody tells it', async () => {
@@ -183,7 +183,7 @@ describe('whatever the network does, there is no gap and no repeat', () => {
     passMs(300)
     expect(transport.watches[0]).toMatchObject({ isOver: true, wasSilent: false })
     expect(subscription().request.after).toEqual(position(11))
-    // What the first node says from now on is not heard.
+    // Further messages from the first node are ignored.
     transport.watches[0]!.received(...batch(3, [15], position(20)))
     transport.watches[0]!.ended(errorResponse('compacted', 'old'))
     subscription().received(...batch(1, [], position(11)))

@@ -1,8 +1,9 @@
 import { DureError } from '../../foundation/errors.ts'
 
 /**
- * Gives an error the stack of who waits for it. What the network answers becomes an error in a callback that the caller's program is no
- * part of; here, after an `await`, V8 knows the functions that wait for this one. To be called in an `async` function.
+ * Replaces an error's stack with that of the awaiting caller. Network errors are created in callbacks, whose
+ * stacks do not include the caller; after an `await`, V8 knows the async callers. Call it from an `async`
+ * function.
  */
 export function withCallerStack(error: unknown): unknown {
   if (error instanceof DureError) Error.captureStackTrace(error, withCallerStack)

@@ -1,35 +1,35 @@
 /**
- * The protocol versions that this build knows. Two sides that share none refuse each other by name.
+ * The protocol versions that this build knows. Peers with no version in common refuse the connection.
  *
  * | version | what came with it |
  * | --- | --- |
  * | 1 | sessions, commits, snapshots |
  * | 2 | leases, times to live, watches, members |
- * | 3 | copies compared while they run, sessions that their clients end, commits that compare ranges, idempotency keys that a refused request does not use up |
- * | 4 | appends: values under the next numbers of a sequence; several keys read at one moment, and ranges read backwards |
- * | 5 | keyspaces whose copies need no leader: requests between the nodes that keep them, and reads at the level of the keyspace |
+ * | 3 | online replica comparison, sessions that their clients end, commits that compare ranges, idempotency keys that a refused request does not use up |
+ * | 4 | appends: values under the next numbers of a sequence; multi-key snapshot reads; reverse range reads |
+ * | 5 | leaderless keyspaces: requests between their replicas, and reads at the level of the keyspace |
  * | 6 | keyspaces that are split over partitions: several groups, which a map in the first group names |
  * | 7 | keyspaces with a primary of their own |
- * | 8 | reads and writes in a session, causal reads, copies counted for one call, contexts of siblings; gossip; keyspaces split by a directory |
- * | 9 | a request that a node passes on names its user; leases in partitions, lists of one moment over partitions, beats for partitions that rest |
+ * | 8 | reads and writes in a session, causal reads, per-call quorum sizes, contexts of siblings; gossip; keyspaces split by a directory |
+ * | 9 | forwarded requests name their user; leases in partitions, snapshot scans across partitions, coalesced heartbeats for quiescent partitions |
  * | 10 | claims; range requests that truncate values or need no further page |
  *
- * A cluster uses one of them: every node writes into the log only what that version knows, because a command that one node
- * applies and another does not know makes two different tables. The version is raised by an entry of the log, once every
- * member has said that it knows the next one (`cluster/node/membership/upgrade`). So the nodes of a cluster are updated one by one.
+ * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
+ * node applies and another does not know would make their tables diverge. A log entry raises the version once
+ * every member has reported support for it (`cluster/node/membership/upgrade`). This allows rolling upgrades.
  *
  * A new kind of command, operation or entry needs a new version here, its row in `versionOf` (`command/command.ts`), and a new format of
  * the data directory (`cluster/storage/identity/identity.ts`).
  */
 export const PROTOCOL_VERSION_MIN = 2
 export const PROTOCOL_VERSION_MAX = 10
-/** The first with partitions. Groups that came with them begin with it. */
+/** The first version with partitions. Partition groups start at this version. */
 export const PARTITIONS_VERSION = 6
-/** The first with `requirements` in reads and writes, and with gossip. */
+/** The first version with `requirements` in reads and writes, and with gossip. */
 export const SESSIONS_VERSION = 8
-/** The first in which a request that is passed on names its user. */
+/** The first version in which a forwarded request names its user. */
 export const FORWARDED_CALLER_VERSION = 9
-/** The first with leases in partitions, lists of one moment over partitions, and partitions that rest. */
+/** The first version with leases in partitions, snapshot scans across partitions, and quiescent partitions. */
 export const SHARED_LEASES_VERSION = 9
-/** The first with the claim command, and with `valueBytesMax` and `isLastPage` in range requests. */
+/** The first version with the claim command, and with `valueBytesMax` and `isLastPage` in range requests. */
 export const CLAIMS_VERSION = 10

@@ -32,20 +32,23 @@ import { HELD_MAX, transactionIdOf } from './resolve-request.ts'
 import { rangeKeptChangingError } from './snapshot-scan.ts'
 
 const TIMEOUT_MS = 5_000
-/** For what is left to do when the answer is known. Others do it if this client cannot. */
+/**
+ * Timeout for the cleanup after the outcome is known. If this client cannot finish it, other clients or nodes
+ * do.
+ */
 const FINISH_MS_MAX = 5_000
 const PAUSE_MS_MAX = 50
-/** A version that no key ever has: the keys were written at several places, and each has a version of its own. */
+/** A version that no key ever has. The keys were written in several groups, each at its own version. */
 const NO_VERSION = versionFromNumber(Number.MAX_SAFE_INTEGER)
 
-/** A transaction as its own client knows it. */
+/** A transaction together with the secret that only its client knows. */
 interface OwnTransaction extends TransactionRef {
   readonly secret: string
 }
 
 interface Numbered<Item> {
   readonly item: Item
-  /** Its place in the transaction. */
+  /** The item's index in the transaction. */
   readonly at: number
 }
 
@@ -57,7 +60,7 @@ interface Part {
   readonly ranges: readonly RangeComparison[]
 }
 
-/** Where things lie, as far as the client knows. */
+/** Maps keys and ranges to groups, using the client's cached partition maps. */
 export interface KeyLocator {
   ofKey(key: Uint8Array): GroupId
   ofRange(range: KeyRange): readonly GroupId[]
@@ -65,7 +68,7 @@ export interface KeyLocator {
 
 type Attempt =
   | { readonly kind: 'done'; readonly result: CommitResult }
-  /** An older transaction came first. */
+  /** The attempt lost a conflict with an older transaction. */
   | { readonly kind: 'lost' }
 
 type Held =
@@ -74,8 +77,8 @@ type Held =
   | { readonly kind: 'lost' }
 
 /**
- * Commits over several groups: an optimistic two-phase commit whose decision is one ordinary commit in one of the groups, the home. See
- * DESIGN.md.
+ * Commits across several groups with an optimistic two-phase commit. The decision is one ordinary commit in
+ * one of the groups, called the home. See DESIGN.md.
  */
 export class CrossPartitionCommit {
   readonly #runtime: Runtime
@@ -108,7 +111,7 @@ export class CrossPartitionCommit {
     }
   }
 
-  /** The values of keys in several groups, as they were at one moment unless they may be old. */
+  /** Reads keys in several groups from one snapshot, unless the options allow stale reads. */
   async read(
     keys: readonly Uint8Array[],
     { ofKey }: KeyLocator,
@@ -135,7 +138,8 @@ export class CrossPartitionCommit {
     while (plainLevel(options) !== 'eventual') {
       const now = await readAll()
       if (now.every(({ version }, i) => version === before[i]!.version)) {
-        // What has the same version twice was there in between. What is absent twice need not have been.
+        // A key with the same version in two reads did not change in between. A key that is absent in both
+        // may have existed in between.
         if (now.every(({ exists }) => exists)) return now
         const comparisons = now.map(({ version }, i) => ({ key: keys[i]!, version }))
         const { committed } = await this.run(
@@ -163,7 +167,7 @@ export class CrossPartitionCommit {
     if (!held.every((outcome) => outcome?.kind === 'held')) {
       const failed = settled.find((outcome) => outcome.status === 'rejected')
       if (failed !== undefined) {
-        // The time of the call may be over, and others want the keys.
+        // The call's deadline may have passed, so abort with a fresh timeout to free the keys.
         void this.#abort(place, others, { timeoutMs: FINISH_MS_MAX })
         throw asFailed(failed.reason)
       }
@@ -176,7 +180,7 @@ export class CrossPartitionCommit {
     return this.#decide(place, home, others, transaction, existed, call)
   }
 
-  /** Puts intents on all keys of a part, if they are as they were read. */
+  /** Writes intents on all keys of a part, if they are unchanged since they were read. */
   async #hold(place: OwnTransaction, part: Part, call: () => CallOptions): Promise<Held> {
     const store = this.#storeOf(part.group)
     const given = part.comparisons.map(({ item }) => item)
@@ -216,7 +220,10 @@ export class CrossPartitionCommit {
     }
   }
 
-  /** False when this transaction has to let go of its keys and try again. Its age counts only for keys that it changes. */
+  /**
+   * Returns false if this transaction must release its keys and retry. Its age gives it priority only for
+   * keys that it writes.
+   */
   #free(
     { id, home, startedMs }: OwnTransaction,
     { group, operations }: Part,
@@ -260,10 +267,12 @@ export class CrossPartitionCommit {
     } catch (error) {
       const held = lockedKeyIn(error)
       const isUnknown = error instanceof DureError && error.outcome === 'unknown'
-      // Whatever was lost on the way: from now on it has happened, or never will.
+      // The abort request makes the outcome final, even if messages were lost: the transaction has committed
+      // or never will.
       const isCommitted = await this.#ask('abort', place, { timeoutMs: FINISH_MS_MAX })
       if (isCommitted !== true) {
-        // Where its home does not answer it may have happened, and whoever meets an intent finds out.
+        // If the home does not respond, the transaction may have committed. Leave the intents for a later
+        // reader to resolve.
         if (isCommitted === false || !isUnknown) this.#release(place, others)
         if (held !== undefined) {
           await this.#resolver.free(home.group, held, call())
@@ -277,7 +286,8 @@ export class CrossPartitionCommit {
       if (result.found.at(-1) !== absent) return { kind: 'lost' }
       const found = result.found.slice(0, -3)
       const isStale = found.some((version, i) => version !== home.comparisons[i]!.item.version)
-      // Nothing that it compared has changed: somebody older has ended it, or rows of a range have.
+      // No compared key has changed, so either an older transaction aborted this one or a compared range
+      // changed.
       if (!isStale && home.ranges.length === 0) return { kind: 'lost' }
       return { kind: 'done', result: { committed: false, found: allFound(transaction, home, found) } }
     }
@@ -295,13 +305,13 @@ export class CrossPartitionCommit {
     }
   }
 
-  /** It cannot happen any more, also if a request of it is still on its way. */
+  /** Afterwards the transaction cannot commit, even if one of its requests is still in flight. */
   async #abort(place: OwnTransaction, others: readonly Part[], options: CallOptions): Promise<void> {
     await this.#ask('abort', place, options)
     this.#release(place, others)
   }
 
-  /** Undefined when no node could do it in time. */
+  /** Returns undefined if no node completed the request in time. */
   #ask(
     kind: 'abort' | 'finish',
     { home, secret }: OwnTransaction,
@@ -322,13 +332,19 @@ export class CrossPartitionCommit {
   }
 }
 
-/** Always holds. It shows the guard of a node that a commit comes from the transaction's own client, and other users never see it. */
+/**
+ * A comparison that always holds. It proves to the node's authorizer that the commit comes from the
+ * transaction's own client; other users never see it.
+ */
 const proofOf = ({ secret }: OwnTransaction): Comparison => ({
   key: recordKey({ id: secret }),
   version: absent,
 })
 
-/** What each group has to do; the one that decides comes first. Throws `unsupported` for what only that one could do. */
+/**
+ * Splits a transaction by group, with the home first. Throws `unsupported` if another group would have to do
+ * what only the home can.
+ */
 function partsOf(
   { comparisons = [], operations, ranges = [], idempotencyKey }: Transaction,
   { ofKey, ofRange }: KeyLocator,
@@ -356,7 +372,7 @@ function partsOf(
       throw notOver('a list', 'list what lies in one partition, as --by keeps it together')
     partOf(groups[0]!).ranges.push(range)
   }
-  // The first group never waits for others: clients that know nothing of partitions use it.
+  // The first group is always the home, so it never holds intents: clients that predate partitions use it.
   const inOrder = [...parts.values()].sort((a, b) => rankOf(a) - rankOf(b))
   for (const part of inOrder.slice(1)) {
     if (part.ranges.length > 0) throw notOver('lists in two places', 'list in one partition alone')
@@ -395,7 +411,10 @@ const uniqueKeys = ({
 const keysOf = (part: Pick<Part, 'comparisons' | 'operations'>): readonly string[] =>
   uniqueKeys(part).map(characters)
 
-/** Others changed what it compared; or it only came too early, and tries again. */
+/**
+ * The result of a failed hold phase: either a compared key changed, or the attempt lost a conflict and is
+ * retried.
+ */
 function notHeld(others: readonly Part[], held: readonly Held[], transaction: Transaction): Attempt {
   const at = held.findIndex(({ kind }) => kind === 'stale')
   const stale = held[at]
@@ -406,7 +425,7 @@ function notHeld(others: readonly Part[], held: readonly Held[], transaction: Tr
   }
 }
 
-/** In the order of the comparisons. Where nothing was found to be wrong, what was expected. */
+/** The versions found, in comparison order. Comparisons of other parts report their expected version. */
 function allFound(
   { comparisons = [] }: Transaction,
   part: Part,
@@ -417,7 +436,7 @@ function allFound(
   return all
 }
 
-/** It was ended before it was decided, so it certainly did not happen. */
+/** The transaction was aborted before its decision, so it certainly did not commit. */
 function asFailed(error: unknown): unknown {
   if (!(error instanceof DureError) || error.outcome === 'failed') return error
   const { code, message, retryable } = error

@@ -7,7 +7,10 @@ import type { GroupStore } from '../group-store.ts'
 
 const RETRY_INTERVAL_MS = 10
 
-/** What reads and commits do when they meet an intent: they ask a node to settle its transaction (`node/replication/partitions/transaction-resolver.ts`). */
+/**
+ * Handles an intent that a read or commit finds, by asking a node to resolve its transaction
+ * (`node/replication/partitions/transaction-resolver.ts`).
+ */
 export class IntentResolver {
   readonly #runtime: Runtime
   readonly #storeOf: (group: GroupId) => GroupStore
@@ -17,7 +20,10 @@ export class IntentResolver {
     this.#storeOf = storeOf
   }
 
-  /** `intents` lay on what was just read. True when a transaction may have happened before that read, and the rows did not show it. */
+  /**
+   * `intents` were found on the keys just read. Returns true if one of their transactions may have committed
+   * before the read without showing in its rows.
+   */
   async mustReadAgain(group: GroupId, intents: readonly StoredRow[], options: CallOptions): Promise<boolean> {
     const asked = intents.map(({ key: row, value, version }) => {
       const { kind, id, home, startedMs } = decodeIntent(row, value)
@@ -28,7 +34,7 @@ export class IntentResolver {
     return (await Promise.all(asked)).includes(true)
   }
 
-  /** Returns when a held key may be free, or the time of the call is over. The caller holds no key itself. */
+  /** Resolves when a held key may be free, or the call times out. The caller must hold no keys itself. */
   async free(group: GroupId, key: Uint8Array, options: CallOptions): Promise<void> {
     const { clock, random } = this.#runtime
     const deadlineMs = clock.monotonicMs() + (options.timeoutMs ?? 0)

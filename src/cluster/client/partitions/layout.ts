@@ -19,14 +19,14 @@ import type { Maps } from './partition-map-cache.ts'
 const ATTEMPTS_MAX = 8
 const all = prefixRange(partitionsKey(''))
 
-/** Where all partitions should be, as of one moment. */
+/** The desired placement of all partitions, read from one snapshot. */
 export interface Layout {
-  /** With all planned splits carried out. */
+  /** The maps after all planned splits. */
   readonly maps: Maps
   readonly stored: Maps
   readonly drained: readonly NodeId[]
   readonly isBalancing: boolean
-  /** The largest that a partition ever had. */
+  /** The highest partition id ever assigned. */
   readonly lastId: GroupId
   readonly rows: readonly StoredRow[]
 }
@@ -53,8 +53,9 @@ export async function readLayout(store: KeyValueStore, options: CallOptions = {}
 }
 
 /**
- * Writes the row that `decide` gives, if the whole layout is still as it was read; otherwise decides again. So two operators never give an id
- * twice or undo each other's change. Errors: those of `decide`, and `unavailable` when others change the layout all the time.
+ * Writes the row that `decide` returns if the whole layout is unchanged since it was read, and otherwise
+ * retries. Two operators therefore never assign the same id or undo each other's change. Throws the errors of
+ * `decide`, and `unavailable` if concurrent changes keep conflicting.
  */
 export async function changeLayout<Result>(
   store: KeyValueStore,

@@ -1,6 +1,9 @@
 import { DureError } from '../../../foundation/errors.ts'
 
-/** Why a commit was refused by a partition: a transaction over several partitions has the key. The cause of the error that tells of it. */
+/**
+ * The `cause` of the error for a commit that a partition refused because a cross-partition transaction holds
+ * the key.
+ */
 class LockedKey {
   readonly key: Uint8Array
 
@@ -16,6 +19,6 @@ export const keyLockedError = (key: Uint8Array): DureError =>
     { retryable: true, cause: new LockedKey(key) },
   )
 
-/** The key that an error tells of; undefined for any other error. */
+/** The held key that caused the error; undefined for any other error. */
 export const lockedKeyIn = (error: unknown): Uint8Array | undefined =>
   error instanceof DureError && error.cause instanceof LockedKey ? error.cause.key : undefined

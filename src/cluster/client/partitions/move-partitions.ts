@@ -1,4 +1,7 @@
-/** Changes of where partitions should be. Each is one commit; the nodes then move the data (`node/replication/partitions/replica-reconciler.ts`). */
+/**
+ * The cluster whose partition placement is changed. Each change is one commit; the nodes then move the data
+ * (`node/replication/partitions/replica-reconciler.ts`).
+ */
 import { utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
@@ -16,7 +19,10 @@ export interface Cluster {
   readonly call?: CallOptions
 }
 
-/** Brings a partition onto nodes, of which the first leads it. Its other copies stay. A rebalance may move it again. */
+/**
+ * Places a partition on the given nodes, with the first as leader. Its other replicas stay. A rebalance may
+ * move it again.
+ */
 export function movePartition(
   { store, voters, call }: Cluster,
   name: string,
@@ -32,7 +38,10 @@ export function movePartition(
   return changeLayout(store, decide, call)
 }
 
-/** Gives the keys of a directory that have this beginning a partition of their own, which stays on these nodes. */
+/**
+ * In a directory-partitioned keyspace, gives the keys with this prefix their own partition, pinned to these
+ * nodes.
+ */
 export function placeKeys(
   { store, voters, call }: Cluster,
   name: string,
@@ -47,7 +56,7 @@ export function placeKeys(
   return changeLayout(store, decide, call)
 }
 
-/** A drained node leads no partition, and keeps copies only while there are too few other nodes. */
+/** A drained node leads no partition, and keeps replicas only while there are too few other nodes. */
 export function setDrained(
   { store, voters, call }: Cluster,
   node: NodeId,
@@ -70,7 +79,7 @@ export function checkDrainable(node: NodeId, voters: readonly NodeId[], drained:
     refuseArgument(`node ${node} is the last one that is not drained`, 'add a node, or undo another drain')
 }
 
-/** Whether the nodes rebalance by themselves. A move that has begun goes on. */
+/** Turns automatic rebalancing on or off. A move that has started continues. */
 export async function setBalancing({ store, call }: Cluster, isOn: boolean): Promise<void> {
   if (isOn) await store.put(balancingKey, utf8('true'), call)
   else await store.delete(balancingKey, call)
@@ -82,7 +91,7 @@ export const movesOf = ({ maps, drained }: Layout, voters: readonly NodeId[]): I
     voters.filter((node) => !drained.includes(node)),
   )
 
-/** Begins the first move of the plan; undefined when the cluster is even. */
+/** Starts the first planned move. Returns undefined if the cluster is balanced. */
 export function beginNextMove({ store, voters, call }: Cluster): Promise<Move | undefined> {
   const decide = (layout: Layout) => {
     const [move] = movesOf(layout, voters)

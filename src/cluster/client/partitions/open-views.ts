@@ -1,9 +1,12 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** A node lets go of a view that nobody has asked for in 30 seconds. */
+/** A node releases a snapshot that has been unused for 30 seconds. */
 const RENEW_EVERY_MS = 10_000
 
-/** The views of one list over several partitions. While its reader takes the rows of one partition, the views of the others stay, too. */
+/**
+ * The snapshots of one scan over several partitions. Keeps all of them open while the reader consumes the
+ * rows of one.
+ */
 export class OpenViews {
   readonly #clock: Runtime['clock']
   readonly #renewals = new Set<() => void>()
@@ -14,13 +17,16 @@ export class OpenViews {
     this.#renewedMs = clock.monotonicMs()
   }
 
-  /** Returns a function that takes the view out again. */
+  /** Returns a function that removes the snapshot from the set. */
   add(renew: () => void): () => void {
     this.#renewals.add(renew)
     return () => void this.#renewals.delete(renew)
   }
 
-  /** The reader takes a row. No timer does this, so a list that was abandoned loses its views. */
+  /**
+   * Called for each row that the reader takes. There is no timer, so the snapshots of an abandoned scan
+   * expire.
+   */
   renewWhenDue(): void {
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#renewedMs < RENEW_EVERY_MS) return

@@ -13,8 +13,8 @@ import {
 import { FIRST_GROUP } from '../group-suffix.ts'
 
 /**
- * The maps of keyspaces that are split, as far as a client knows them. It asks for them when a node refuses what it sent by them, and
- * never before: a client of a cluster without partitions knows nothing of all this.
+ * The client's cache of partition maps. It is refreshed only when a node refuses a request, so a client of a
+ * cluster without partitions never reads the maps.
  */
 export class PartitionMapCache {
   readonly #first: Pick<KeyValueStore, 'range'>
@@ -24,12 +24,12 @@ export class PartitionMapCache {
   #revision = 0
   #refreshing: Promise<void> | undefined
 
-  /** `first` is the store of the group that holds them. */
+  /** `first` is the store of the first group, which holds the maps. */
   constructor(first: Pick<KeyValueStore, 'range'>) {
     this.#first = first
   }
 
-  /** Of what is known; it grows with each change. */
+  /** Increases whenever the cached maps change. */
   get revision(): number {
     return this.#revision
   }
@@ -38,7 +38,7 @@ export class PartitionMapCache {
     return this.#maps
   }
 
-  /** When the map of a keyspace was written last. */
+  /** The version at which the keyspace's map was last written. */
   versionOf(keyspace: string): Version {
     return this.#versions.get(keyspace) ?? absent
   }
@@ -47,9 +47,12 @@ export class PartitionMapCache {
     return groupOfKey(this.#maps, key)
   }
 
-  /** Whether more is known now than at that revision: then a refusal since may have been for want of it. */
+  /**
+   * Refreshes the maps if necessary, and returns whether they changed since `revision`. If so, a stale map
+   * may have caused the refusal.
+   */
   async grewSince(revision: number, { signal, timeoutMs }: CallOptions): Promise<boolean> {
-    // An answer that is on its way may be older than the refusal.
+    // A refresh in flight may have read the maps before the refusal.
     if (revision === this.#revision && this.#refreshing !== undefined) await this.#refreshing
     if (revision !== this.#revision) return true
     this.#refreshing ??= this.#ask({ signal, timeoutMs }).finally(() => {
@@ -80,7 +83,7 @@ export class PartitionMapCache {
 
 const allMaps: KeyRange = prefixRange(partitionsKey(''))
 
-/** By the names of their keyspaces. */
+/** Partition maps by keyspace name. */
 export type Maps = ReadonlyMap<string, PartitionMap>
 
 export function groupOfKey(maps: Maps, key: Uint8Array): GroupId {
@@ -90,7 +93,7 @@ export function groupOfKey(maps: Maps, key: Uint8Array): GroupId {
   return map === undefined ? FIRST_GROUP : partitionOf(map, key, end + 1).id
 }
 
-/** Where the records of transactions are that were decided in a group: it may have been split. */
+/** The group that now holds the transaction records of `group`, which may have been split. */
 export function firstSuccessorOf(maps: Maps, group: GroupId): GroupId {
   for (const map of maps.values()) {
     const heir = firstSuccessorIn(map, group)
@@ -99,7 +102,7 @@ export function firstSuccessorOf(maps: Maps, group: GroupId): GroupId {
   return group
 }
 
-/** Whether there is such a group, or was before it was split. */
+/** Whether the group exists, or existed before it was split. */
 export const hasGroup = (maps: Maps, group: GroupId): boolean =>
   group === FIRST_GROUP ||
   [...maps.values()].some(

@@ -54,7 +54,7 @@ const partition = (id: number, from: string, parent?: number): Partition => ({
   ...(parent !== undefined && { parents: [{ id: groupId(parent), founders: [nodeId(1)] }] }),
 })
 
-/** Watches two partitions. `learn` is asked for the map when one of them was split. */
+/** Watches two partitions. `learn` supplies the map after one of them is split. */
 function watchTwo(learn?: () => readonly Partition[]) {
   let partitions: readonly Partition[] = [partition(1, ''), partition(2, 'm')]
   const streams: Stream[] = []
@@ -74,7 +74,7 @@ function watchTwo(learn?: () => readonly Partition[]) {
   return { watch, streams, left: streams[0]!, right: streams[1]! }
 }
 
-/** Up to which entry each partition has been shown, as the cursor says. */
+/** The last delivered entry of each partition, according to the cursor. */
 const entriesIn = (cursor: Cursor | undefined): readonly number[] =>
   cursor!.split('.').map((part) => readCursor(part as Cursor).position.index)
 

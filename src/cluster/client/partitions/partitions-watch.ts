@@ -10,22 +10,22 @@ import { FIRST_GROUP } from '../group-suffix.ts'
 const BETWEEN = '.'
 
 export interface PartitionsWatchDependencies {
-  /** Those that the range may have keys in, as far as the client knows. */
+  /** The partitions that may hold keys of the range, according to the cached map. */
   readonly partitions: () => readonly Partition[]
-  /** Asks for the map again. */
+  /** Refreshes the partition map. */
   readonly learn: () => Promise<unknown>
   /** Watches the range in one partition, from a position in it or from now. */
   readonly open: (group: GroupId, from: Cursor | undefined) => PartitionWatch
 }
 
-/** `count`: changes that it has handed over. */
+/** `count` is the number of changes that the watch has delivered. */
 type PartitionWatch = Watch & { readonly count: number }
 
 /** The watch of one partition. */
 interface Part {
   readonly group: GroupId
   readonly watch: PartitionWatch
-  /** Changes of it that were shown, and the position after the last one. */
+  /** The number of its changes delivered to the consumer, and the position after the last one. */
   shown: number
   after: Cursor | undefined
 }
@@ -44,8 +44,9 @@ interface Waiting {
 const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
 /**
- * The changes of a range over partitions: each once, those of a partition in order. Where a partition is split it goes on in those that came from it,
- * after the last change of the old one. Its cursor names a position in each.
+ * Watches a range across partitions. Each change is delivered once, in order within its partition. When a
+ * partition is split, the watch continues in its children after the parent's last change. The cursor holds a
+ * position for each partition.
  */
 export class PartitionsWatch implements Watch {
   readonly ready: Promise<Cursor>
@@ -55,18 +56,18 @@ export class PartitionsWatch implements Watch {
   readonly #waiting: Waiting[] = []
   #becomeReady: (cursor: Cursor) => void = () => {}
   #neverReady: (error: unknown) => void = () => {}
-  /** Where it ended. */
+  /** The cursor at which the watch ended. */
   #last: Cursor | undefined
   #end: { readonly error: unknown } | undefined
 
-  /** Throws `invalid` for a cursor of something else. */
+  /** Throws `invalid` if the cursor does not belong to these partitions. */
   constructor(dependencies: PartitionsWatchDependencies, from: Cursor | undefined) {
     this.#dependencies = dependencies
     this.ready = new Promise((resolve, reject) => {
       this.#becomeReady = resolve
       this.#neverReady = reject
     })
-    // Whoever does not wait for it hears the same from the loop.
+    // A caller that does not await `ready` gets the same error from the iterator.
     this.ready.catch(() => {})
     for (const [group, position] of startsOf(dependencies.partitions(), from)) this.#begin(group, position)
   }
@@ -75,7 +76,7 @@ export class PartitionsWatch implements Watch {
     if (this.#end !== undefined) return this.#last
     const positions: string[] = []
     for (const { group, watch, shown, after } of this.#open.values()) {
-      // The watch is ahead by what it has handed over and nobody was shown.
+      // The partition's watch may be ahead by a change that the consumer has not received yet.
       const position = watch.count > shown ? after : (watch.cursor ?? after)
       if (position === undefined) return undefined
       positions.push(cursorOf(readCursor(position).position, group))
@@ -126,13 +127,13 @@ export class PartitionsWatch implements Watch {
         })
       }
     } catch (error) {
-      // So it says when it was split, and all of its changes were shown.
+      // A partition reports `unsupported` once it has been split and all its changes have been delivered.
       const isSplit = error instanceof DureError && error.code === 'unsupported'
       if (!isSplit || !(await this.#succeed(part))) this.#finish(error)
     }
   }
 
-  /** Goes on in the next ones of the line. False when there are none. */
+  /** Continues in the partition's children. Returns false if it has none. */
   async #succeed(part: Part): Promise<boolean> {
     const found = (): ReadonlySet<GroupId> => nextAfter(part.group, this.#dependencies.partitions())
     try {
@@ -148,7 +149,7 @@ export class PartitionsWatch implements Watch {
     return found().size > 0
   }
 
-  /** The first group may have no leader for a while. */
+  /** Refreshes the partition map, with retries, because the first group may be leaderless for a while. */
   async #learn(): Promise<void> {
     for (;;) {
       try {
@@ -161,7 +162,7 @@ export class PartitionsWatch implements Watch {
     }
   }
 
-  /** Nothing is shown before all have begun: its cursor could not be told. */
+  /** Delivers nothing until every partition's watch is ready, because a change would have no complete cursor. */
   #serve(): void {
     if (this.#end !== undefined) return this.#serveEnd()
     const { cursor } = this
@@ -176,7 +177,7 @@ export class PartitionsWatch implements Watch {
     }
   }
 
-  /** The error once, then nothing more: as a generator does. */
+  /** Throws the error once and then reports `done`, as a generator does. */
   #serveEnd(): void {
     for (const { resolve, reject } of this.#waiting.splice(0)) {
       const error = this.#end?.error
@@ -197,18 +198,18 @@ export class PartitionsWatch implements Watch {
   }
 }
 
-/** Whether a cursor is one of partitions. */
+/** Whether the cursor comes from a watch over partitions. */
 export const isOfPartitions = (cursor: Cursor | undefined): boolean =>
   typeof cursor === 'string' && (cursor.includes(BETWEEN) || readCursor(cursor).group !== FIRST_GROUP)
 
-/** Before the first change of all partitions. `history`: of the cluster. */
+/** The cursor before the first change of every partition. `history` is the cluster's history id. */
 export function beginningOf(partitions: readonly Partition[], history: number): Cursor {
   const first = new Set(partitions.map(({ id, parents }) => parents?.at(-1)?.id ?? id))
   const position = { history, index: logIndex(1), ordinal: 0 }
   return cursorFromText([...first].map((group) => cursorOf(position, group)).join(BETWEEN))
 }
 
-/** Where each partition begins, or the one that it came from. */
+/** The start position of each partition, or of the ancestor that it was split from. */
 function startsOf(
   partitions: readonly Partition[],
   from: Cursor | undefined,
@@ -230,7 +231,7 @@ function startsOf(
   )
 }
 
-/** Those that came right from a partition; each of them may have been split as well. */
+/** The direct children of a partition. Each may have been split again. */
 const nextAfter = (group: GroupId, partitions: readonly Partition[]): ReadonlySet<GroupId> =>
   new Set(
     partitions.flatMap(({ id, parents = [] }) => {

@@ -10,12 +10,12 @@ import {
 } from '../../../protocols/partitions/partition-map.ts'
 import { FIRST_GROUP } from '../group-suffix.ts'
 
-/** A part of a range whose rows some groups have among them. */
+/** A subrange, and the groups that hold its rows. */
 export interface RangePart extends KeyRange {
   readonly groups: readonly GroupId[]
 }
 
-/** A range cut where another map begins or ends, in order. */
+/** Cuts a range, in key order, wherever a split keyspace begins or ends. */
 export function rangeParts(range: KeyRange, maps: ReadonlyMap<string, PartitionMap>): RangePart[] {
   const parts: RangePart[] = []
   let { from } = range
@@ -42,10 +42,13 @@ export function rangeParts(range: KeyRange, maps: ReadonlyMap<string, PartitionM
 
 export type BoundedRange = KeyRange & { readonly to: Uint8Array }
 
-/** What the keys of blocks begin with: they are never split. */
+/** The first byte of the keys of blocks, which are never split. */
 const BLOCKS = 0x2b
 
-/** The keyspace that all of a range lies in; undefined when that cannot be split, or there are several. */
+/**
+ * The keyspace that contains the whole range. Undefined if the range spans keyspaces or the keyspace cannot
+ * be split.
+ */
 export function splittableKeyspace({ from, to }: KeyRange): string | undefined {
   const end = from.indexOf(0)
   if (end <= 0 || from[0] === BLOCKS || to === undefined) return undefined
@@ -53,7 +56,7 @@ export function splittableKeyspace({ from, to }: KeyRange): string | undefined {
   return compareBytes(to, all.to!) <= 0 ? text(from.subarray(0, end)) : undefined
 }
 
-/** The partitions that such a range may have keys in. */
+/** The partitions that may hold keys of a range within one keyspace. */
 export function partitionsOfRange(map: PartitionMap, { from, to }: BoundedRange): readonly Partition[] {
   const length = from.indexOf(0) + 1
   const isToTheEnd = compareBytes(to, prefixRange(from.subarray(0, length)).to!) === 0
@@ -63,7 +66,7 @@ export function partitionsOfRange(map: PartitionMap, { from, to }: BoundedRange)
 const later = (left: Uint8Array, right: Uint8Array): Uint8Array =>
   compareBytes(left, right) > 0 ? left : right
 
-/** Rows of several sources, each in order, as one in order. All sources begin at once. */
+/** Merges sorted sources into one sorted stream. All sources are started concurrently. */
 export async function* mergeRows(
   sources: readonly AsyncIterable<StoredRow>[],
   isReverse: boolean,
@@ -88,7 +91,7 @@ export async function* mergeRows(
   }
 }
 
-/** The rows of a partition until it does not answer. Other errors, such as `forbidden`, are thrown. */
+/** Yields a partition's rows until it stops responding. Other errors, such as `forbidden`, are thrown. */
 export async function* whileResponding(
   rows: AsyncIterable<StoredRow>,
   onMissing: () => void,

@@ -3,15 +3,15 @@ import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 
 export interface ReroutingWatchDependencies {
   readonly found: Promise<Watch>
-  /** Closed at once when nobody wants it any more; `found` comes then, too. */
+  /** Closed immediately if this watch is closed, which also settles `found`. */
   readonly first?: Watch
-  /** What goes on after an error of the first one; undefined when nothing does. */
+  /** Returns the watch that continues after an error of the first one, or undefined if there is none. */
   readonly next?: (error: unknown) => Promise<Watch | undefined>
 }
 
 /**
- * A watch that is found out later: a client may not know yet that a keyspace is split, or it is split while somebody watches it. From then on it
- * is that very watch.
+ * Delegates to a watch that is chosen later, because the client may not know yet that a keyspace is split, or
+ * the keyspace may be split during the watch.
  */
 export class ReroutingWatch implements Watch {
   readonly ready: Promise<Cursor>
@@ -19,7 +19,7 @@ export class ReroutingWatch implements Watch {
   readonly #found: Promise<Watch>
   #watch: Watch | undefined
   #changes: AsyncIterator<Change, undefined> | undefined
-  /** Says whether another watch goes on. */
+  /** Resolves to whether another watch takes over. */
   #moving: Promise<boolean> | undefined
   #isClosed = false
 
@@ -27,7 +27,7 @@ export class ReroutingWatch implements Watch {
     this.#dependencies = dependencies
     this.#found = dependencies.found.then((watch) => this.#use(watch))
     this.ready = this.#found.then((watch) => watch.ready)
-    // Whoever does not wait for it hears the same from the loop.
+    // A caller that does not await `ready` gets the same error from the iterator.
     this.ready.catch(() => {})
   }
 
@@ -67,7 +67,7 @@ export class ReroutingWatch implements Watch {
     const result = this.#changes.next()
     if (next === undefined || this.#watch !== first) return result
     return result.then(
-      // Of several who wait, one hears the error, and the others that it is over.
+      // With several pending `next` calls, one receives the error and the others receive `done`.
       (given) => (given.done === true && this.#moving !== undefined ? this.#nextAfter(given) : given),
       async (error: unknown) => {
         this.#moving ??= this.#move(next(error))

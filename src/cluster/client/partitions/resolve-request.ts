@@ -5,24 +5,27 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { intentKey, type LockedKeys, type TransactionRef } from '../../../protocols/partitions/intent.ts'
 import { fingerprintOf } from '../../../runtime/node/fingerprint.ts'
 
-/** Keys of one partition that does not decide: each takes two operations in the end. */
+/** Maximum keys held in one partition other than the home. Finishing takes two operations per key. */
 export const HELD_MAX = 64
 const KEY_BYTES_MAX = limits.keyBytesMax - intentKey(new Uint8Array(0)).length
 
 /**
- * What a client asks a node to do about a transaction over several partitions. The node answers true or false. Each request is safe to
- * repeat. Keys are texts whose characters are bytes.
+ * A request to a node about a cross-partition transaction. Every request is idempotent and returns a boolean.
+ * Keys are strings with one character per byte.
  */
 export type ResolveRequest =
-  /** A read has met this intent. True when the key must be read again. */
+  /** A read found this intent. Returns true if the key must be read again. */
   | (AtKey & { readonly kind: 'read'; readonly place: TransactionRef; readonly version: Version })
-  /** A commit wants the key; `writer` is a transaction that wants to change it. True when the key may be free now. */
+  /**
+   * A commit needs the key; `writer` is the transaction that wants to write it. Returns true if the key may
+   * be free now.
+   */
   | (AtKey & { readonly kind: 'free'; readonly writer?: TransactionRef })
-  /** Gives the transaction up unless it is decided. True when it was committed. */
+  /** Aborts the transaction unless it is decided. Returns true if it had committed. */
   | (ByOwner & { readonly kind: 'abort' })
-  /** Its client knows that it was committed: does what the record says, and removes the record. */
+  /** The client knows that the transaction committed: applies its record, then removes the record. */
   | (ByOwner & { readonly kind: 'finish' })
-  /** Its client will never decide it: removes its intents. */
+  /** The client will never decide the transaction: removes its intents. */
   | (ByOwner & { readonly kind: 'drop'; readonly parts: readonly LockedKeys[] })
 
 interface AtKey {
@@ -35,17 +38,20 @@ interface ByOwner {
   readonly secret: string
 }
 
-/** Every reader of a held key sees the id of its transaction. Only its client knows the secret that the id is made from. */
+/**
+ * Every reader of a held key sees the transaction's id, but only its client knows the secret that the id is
+ * derived from.
+ */
 export const transactionIdOf = (secret: string): string => fingerprintOf(secret).slice(0, 32)
 
-/** Throws `invalid` for a text that is no such request. */
+/** Throws `invalid` if the string is not a valid request. */
 export function decodeResolveRequest(json: string): ResolveRequest {
   const found = wellFormed(() => JSON.parse(json) as ResolveRequest, isSettlement)
   if (found !== undefined) return found
   throw new DureError('invalid', 'the request to settle a transaction is malformed: update the client')
 }
 
-/** Undefined when what a client sent cannot be decoded, or does not pass the check. */
+/** Returns undefined if the client's input cannot be decoded or fails the check. */
 export function wellFormed<Value>(decode: () => Value, check: (value: Value) => boolean): Value | undefined {
   try {
     const value = decode()

@@ -2,15 +2,15 @@ import { wellFormed } from './resolve-request.ts'
 
 export const PAUSE_MS_MAX = 1_000
 
-/** Asks the leader of a partition whether a range has changed. Its bounds are texts whose characters are bytes. */
+/** Asks a partition's leader whether a range has changed. The bounds are strings with one character per byte. */
 export interface SnapshotReadRequest {
   readonly from: string
   readonly to: string
-  /** The `index` of an earlier answer. */
+  /** The `index` of an earlier response. */
   readonly since?: number | undefined
-  /** Drawn at random for each list. */
+  /** A random id for each scan. */
   readonly reader: number
-  /** Writes to the range wait for this reader, so long at most. 0 lets them go on. */
+  /** How long writes to the range are paused for this reader, at most. 0 ends the pause. */
   readonly pauseMs: number
 }
 
@@ -19,7 +19,7 @@ export interface SnapshotReadResponse {
   readonly hasChanged: boolean
 }
 
-/** Undefined for a text that is no such request. */
+/** Returns undefined if the string is not a valid request. */
 export const decodeSnapshotReadRequest = (json: string): SnapshotReadRequest | undefined =>
   wellFormed(
     () => JSON.parse(json) as SnapshotReadRequest,

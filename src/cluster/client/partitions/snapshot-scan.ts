@@ -8,13 +8,16 @@ import { type BoundedRange, mergeRows } from './range-parts.ts'
 import { PAUSE_MS_MAX, type SnapshotReadResponse } from './snapshot-read-request.ts'
 
 const TIMEOUT_MS = 5_000
-/** For the first pages of all partitions together: they may be read several times, and writes may wait meanwhile. */
+/**
+ * Total rows in the first pages of all partitions. These pages may be read several times, while writes are
+ * paused.
+ */
 const FIRST_ROWS = 2_000
 const PAUSE_MS_MIN = 100
-/** One try for the writes that were under way, one for transactions that were decided, one that holds, and a spare one. */
+/** One attempt for writes in flight, one for decided transactions, one that succeeds, and a spare. */
 const ATTEMPTS_PER_PAUSE = 4
 
-/** The rows of a range in several partitions, as they all were at one moment during the call. See DESIGN.md. */
+/** Reads a range in several partitions from one consistent snapshot, taken during the call. See DESIGN.md. */
 export async function* scanSnapshot(
   runtime: Runtime,
   stores: readonly GroupStore[],
@@ -75,7 +78,7 @@ async function openSnapshot(
       if (!wasPaused) snapshotReads = await poll()
     }
   } finally {
-    // A pause that is not ended runs out.
+    // Errors are ignored, because a pause that is not ended expires.
     for (const store of pauseMs > 0 ? stores : [])
       void store.snapshotRead({ ...asked, pauseMs: 0 }, { timeoutMs: pauseMs }).catch(() => {})
   }
@@ -84,7 +87,10 @@ async function openSnapshot(
 const isUnavailable = (error: unknown): error is DureError =>
   error instanceof DureError && ['not-leader', 'unavailable', 'timeout'].includes(error.code)
 
-/** The node speaks of its leader without naming the partition, while the cluster may be well. */
+/**
+ * The node's error mentions a leader without naming the partition, which is misleading if the rest of the
+ * cluster is healthy.
+ */
 const notAllResponded = (count: number, cause: DureError): DureError =>
   new DureError(
     cause.code,

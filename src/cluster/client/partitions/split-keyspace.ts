@@ -7,17 +7,18 @@ import { changeLayout, type Layout, mapOf, readLayout, rowOfMap } from './layout
 const POLL_INTERVAL_MS_MAX = 200
 const WAIT_MS = 60_000
 
-/** A partition, and those that take its place. */
+/** A partition, and the partitions that replace it. */
 export interface KeyspaceSplit {
   readonly partition: number
   readonly into: readonly number[]
 }
 
 /**
- * Puts two partitions in the place of one, while everybody goes on. Returns once that is decided; the nodes then copy the rows.
+ * Splits one partition into two while the keyspace stays online. Resolves once the split is decided; the
+ * nodes then copy the rows.
  *
- * Errors: `invalid` when the keyspace is not split, or cannot be where it was
- * asked for; `unavailable` when others change partitions all the time.
+ * Throws `invalid` if the keyspace is not partitioned or cannot be split at the requested point, and
+ * `unavailable` if concurrent changes of the partitions keep conflicting.
  */
 export async function splitKeyspace(
   store: KeyValueStore,
@@ -34,7 +35,10 @@ export async function splitKeyspace(
   return changeLayout(store, decide, options)
 }
 
-/** The same, and waits until the rows are copied and the map names the new partitions, for `timeoutMs` or a minute at most. After a `timeout` the split goes on by itself. */
+/**
+ * Like `splitKeyspace`, but waits up to `timeoutMs` (default one minute) until the rows are copied and the
+ * map lists the new partitions. After a `timeout` the split continues in the background.
+ */
 export async function splitAndWait(
   { store, runtime }: { readonly store: KeyValueStore; readonly runtime: Pick<Runtime, 'clock' | 'timer'> },
   name: string,

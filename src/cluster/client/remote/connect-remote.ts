@@ -21,15 +21,15 @@ export const remoteGuarantees: Guarantees = {
 }
 
 export interface RemoteOptions {
-  /** Nodes to begin with, `host:port` of their peer port; the others are learned from them. */
+  /** Seed nodes, as `host:port` of their peer port. The other nodes are discovered from them. */
   readonly addresses: readonly string[]
-  /** The cluster that is expected; any when left out. */
+  /** The expected cluster id. By default any cluster is accepted. */
   readonly clusterId?: string
-  /** For a cluster whose nodes have certificates. */
+  /** Required if the cluster's nodes use TLS. */
   readonly tls?: TlsSource | undefined
-  /** Of a user, as `dure user add` has printed it. */
+  /** A user's token, as printed by `dure user add`. */
   readonly token?: string | undefined
-  /** Only the first address is ever asked, for looking at what one node answers. */
+  /** Sends every request to the first address, to inspect a single node. */
   readonly pinned?: boolean
 }
 
@@ -41,7 +41,7 @@ export interface RemoteOptions {
  * ```
  */
 export async function connectRemote(options: RemoteOptions): Promise<ClientStore> {
-  // Refused here rather than at the first call.
+  // Reject malformed addresses here rather than at the first call.
   options.addresses.forEach(parseAddress)
   let problem: DureError | undefined
   const runtime = await createNodeRuntime({

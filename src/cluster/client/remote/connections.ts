@@ -9,16 +9,16 @@ import { errorResponse } from '../error-response.ts'
 import { isWriteRequest } from '../is-write-request.ts'
 import { RemoteWatches } from './remote-watches.ts'
 
-/** Who asks on the connections of a client: one for each group, because each group has another leader. */
+/** A user of the client's connections. There is one per group, because each group has its own leader. */
 export interface Requester {
   readonly group: GroupId
-  /** What it still needs a connection for. */
+  /** The endpoints whose connections it still needs. */
   readonly endpoints: Iterable<Endpoint>
-  /** An answer said that another try may help, and perhaps where. */
+  /** Called for a retryable error, which may name the node to try next. */
   refused(from: Endpoint, response: ErrorResponse): void
-  /** A page came, and the node holds the snapshot of the next ones. */
+  /** Called when a page arrives and the node holds a snapshot for the following pages. */
   holds(from: Endpoint, snapshot: number): void
-  /** The node did not answer in time, or cannot be reached. */
+  /** Called when the node timed out or is unreachable. */
   leave(from: Endpoint): void
   disconnected(from: Endpoint): void
 }
@@ -28,11 +28,11 @@ interface Waiting {
   readonly requester: Requester
   readonly changes: boolean
   readonly deadlineMs: number
-  /** Let go once it was called: the map that it stood in may hold it for long (`IndexedSet`). */
+  /** Cleared after it is called, because the map may retain a deleted entry for a long time (see `IndexedSet`). */
   done: (response: Response) => void
 }
 
-/** What a turn has for one node: it travels in one message. */
+/** The requests of one event-loop iteration to one node, which are sent as one message. */
 interface Outbox {
   readonly writer: EnvelopeWriter
   ids: number[]
@@ -40,24 +40,27 @@ interface Outbox {
 
 const isAnswered = (): void => {}
 
-/** The server answers at the deadline; its answer gets this long to arrive. */
+/** The server responds at the deadline, so its response gets this much extra time to arrive. */
 const GRACE_MS = 100
 const SWEEP_INTERVAL_MS = 25
-/** A turn's requests leave before they grow beyond this. */
+/** An outbox is flushed early at this size. */
 const MESSAGE_BYTES_MAX = 1 << 20
 
-/** The connections of one client: requests of all groups to a node share one, and those of a turn one message. */
+/**
+ * The connections of one client. All groups share one connection per node, and the requests of one event-loop
+ * iteration share one message.
+ */
 export class Connections {
   readonly watches: RemoteWatches
   readonly #runtime: Runtime
   readonly #lastProblem: () => DureError | undefined
-  /** Somebody has answered since. */
+  /** A connection error that is outdated, because a node has responded since. */
   #oldProblem: DureError | undefined
   readonly #requesters = new Set<Requester>()
   readonly #endpoints = new Map<string, Endpoint>()
   readonly #waiting = new Map<number, Waiting>()
   readonly #outboxes = new Map<Endpoint, Outbox>()
-  /** They are used again: a new one costs as much as sending a request. */
+  /** Outboxes are reused, because creating one costs as much as sending a request. */
   readonly #emptyOutboxes: Outbox[] = []
   #lastId = 0
   #isFlushing = false
@@ -129,7 +132,7 @@ export class Connections {
 
   close(): void {
     if (this.#isClosed) return
-    // What was asked last, without time to wait for the answer, is sent.
+    // Send the last requests, even though their responses are not awaited.
     this.#flush()
     this.#isClosed = true
     this.watches.close()
@@ -189,7 +192,7 @@ export class Connections {
     }
   }
 
-  /** For good: another try needs another connection. */
+  /** Discards the endpoint, so a retry opens a new connection. */
   #disconnect(from: Endpoint): void {
     this.#runtime.network.disconnect(from)
     for (const [address, known] of this.#endpoints) if (known === from) this.#endpoints.delete(address)
@@ -216,7 +219,7 @@ export class Connections {
     return [problem.code, problem.message]
   }
 
-  /** What the node said when it refused us, if that is why. */
+  /** Describes a lost connection, with the node's reason if it refused the connection. */
   #whyLost(from: Endpoint): string {
     const address = this.#addressOf(from)
     const problem = this.#lastProblem()

@@ -12,23 +12,26 @@ const FIND_LEADER_INTERVAL_MS = 2_000
 interface GroupTransportDependencies {
   readonly runtime: Runtime
   readonly connections: Connections
-  /** Shared by all groups: what one learns the others may use. */
+  /** Shared by all groups, so that each can use the addresses that another discovers. */
   readonly addresses: string[]
-  /** Only the first address is ever asked: what it cannot answer ends in its own error. */
+  /** Sends every request to the first address, and returns that node's errors instead of trying another. */
   readonly isPinned: boolean
 }
 
 /**
- * Requests of a client to one group: to one node at a time, the leader as soon as an answer names it. A node that does not
- * answer is left for the next address.
+ * Sends a client's requests for one group to one node at a time. It switches to the leader when a response
+ * names it, and to the next address when a node does not respond.
  */
 export class GroupTransport implements Transport, Requester {
   readonly group: GroupId
   readonly #dependencies: GroupTransportDependencies
-  /** The connection that a range in pages began on: its snapshot is held there, or where that node passes it on to. */
+  /**
+   * The endpoint on which each paged range read began. That node, or the one it forwards to, holds the
+   * snapshot.
+   */
   readonly #snapshots = new Map<number, Endpoint>()
   #current = 0
-  /** Where watches are opened, once one failed at the current address. */
+  /** The index of the address used for watches, after a watch has failed at the current address. */
   #watchesAt: number | undefined
   #findLeaderAtMs = 0
 
@@ -53,7 +56,7 @@ export class GroupTransport implements Transport, Requester {
     this.#findLeaderWhenDue()
   }
 
-  /** On one node, and on another one after it failed; followers serve watches as well. */
+  /** Opens the watch on one node, and uses another node after a failure. Followers also serve watches. */
   watch(
     request: Extract<Request, { kind: 'watch' }>,
     received: WatchReceiver,
@@ -73,7 +76,7 @@ export class GroupTransport implements Transport, Requester {
     return new GroupTransport(this.#dependencies, group)
   }
 
-  /** The connections belong to all groups, and end with the client of the cluster. */
+  /** Does nothing: the connections are shared by all groups and close with the cluster client. */
   close(): void {}
 
   get endpoints(): Iterable<Endpoint> {
@@ -90,21 +93,21 @@ export class GroupTransport implements Transport, Requester {
     this.#snapshots.set(snapshot, from)
   }
 
-  /** The next address from now on, if this one is still the current. */
+  /** Switches to the next address, if `from` is still the current one. */
   leave(from: Endpoint): void {
     if (this.#dependencies.isPinned || this.#currentEndpoint !== from) return
     this.#current = (this.#current + 1) % this.#dependencies.addresses.length
   }
 
-  /** Whoever is asked next answers that the snapshot is gone, or passes the request on to where it is. */
+  /** The next node either reports that the snapshot is gone or forwards the request to its holder. */
   disconnected(from: Endpoint): void {
     for (const [snapshot, holder] of this.#snapshots) if (holder === from) this.#snapshots.delete(snapshot)
     this.leave(from)
   }
 
   /**
-   * A follower passes requests on, so a client that is connected to one works, a hop slower. Now and then, while there
-   * is traffic, the client asks who leads and goes there.
+   * A follower forwards requests, which costs an extra hop. While there is traffic, the client periodically
+   * asks which node leads and switches to it.
    */
   #findLeaderWhenDue(): void {
     const { runtime, connections, isPinned } = this.#dependencies
@@ -137,6 +140,6 @@ export class GroupTransport implements Transport, Requester {
   }
 }
 
-/** A page that another one follows, or that is asked for again. */
+/** Whether another page follows, or this page will be requested again. */
 const isMoreToCome = (response: Response): boolean =>
   response.status === 'error' ? response.retryable : response.status === 'rows' && response.snapshot !== 0

@@ -1,6 +1,6 @@
 /**
- * Where the leader is, from a node's status; undefined when it does not say. It came from another process, perhaps of
- * another version: whatever is not as expected says nothing.
+ * The leader's address in a node's status, or undefined. The status may come from another version of Dure, so
+ * anything unexpected counts as no address.
  */
 export function leaderAddressIn(status: string): string | undefined {
   let parsed: unknown

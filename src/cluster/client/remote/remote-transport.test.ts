@@ -8,7 +8,7 @@ import { readEnvelopes } from '../../wire/envelope/envelope-reader.ts'
 import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import { RemoteTransport } from './remote-transport.ts'
 
-/** Two nodes that answer when the test says so. */
+/** Two fake nodes whose responses the test controls. */
 class Nodes {
   readonly addresses = ['first:1', 'second:1']
   readonly transport: RemoteTransport
@@ -46,7 +46,7 @@ class Nodes {
     return [...this.#addressOf.values()]
   }
 
-  /** What was asked since the last look, and of whom. */
+  /** The requests since the last call, each with its target node. */
   asked(): readonly string[] {
     for (const run of this.#soon.splice(0)) run()
     return this.#asked.map(({ address, envelope }) => `${envelope.request.kind} of ${address}`)
@@ -113,7 +113,7 @@ test('a range goes on at the node that holds its snapshot, also when the leader 
   nodes.answer('range', rows(0))
   expect(ended).toEqual([rows(42), rows(0), rows(0)])
 
-  // The snapshot was let go with its last page: whoever leads tells.
+  // The last page released the snapshot, so the request goes to the leader.
   ask(page(42))
   expect(nodes.asked()).toEqual(['range of second:1'])
 })

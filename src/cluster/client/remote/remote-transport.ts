@@ -7,15 +7,15 @@ import { Connections } from './connections.ts'
 import { GroupTransport } from './group-transport.ts'
 
 export interface TransportOptions {
-  /** Only the first address is ever asked, and passes on what it cannot answer. */
+  /** Sends every request to the first address, whose node forwards what it cannot serve. */
   readonly pinned?: boolean
-  /** The system group unless said. */
+  /** Defaults to the system group. */
   readonly group?: number
-  /** Why the network got no connection lately, when it was told: another cluster, another version. */
+  /** The latest reason why a connection was refused, such as a cluster id or version mismatch. */
   readonly lastProblem?: () => DureError | undefined
 }
 
-/** Requests of a client to a cluster, over the connections that all its groups share. */
+/** Sends a client's requests to a cluster, over connections that all groups share. */
 export class RemoteTransport implements Transport {
   readonly #connections: Connections
   readonly #first: GroupTransport

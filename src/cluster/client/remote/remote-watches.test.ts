@@ -12,7 +12,7 @@ import type { OpenWatch } from '../transport.ts'
 import { leaderAddressIn } from './leader-address.ts'
 import { RemoteTransport } from './remote-transport.ts'
 
-/** Connections, and what was said on them. */
+/** Fake connections that record the messages sent on them. */
 class Wire {
   readonly messages: { readonly to: string; readonly envelopes: readonly Envelope[] }[] = []
   outcome: 'accepted' | 'full' | 'unreachable' = 'accepted'
@@ -45,7 +45,7 @@ class Wire {
     while (this.#soon.length > 0) this.#soon.shift()!()
   }
 
-  /** A node says something. */
+  /** Delivers an envelope from a node. */
   say(from: string, envelope: Envelope): void {
     const writer = new EnvelopeWriter()
     writer.add(envelope)
@@ -57,7 +57,7 @@ class Wire {
     this.#disconnected(endpoint(70_000 + this.#addresses.indexOf(of)))
   }
 
-  /** What was said since the last look, in short. */
+  /** A summary of the messages sent since the last call. */
   heard(): readonly string[] {
     this.settle()
     return this.messages.splice(0).map(({ to, envelopes }) => `${to}: ${envelopes.map(describe).join(', ')}`)

@@ -15,7 +15,7 @@ interface RemoteWatch {
   readonly endpoint: Endpoint
   readonly received: WatchReceiver
   readonly ended: (reason: ErrorResponse) => void
-  /** Served badly, or not at all: the next watch should be opened elsewhere. */
+  /** Called when the node served the watch badly or not at all, so that the next watch uses another node. */
   readonly failed: (endpoint: Endpoint) => void
 }
 
@@ -26,7 +26,10 @@ export interface RemoteWatchesDependencies {
   readonly whyUnreachable: (endpoint: Endpoint) => ErrorResponse
 }
 
-/** The open watches of a client, each on the node that it was opened on. What a turn has for a node is one message. */
+/**
+ * The open watches of a client, each tied to one node. The envelopes of one event-loop iteration to a node
+ * share one message.
+ */
 export class RemoteWatches {
   readonly #dependencies: RemoteWatchesDependencies
   readonly #open = new Map<number, RemoteWatch>()
@@ -37,7 +40,7 @@ export class RemoteWatches {
     this.#dependencies = dependencies
   }
 
-  /** The nodes that watches are open on, and those that a message is on its way to. */
+  /** The nodes that have an open watch or an unsent message. */
   get endpoints(): Iterable<Endpoint> {
     return [...[...this.#open.values()].map(({ endpoint }) => endpoint), ...this.#outgoing.keys()]
   }
@@ -63,12 +66,12 @@ export class RemoteWatches {
     for (const { id, sequence } of watches) {
       const watch = this.#open.get(id)
       if (watch?.endpoint === from) watch.received(sequence, batch)
-      // We ended it, and the node did not hear. It knows its watches by their ids alone.
+      // The node missed the end of this watch, so end it again. The node identifies watches by id alone.
       else this.#send(from, { type: 'watch', group: FIRST_GROUP, id, allowedBytes: 0 })
     }
   }
 
-  /** False when the response is to no watch of ours. */
+  /** Returns false if the response does not belong to an open watch. */
   onResponse(from: Endpoint, id: number, response: Response): boolean {
     const watch = this.#open.get(id)
     if (watch?.endpoint !== from) return false
@@ -94,7 +97,7 @@ export class RemoteWatches {
     const told = new Set<GroupId>()
     for (const [id, watch] of this.#open) {
       if (watch.endpoint !== endpoint) continue
-      // Once for each group: a second time would pass by the next node as well.
+      // Report once per group, because a second report would skip the next node too.
       if (!told.has(watch.group)) watch.failed(endpoint)
       told.add(watch.group)
       this.#open.delete(id)

@@ -47,8 +47,9 @@ const isHead = (head: unknown): head is [id: string, key: string, timeMs: number
   ['string', 'undefined'].includes(typeof head[4])
 
 /**
- * When an idempotency key of a topic is used again, the client scans the topic for the position of the first event. A publisher may not do
- * that, so the node responds with the result of the first commit instead. Undefined for any other request.
+ * When a topic's idempotency key is reused, the client scans the topic for the position of the original
+ * event. A publisher may not read the topic, so the node responds with the result of the original commit
+ * instead. Returns undefined for any other request.
  */
 export function replayPublication(
   rows: LocalRows,

@@ -117,7 +117,7 @@ const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['action'], re
   ],
 }
 
-/** Each kind of request, and who is served. */
+/** Each kind of request, and the users who may send it. */
 const requests: Readonly<Record<Request['kind'], readonly Case[]>> = {
   get: [
     [
@@ -176,7 +176,7 @@ const claiming = (one: ReturnType<typeof source>, compared = key): Request =>
     }),
   )
 const ownSource = source('accounts\0wait/', 'accounts\0run/')
-/** The same for what stands in the log. */
+/** The same for each kind of log command. */
 const commands: Readonly<Record<Command['kind'] | CommandOperation['kind'], readonly Case[]>> = {
   commit: [
     ['of a user', commit([{ kind: 'put', key: userKey('reader'), value: utf8('{}') }]), ['administrator']],
@@ -253,7 +253,7 @@ describe('the guard', () => {
     expect(admit(elsewhere, grant(session))).toEqual(expired)
     expect(admit(elsewhere, grant(sessionId(9)))).toEqual(expired)
 
-    // A partition opens its own, and may have written much more than the first group.
+    // A partition opens its own sessions, and its log may be far ahead of the first group's.
     const late = told(writer, { kind: 'session-opened', session: sessionId(1e9) }) as typeof opened
     const asked = grant((late as { session: SessionId }).session)
     expect(admit(writer, asked, PARTITION)).toEqual(grant(sessionId(1e9)))
@@ -288,7 +288,7 @@ describe('the guard', () => {
   test('a user who asks too often is told when to come again', () => {
     const fast = limited('fast', { requestsPerSecond: 10 })
     const action = () => refusalOf(fast, { kind: 'get', key, consistency: 'strong' })
-    // A second's worth at once, then one in a hundred milliseconds.
+    // A burst of one second's allowance, then one request per 100 ms.
     expect(Array.from({ length: 10 }, action)).toEqual(new Array(10).fill(undefined))
     expect(action()).toMatchObject({ code: 'overloaded', retryable: true, retryAfterMs: 100 })
     nowMs += 100
@@ -301,13 +301,13 @@ describe('the guard', () => {
     const caller = limited('heavy', limits)
     const action = () => refusalOf(caller, { kind: 'get', key, consistency: 'strong' })
     expect(action()).toBeUndefined()
-    // An answer may be larger than a second's worth: what follows has to wait for it.
+    // A response may exceed one second's allowance, which delays the following requests.
     authorizer.countBytes(caller, 200 - key.length)
     expect(action()).toMatchObject({
       code: 'overloaded',
       message: expect.stringContaining('100 bytes a second'),
     })
-    // It would lose its locks meanwhile.
+    // Renewals are exempt, or the user would lose its locks while it waits.
     const keeping = command({ kind: 'keep-leases', logTimeMs: 0, leases: [leaseId(8)] })
     expect(refusalOf(caller, keeping)).toBeUndefined()
     nowMs += authorizer.waitMs(caller)

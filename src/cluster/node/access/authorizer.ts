@@ -23,40 +23,40 @@ import {
 } from './user-id-cipher.ts'
 import { UserKeyScope } from './user-key-scope.ts'
 
-/** Who has the certificate of clients, or asks from a node's own machine. */
+/** The audit name of a caller who has the client certificate or connects from a node's own machine. */
 export const ADMINISTRATOR = 'an administrator'
 
 const PLUS = 0x2b
 
-/** This node may have applied so many entries less than the one that has opened a session. */
+/** How many entries this node may lag behind the node that opened a session. */
 const ENTRIES_BEHIND_MAX = 1_000_000
 
 export interface AuthorizerDependencies extends LocalRows {
   readonly users: Users
   readonly keysOf: (lease: LeaseId) => Iterable<Uint8Array>
   /**
-   * The last entry at which sessions that a group takes can have been opened, as far as this node knows: a session is named by that place.
-   * Infinity for a group that has opened them itself, and knows which there are.
+   * The highest log index at which a session of the group can have been opened, as far as this node knows; a
+   * session's id is that index. Infinity for a group that opens its own sessions and so knows all of them.
    */
   readonly sessionsUpTo: (group: GroupId) => number
   readonly protocolVersion: () => number
   readonly nowMs: () => number
 }
 
-/** What keeps the sessions, leases and idempotency keys of a user apart from those of others. */
+/** Isolates one user's sessions, leases and idempotency keys from those of other users. */
 interface UserScope {
   readonly cipher: UserIdCipher
   readonly keys: UserKeyScope
 }
 
-/** Decides what a user may ask. Nodes ask it about everything that comes from outside, by whichever door. */
+/** Authorizes users' requests. Every external request passes through it, whichever interface it arrives on. */
 export class Authorizer {
   readonly #users: Users
   readonly #dependencies: AuthorizerDependencies
   readonly #usage: UsageTracker
   readonly #scopes = new WeakMap<KnownUser, UserScope>()
 
-  /** Hears what was refused, and what was done to the cluster or its users. */
+  /** Called for refused requests, and for changes to the cluster or its users. */
   audit: (who: string, what: string, served: boolean) => void = () => {}
 
   constructor(dependencies: AuthorizerDependencies) {
@@ -67,12 +67,12 @@ export class Authorizer {
     users.onChange = (name) => this.#usage.endAll(name)
   }
 
-  /** What each user takes. */
+  /** The usage of each user. */
   get statistics(): readonly UserStatistics[] {
     return this.#usage.statistics
   }
 
-  /** Notes what somebody asks for who may do everything. */
+  /** Audits a request from a caller with unrestricted access. */
   auditAdministrator(request: Request): void {
     if (request.kind !== 'member' && (request.kind !== 'command' || !mentionsSystemRow(request.command)))
       return
@@ -81,8 +81,8 @@ export class Authorizer {
   }
 
   /**
-   * What a user asks for, as the nodes understand it; or the answer, when it is not served. Sessions and leases of others are as good as
-   * gone for it (`user-id-cipher.ts`).
+   * Returns the request with its ids translated for the nodes, or the response that refuses it. Other users'
+   * sessions and leases appear not to exist (`user-id-cipher.ts`).
    */
   admit(caller: Caller, request: Request, group: GroupId): Request | Response {
     const isRenewal = request.kind === 'command' && isKeepLeases(request.command)
@@ -98,18 +98,21 @@ export class Authorizer {
     const refusal = this.#refusalOf(caller, permissions, kind)
     if (refusal !== undefined) return refusal
     this.countBytes(caller, requestBytes(request))
-    // Groups in which sessions are not opened would begin it.
+    // A group that accepts external sessions would otherwise start a session for a made-up id.
     const isOpened = decrypted.session <= this.#dependencies.sessionsUpTo(group) + ENTRIES_BEHIND_MAX
     return isOpened ? decrypted.request : { status: 'command', result: { kind: 'session-expired' } }
   }
 
-  /** Why a request is not served; undefined when it may be. */
+  /** Returns the refusal of a request, or undefined if it is allowed. */
   refusalOf(caller: Caller, request: Request, group: GroupId): ErrorResponse | undefined {
     const admitted = this.admit(caller, request, group)
     return 'status' in admitted && admitted.status === 'error' ? admitted : undefined
   }
 
-  /** What travels with an admitted request. Undefined while a member may run a release that cannot read it. */
+  /**
+   * The identity to forward with an admitted request. Undefined while a member may run a release that cannot
+   * read it.
+   */
   forwardedCaller(caller: Caller): ForwardedCaller | undefined {
     const { protocolVersion, appliedIndex } = this.#dependencies
     return protocolVersion() < FORWARDED_CALLER_VERSION
@@ -117,7 +120,10 @@ export class Authorizer {
       : { ...caller, admittedAt: appliedIndex() }
   }
 
-  /** Checks a request that another node has admitted, if this node may know newer roles. The other node has counted and noted it. */
+  /**
+   * Rechecks a request that another node has admitted, if this node may know newer roles. The other node has
+   * already counted and audited it.
+   */
   refusalOfForwarded(caller: ForwardedCaller, request: Request): ErrorResponse | undefined {
     if (this.#dependencies.appliedIndex() <= caller.admittedAt) return undefined
     const user = this.#users.find(caller)
@@ -125,7 +131,7 @@ export class Authorizer {
     return this.#refusalByRoles(user, requiredPermissions(request))
   }
 
-  /** An answer as the user is told it. Counts its bytes. `request` is the admitted one. */
+  /** Translates a response for the user and counts its bytes. `request` is the admitted request. */
   mapResponse(caller: Caller, response: Response, request?: Request): Response {
     const user = this.#users.find(caller)
     if (user === undefined) return response
@@ -136,24 +142,27 @@ export class Authorizer {
     return replayed ?? encryptResponseIds(response, this.#scopeOf(user).cipher)
   }
 
-  /** Why a user may not do something that HTTP serves without the store; undefined when it may. */
+  /** Authorizes an HTTP operation that does not go through the store. Returns undefined if it is allowed. */
   refusalToOperate(caller: Caller, operation: ClusterOperation): ErrorResponse | undefined {
     return this.#refusalOf(caller, () => [{ kind: 'operate', operation }], 'other')
   }
 
-  /** Counts bytes of keys and values that a user was sent, or sent. */
+  /** Counts the bytes of keys and values that a user sent or received. */
   countBytes(caller: Caller, bytes: number): void {
     const user = this.#users.find(caller)
     if (user !== undefined) this.#usage.move(caller.name, user.limits, bytes)
   }
 
-  /** Until a user may be sent more. */
+  /** How long until more bytes may be sent to the user. */
   waitMs(caller: Caller): number {
     const user = this.#users.find(caller)
     return user === undefined ? 0 : this.#usage.waitMs(caller.name, user.limits)
   }
 
-  /** Counts what a user has opened until `release`, and ends it when the user is changed; or says why it may not be open. */
+  /**
+   * Counts a user's connection or watch until `release`, and ends it when the user is changed. Returns a
+   * refusal if it is not allowed.
+   */
   hold(caller: Caller, by: unknown, held: Held): ErrorResponse | undefined {
     const user = this.#users.find(caller)
     if (user === undefined) return errorResponse('forbidden', this.whyUnknown(caller)!)
@@ -168,7 +177,7 @@ export class Authorizer {
     this.#usage.release(name, by)
   }
 
-  /** Why a caller is nobody; undefined for a user. */
+  /** Explains why a caller is not a known user. Returns undefined for a known user. */
   whyUnknown(caller: Caller): string | undefined {
     if (this.#users.find(caller) !== undefined) return undefined
     const { name, fingerprint } = caller
@@ -221,7 +230,10 @@ export class Authorizer {
     return errorResponse('forbidden', message)
   }
 
-  /** A user that writes anything may use the results of its own transactions, and the guards of processes whose random names it knows. */
+  /**
+   * A user with any write access may use the results of its own transactions, and the fencing rows of
+   * processes whose random names it knows.
+   */
   #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
     return (
       key[0] === PLUS &&
@@ -267,7 +279,7 @@ export class Authorizer {
   }
 }
 
-/** How keyspaces are kept: whoever uses one has to know. */
+/** Keyspace settings and partition maps, which every client needs to read. */
 const publicRows: { readonly permissions: readonly Permission[] } = {
   permissions: ['+keyspace', '+partitions', '+pause'].map((space) => ({
     from: utf8(`${space}\0`),
@@ -287,19 +299,25 @@ function covers(
   )
 }
 
-/** A range that holds one key at most. */
+/** Whether a range can hold at most one key. */
 const isOneKey = ({ from, to }: { readonly from: Uint8Array; readonly to: Uint8Array }): boolean =>
   to.length === from.length + 1 && to.at(-1) === 0 && compareBytes(to.subarray(0, -1), from) === 0
 
-/** Every user may read such a row if it knows the key: that tells whether a worker is alive, and is the probe of `dure.health()`. */
+/**
+ * Every user may read such a row if it knows the key. The row shows whether a worker is alive, and is the
+ * probe of `dure.health()`.
+ */
 const isProcessGuard = (key: Uint8Array): boolean => key[0] === PLUS && /^\+session\0./s.test(text(key))
 
 const isAdministrator = ({ roles }: KnownUser): boolean => roles.some((role) => role.administers)
 
-/** Rows that decide how the cluster serves others. */
+/** Rows that configure how the cluster serves its users. */
 const SYSTEM_ROWS = /^\+(user|keyspace|partitions)\0/
 
-/** Whether a command may write such a row: a look at its bytes, because all that administrators write comes by here. */
+/**
+ * Whether a command may write such a row. It searches the bytes without decoding them, because it runs for
+ * every write of an administrator.
+ */
 function mentionsSystemRow(command: Uint8Array): boolean {
   if (command.length > SHORT_COMMAND_BYTES) {
     const bytes = Buffer.from(command.buffer, command.byteOffset, command.length)
@@ -320,7 +338,7 @@ function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
 
 function isAudited(permission: RequiredPermission): boolean {
   if (permission.kind === 'write') return permission.key[0] === PLUS && SYSTEM_ROWS.test(text(permission.key))
-  // HTTP notes backups and faults itself, with the route.
+  // The HTTP server audits backups and faults itself, with the route.
   if (permission.kind === 'operate')
     return permission.operation === 'members' || permission.operation === 'keyspaces'
   return permission.kind === 'administer'
@@ -354,7 +372,7 @@ function adviceFor(user: string, permission: RequiredPermission): string {
   return `dure user change ${user} --role ${role}, beside the roles that it has${toRun}`
 }
 
-/** A role that meets a need, as a word of a shell. Undefined if no usual role does. */
+/** A role that grants the permission, quoted as a shell word. Undefined if no standard role does. */
 function roleFor(permission: RequiredPermission): string | undefined {
   if (permission.kind === 'operate') return operations[permission.operation].role
   if (permission.kind === 'administer') return 'administrator'
@@ -368,5 +386,5 @@ function roleFor(permission: RequiredPermission): string | undefined {
   return /^[\p{L}\p{N} _+:./*,@=-]+$/u.test(role) ? `"${role}"` : undefined
 }
 
-/** As people write it in a role. */
+/** Formats a key as it is written in a role. */
 const formatKey = (key: Uint8Array): string => JSON.stringify(text(key).replaceAll('\0', '/'))

@@ -5,29 +5,32 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { ErrorResponse, Request, RequestEnvelope, Response } from '../../wire/envelope/envelope.ts'
 import type { Authorizer } from './authorizer.ts'
 
-/** Anybody can make up a token: who is not let in is told why when it asks, and does not keep its place. */
+/**
+ * Anyone can invent a token, so a refused client is disconnected after this delay. Until then, its requests
+ * receive the reason.
+ */
 const DISCONNECT_DELAY_MS = 3_000
 
 export interface ClientConnectionsDependencies {
   readonly runtime: Runtime
   readonly authorizer: Authorizer
-  /** Undefined for whoever may do everything. */
+  /** Undefined for a client with unrestricted access. */
   readonly callerOf: (from: Endpoint) => Caller | undefined
   readonly watchesOf: (from: Endpoint) => number
   readonly disconnect: (from: Endpoint) => void
 }
 
-/** Connections of clients, and what the guard says of them. */
+/** Applies the authorizer's decisions to client connections. */
 export class ClientConnections {
   readonly #dependencies: ClientConnectionsDependencies
-  /** Those of clients that may not do everything, and were let in. */
+  /** The admitted connections of restricted users. */
   readonly #known = new Map<Endpoint, Caller>()
 
   constructor(dependencies: ClientConnectionsDependencies) {
     this.#dependencies = dependencies
   }
 
-  /** A client has connected that may not do everything. */
+  /** Called when a restricted client connects. */
   onConnect(from: Endpoint, caller: Caller): void {
     if (this.#admit(from, caller) === undefined) return
     const { runtime, disconnect } = this.#dependencies
@@ -36,7 +39,7 @@ export class ClientConnections {
     })
   }
 
-  /** The request as the nodes understand it, or the answer when it is not served. */
+  /** Returns the request with its ids translated for the nodes, or the response that refuses it. */
   admit(from: Endpoint, { request, group, caller: passed }: RequestEnvelope): Request | Response {
     const { authorizer } = this.#dependencies
     if (from <= NODE_ID_MAX) return (passed && authorizer.refusalOfForwarded(passed, request)) ?? request
@@ -45,17 +48,17 @@ export class ClientConnections {
       authorizer.auditAdministrator(request)
       return request
     }
-    // The guard notes who was nobody.
+    // An unknown user goes to the authorizer, which audits the refusal.
     const isKnown = authorizer.whyUnknown(caller) === undefined
     return (isKnown ? this.#admit(from, caller) : undefined) ?? authorizer.admit(caller, request, group)
   }
 
-  /** The user of a connection that was let in; undefined for one that may do everything. */
+  /** The user of an admitted connection; undefined for unrestricted access. */
   callerAt(from: Endpoint): Caller | undefined {
     return this.#known.get(from)
   }
 
-  /** An answer as the client is told it. */
+  /** Translates a response for the client's user. */
   mapResponse(from: Endpoint, response: Response, request: Request): Response {
     const caller = this.#known.get(from)
     return caller === undefined
@@ -63,13 +66,13 @@ export class ClientConnections {
       : this.#dependencies.authorizer.mapResponse(caller, response, request)
   }
 
-  /** Changes of its watches were sent. */
+  /** Counts the bytes of watch changes that were sent to a client. */
   sent(from: Endpoint, bytes: number): void {
     const caller = this.#known.get(from)
     if (caller !== undefined) this.#dependencies.authorizer.countBytes(caller, bytes)
   }
 
-  /** Runs once more may be sent to a client: now, unless it has had more than it may. */
+  /** Calls `run` immediately, or as soon as the client is within its byte rate limit again. */
   whenWithinRateLimit(from: Endpoint, run: () => void): void {
     const caller = this.#known.get(from)
     const waitMs = caller === undefined ? 0 : this.#dependencies.authorizer.waitMs(caller)
@@ -90,7 +93,7 @@ export class ClientConnections {
     const refusal = authorizer.hold(caller, from, {
       isConnection: true,
       watches: () => watchesOf(from),
-      // It comes again, and whatever it has open is looked at again.
+      // The client reconnects, and its watches are authorized again.
       end: () => disconnect(from),
     })
     if (refusal === undefined) this.#known.set(from, caller)

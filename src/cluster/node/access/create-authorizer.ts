@@ -4,7 +4,10 @@ import type { Group } from '../group/group.ts'
 import { storedRow, userRowKey } from '../state-machine/row.ts'
 import { Authorizer } from './authorizer.ts'
 
-/** The guard of a node. `system` holds the users, and opens the sessions of each group that `hasPrimary`. */
+/**
+ * Creates a node's authorizer. `system` holds the users, and opens the sessions of each group for which
+ * `hasPrimary` is true.
+ */
 export const createAuthorizer = (
   runtime: Runtime,
   system: Group,

@@ -2,7 +2,7 @@ import type { LeaseId } from '../../../foundation/ids.ts'
 import type { ClusterOperation } from '../../../ports/access/role.ts'
 import type { AppendOperation } from '../../wire/command/command.ts'
 
-/** What somebody must be allowed to do for a request to be served. */
+/** A permission that a request requires. */
 export type RequiredPermission =
   | { readonly kind: 'read'; readonly key: Uint8Array }
   | {
@@ -14,7 +14,7 @@ export type RequiredPermission =
       readonly append?: AppendOperation
     }
   | { readonly kind: 'list' | 'watch'; readonly from: Uint8Array; readonly to: Uint8Array }
-  /** To keep or end a lease: all that hangs on it goes or stays with it. */
+  /** Permission to renew or end a lease, which affects every key attached to it. */
   | { readonly kind: 'lease'; readonly lease: LeaseId }
   | { readonly kind: 'operate'; readonly operation: ClusterOperation; readonly what?: string }
   | { readonly kind: 'administer'; readonly what: string }

@@ -14,7 +14,7 @@ import {
   provenTransaction,
 } from './transaction-permissions.ts'
 
-/** Beyond every key. */
+/** Sorts after every key. */
 const END = new Uint8Array([0xff])
 
 const MALFORMED: readonly RequiredPermission[] = [{ kind: 'administer', what: 'send a malformed request' }]
@@ -38,7 +38,7 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
     case 'keyspace': {
       if (request.name === DEPARTURES_NAME) return [{ kind: 'operate', operation: 'members' }]
       if (request.action === 'resolve' || request.action === 'snapshot') {
-        // These are questions for a partition. A name would lead them to a keyspace without a leader.
+        // These actions address a partition. A name would route them to a leaderless keyspace.
         if (request.name !== '') return MALFORMED
         return request.action === 'resolve'
           ? permissionsToResolve(request.changes)
@@ -63,7 +63,8 @@ function permissionsForSnapshotRead(json: string): readonly RequiredPermission[]
   const asked = decodeSnapshotReadRequest(json)
   if (asked === undefined) return MALFORMED
   const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
-  // Every user may list a range that ends before it begins, but a pause holds up the leases of the partition.
+  // Every user may list an empty range, but a pause delays lease expiry in the partition, so it needs read
+  // access.
   return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
 }
 
@@ -95,7 +96,7 @@ function permissionsForCommit({
   return [
     ...operations.flatMap((operation): readonly RequiredPermission[] => {
       const { key } = operation
-      // An append writes a key that begins with its own.
+      // An append writes a key that has the append's key as its prefix.
       const appended = operation.kind === 'append' && { to: prefixEnd(key), append: operation }
       return permissionsToWrite(operation, own) ?? [{ kind: 'write', key, ...appended }]
     }),

@@ -1,7 +1,7 @@
 import type { ClaimedRow } from '../../../ports/key-value/claim.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 
-/** Of the keys and values in a request, about. */
+/** The approximate size of the keys and values in a request. */
 export function requestBytes(request: Request): number {
   switch (request.kind) {
     case 'command':
@@ -17,7 +17,7 @@ export function requestBytes(request: Request): number {
   }
 }
 
-/** Of the keys and values in an answer. */
+/** The size of the keys and values in a response. */
 export function responseBytes(response: Response): number {
   switch (response.status) {
     case 'value':

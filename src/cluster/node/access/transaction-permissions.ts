@@ -25,7 +25,10 @@ const NODES_ONLY: readonly RequiredPermission[] = [
   { kind: 'administer', what: 'settle a transaction over partitions, which nodes do' },
 ]
 
-/** The transaction over partitions that a commit speaks for: its first comparison of a record names the secret. */
+/**
+ * The cross-partition transaction that a commit proves to own: its first comparison of a record contains the
+ * secret.
+ */
 export function provenTransaction(comparisons: readonly Comparison[]): string | undefined {
   const proof = comparisons.find(({ key }) => isRecordKey(key))
   return proof && transactionIdOf(idOfRecord(proof.key))
@@ -40,7 +43,7 @@ export function permissionsToWrite(
   const key = keyOfIntent(row)
   if (key === undefined && !isRecordKey(row)) return undefined
   if (operation.kind !== 'put' || operation.ttlMs !== undefined) return NODES_ONLY
-  // An intent outlives its lease, and hands it to the value that it puts.
+  // An intent outlives its lease, and passes the lease on to the value that it writes.
   if (operation.lease !== undefined && (key === undefined || isReadIntentRow(row))) return NODES_ONLY
   if (key === undefined) {
     const record = wellFormed(
@@ -49,9 +52,10 @@ export function permissionsToWrite(
     )
     const held = record?.state === 'committed' ? record.parts.flatMap(({ keys }) => keys) : []
     if (held.length === 0 || idOfRecord(row) !== own) return NODES_ONLY
-    // Every user may read some of Dure's own rows, and none of those lies in a partition.
+    // Every user may read some internal rows, and none of those is stored in a partition.
     if (held.some((found) => found.startsWith('+'))) return NODES_ONLY
-    // A record does not expire, so it takes a role: a real transaction has compared each key that it holds.
+    // A record never expires, so writing one requires a role. A real transaction has read access, because it
+    // compared each key that it holds.
     return held.map((found) => ({ kind: 'read', key: bytesOf(found) }))
   }
   const intent = wellFormed(() => decodeIntent(row, operation.value), canBeFinished)
@@ -59,7 +63,10 @@ export function permissionsToWrite(
   return [{ kind: isReadIntentRow(row) ? 'read' : 'write', key }]
 }
 
-/** A commit that compares an intent may pass it by (`locked-keys.ts`). Undefined for any other row. */
+/**
+ * A commit that compares an intent may bypass it (`locked-keys.ts`), so only nodes may. Undefined for any
+ * other row.
+ */
 export function permissionsToCompare({
   key,
   version,
@@ -77,7 +84,7 @@ export function permissionsToResolve(json: string): readonly RequiredPermission[
   return [{ kind: mayAbort ? 'write' : 'read', key: bytesOf(asked.key) }]
 }
 
-/** An intent that no node can carry out would hold its key for ever. */
+/** An intent that no node can apply would hold its key forever. */
 function canBeFinished(intent: Intent): boolean {
   if (intent.ttlMs !== undefined) validatePutOptions({ ttlMs: intent.ttlMs }, () => false, true)
   return isPlace(intent) && ['put', 'delete', 'read'].includes(intent.kind)

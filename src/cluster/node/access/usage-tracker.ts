@@ -3,20 +3,20 @@ import type { ErrorResponse } from '../../wire/envelope/envelope.ts'
 import type { KnownUser } from '../state-machine/users.ts'
 import { UserRateLimiter } from './user-rate-limiter.ts'
 
-/** A connection of a user, or a watch that came without one of its own. */
+/** A user's connection, or a watch that has no connection of its own. */
 export interface Held {
   readonly isConnection: boolean
   watches(): number
-  /** What the user may do has changed. */
+  /** Called when the user's permissions have changed. */
   end(): void
 }
 
-/** What a user has taken of this node since it started, and has open. */
+/** A user's usage of this node since it started, and what the user has open now. */
 export interface UserStatistics {
   readonly name: string
   readonly requests: number
   readonly bytes: number
-  /** How often it was told to take less. */
+  /** The number of requests refused because of a limit. */
   readonly refused: number
   readonly connections: number
   readonly watches: number
@@ -26,7 +26,7 @@ interface Taken {
   requests: number
   bytes: number
   refused: number
-  /** By what identifies each: the number of an endpoint, or an object. */
+  /** Keyed by an endpoint number or an object. */
   readonly held: Map<unknown, Held>
 }
 
@@ -34,7 +34,7 @@ type Limits = KnownUser['limits']
 
 const CONNECT_AGAIN_MS = 1_000
 
-/** What users take of this node, held to their limits. */
+/** Tracks each user's usage of this node and enforces the user's limits. */
 export class UsageTracker {
   readonly #users = new Map<string, Taken>()
   readonly #requests: UserRateLimiter
@@ -53,7 +53,10 @@ export class UsageTracker {
     })
   }
 
-  /** Counts a request, or says why it is one too many. Locks are kept also by who has read too much: it would lose them for the time that it has to wait. */
+  /**
+   * Counts a request, or returns a refusal if it exceeds a limit. Lease renewals are exempt from the byte
+   * limit, because the user would lose its locks while it waits.
+   */
   ask(name: string, limits: Limits, kind: 'watch' | 'keep-leases' | 'other'): ErrorResponse | undefined {
     const { requestsPerSecond, bytesPerSecond, watches } = limits
     const requestsMs = requestsPerSecond === Number.POSITIVE_INFINITY ? 0 : this.#requests.waitMs(name)
@@ -73,19 +76,22 @@ export class UsageTracker {
     return undefined
   }
 
-  /** Counts bytes that came or went, also beyond the limit: what follows has to wait. */
+  /** Counts bytes sent or received. Bytes beyond the limit delay the following requests. */
   move(name: string, { bytesPerSecond }: Limits, bytes: number): void {
     if (bytes === 0) return
     this.#of(name).bytes += bytes
     this.#bytes.take(name, bytesPerSecond, bytes)
   }
 
-  /** Until more bytes may be sent. */
+  /** How long until more bytes may be sent. */
   waitMs(name: string, { bytesPerSecond }: Limits): number {
     return bytesPerSecond === Number.POSITIVE_INFINITY ? 0 : this.#bytes.waitMs(name)
   }
 
-  /** Keeps what was opened until `release`, or says why it is one connection too many. */
+  /**
+   * Registers a connection or watch until `release`, or returns a refusal if the user has too many
+   * connections.
+   */
   hold(name: string, { connections }: Limits, by: unknown, held: Held): ErrorResponse | undefined {
     const all = this.#of(name).held
     const open = held.isConnection ? [...all.values()].filter(({ isConnection }) => isConnection).length : 0

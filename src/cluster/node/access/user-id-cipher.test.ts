@@ -15,7 +15,7 @@ test('every node turns what a user was told back into the number of the log', ()
     expect(Number.isSafeInteger(one.encrypt(place))).toBe(true)
     expect(elsewhere.decrypt(one.encrypt(place))).toBe(place)
   }
-  // Also what was never told: the answer to a made-up number names that number.
+  // Ids that were never issued round-trip too, so the response to a made-up id names that id.
   for (const madeUp of [1, 55, 2 ** 52, 2 ** 53 - 1]) expect(one.encrypt(one.decrypt(madeUp))).toBe(madeUp)
 })
 

@@ -5,41 +5,41 @@ import type { Command, CommandResult } from '../../wire/command/command.ts'
 import type { Request, Response } from '../../wire/envelope/envelope.ts'
 import type { UserKeyScope } from './user-key-scope.ts'
 
-/** No log gets so far: users are told numbers from here on, and no session or lease of the log has one. */
+/** No log reaches this index, so encrypted ids, which start here, never collide with real session or lease ids. */
 const ENCRYPTED_IDS_FROM = 2 ** 52
 const HALF = 2 ** 26
 const ROUNDS = 6
 const REMEMBERED_MAX = 1_024
 
 /**
- * The numbers of sessions and leases as one user is told them. In the log they are places, which anybody can guess. A user
- * is told others, which only the nodes can turn back: what another user was told, or a place of the log, stands for nothing here.
+ * Encrypts session and lease ids for one user. Real ids are log indexes, which are easy to guess. A user sees
+ * encrypted ids that only the nodes can decrypt, so another user's id or a raw log index refers to nothing.
  *
- * Every number stands for exactly one other, both ways, so nothing has to be kept and every node finds the same.
+ * The mapping is a bijection, so it needs no stored state and is the same on every node.
  */
 export class UserIdCipher {
   readonly #secret: string
   readonly #encrypted = new Map<number, number>()
   readonly #decrypted = new Map<number, number>()
 
-  /** `secret`: of this user, and unknown to all users. */
+  /** `secret` is specific to this user and unknown to all users. */
   constructor(secret: string) {
     this.#secret = secret
   }
 
-  /** What a user is told for a number of the log. */
+  /** Converts a real id to the id that the user sees. */
   encrypt(number: number): number {
     if (number >= ENCRYPTED_IDS_FROM) return number - ENCRYPTED_IDS_FROM
     return remembered(this.#encrypted, number, () => ENCRYPTED_IDS_FROM + this.#mix(number))
   }
 
-  /** The number of the log that a user means. */
+  /** Converts an id from the user to the real id. */
   decrypt(number: number): number {
     if (number < ENCRYPTED_IDS_FROM) return number + ENCRYPTED_IDS_FROM
     return remembered(this.#decrypted, number, () => this.#unmix(number - ENCRYPTED_IDS_FROM))
   }
 
-  // A Feistel network: any function of one half, added to the other, can be taken away again.
+  // A Feistel network, which is invertible whatever its round function is.
   #mix(number: number): number {
     let left = Math.floor(number / HALF)
     let right = number % HALF
@@ -72,10 +72,10 @@ function remembered(found: Map<number, number>, number: number, find: () => numb
   return result
 }
 
-/** A request of a user with the numbers of the log and its own idempotency keys. */
+/** A user's request with real ids and user-scoped idempotency keys. */
 export interface DecryptedRequest {
   readonly request: Request
-  /** The session that it is made in; 0 for none. */
+  /** The request's session; 0 for none. */
   readonly session: number
   /** Its command, decoded. */
   readonly command?: Command
@@ -131,7 +131,7 @@ function decryptCommandIds(command: Command, cipher: UserIdCipher, keys: UserKey
   }
 }
 
-/** An answer with the numbers that its user knows. */
+/** Replaces the real ids in a response with the user's encrypted ids. */
 export function encryptResponseIds(response: Response, cipher: UserIdCipher): Response {
   return response.status === 'command'
     ? { ...response, result: encryptResultIds(response.result, cipher) }

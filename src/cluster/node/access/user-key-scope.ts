@@ -2,10 +2,10 @@ import { compareBytes, concatBytes, utf8 } from '../../../foundation/bytes.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { fingerprintOf } from '../../../runtime/node/fingerprint.ts'
 
-/** Where `transact` keeps its result under an idempotency key, as a client sees it. */
+/** The prefix under which `transact` stores its result for an idempotency key, as a client sees it. */
 const RESULTS = utf8('+once\0')
 
-/** The idempotency keys of one user, as the cluster stores them. The same text from another user is another key. */
+/** Scopes idempotency keys to one user, so that the same string from another user is a different key. */
 export class UserKeyScope {
   readonly #name: string
   readonly #results: Uint8Array
@@ -15,7 +15,10 @@ export class UserKeyScope {
     this.#results = utf8(`+once-of\0${name}\0`)
   }
 
-  /** A hash, so that it fits the limit. A key that is too long stays as it is, and the leader refuses it. */
+  /**
+   * Hashed to fit the length limit. A key that is already too long is left unchanged, so that the leader
+   * refuses it.
+   */
   idempotencyKey(given: string): string {
     if (given === '' || given.length > limits.idempotencyKeyCharactersMax) return given
     return fingerprintOf(`${this.#name}\0${given}`)

@@ -1,19 +1,19 @@
-/** How much each user takes: a second's worth at once, and after that at an even pace. */
+/** A per-user rate limiter that allows a burst of one second's allowance, and then an even rate. */
 export class UserRateLimiter {
   readonly #nowMs: () => number
-  /** When the next one of each user would be due, if all had come evenly. */
+  /** When each user's next unit would be due at an even rate. */
   readonly #nextMs = new Map<string, number>()
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs
   }
 
-  /** How long a user has to wait before it may take more; 0 when it need not. */
+  /** How long the user must wait; 0 if it is within the limit. */
   waitMs(name: string): number {
     return Math.max(0, Math.ceil((this.#nextMs.get(name) ?? 0) - this.#nowMs()))
   }
 
-  /** Counts what was taken, also where that is more than a second's worth. */
+  /** Records usage, even if it exceeds one second's allowance. */
   take(name: string, perSecond: number, amount = 1): void {
     if (perSecond === Number.POSITIVE_INFINITY) return void this.#nextMs.delete(name)
     const oneMs = 1_000 / perSecond

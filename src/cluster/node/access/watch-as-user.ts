@@ -15,7 +15,10 @@ export interface WatchAsUserDependencies {
   readonly caller: Caller
 }
 
-/** A watch of a user without a connection of its own. It ends once the user is changed: the next one is judged anew. */
+/**
+ * Opens a watch for a user without a connection of its own. It ends when the user is changed, so that the
+ * next watch is authorized again.
+ */
 export function watchAsUser(
   { runtime, authorizer, caller }: WatchAsUserDependencies,
   open: OpenLocalWatch,
@@ -46,7 +49,7 @@ export function watchAsUser(
     },
   )
   return {
-    // A user who has had more than it may is sent the rest a little later.
+    // If the user is over its rate limit, the window is enlarged after a delay.
     allow: (allowedBytes) => {
       const waitMs = authorizer.waitMs(caller)
       if (waitMs === 0) watch.allow(allowedBytes)

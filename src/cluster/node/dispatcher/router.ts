@@ -10,38 +10,39 @@ import type { Envelope, Request, Response } from '../../wire/envelope/envelope.t
 import { EnvelopeWriter } from '../../wire/envelope/envelope-writer.ts'
 import type { OpenRequest, OpenRequests } from '../group/requests/open-requests.ts'
 
-/** A turn's envelopes for one endpoint leave before they grow beyond this. */
+/** An endpoint's outbox is flushed early at this size. */
 const MESSAGE_BYTES_MAX = 1 << 20
 
 interface Outbox {
   readonly to: Endpoint
   readonly writer: EnvelopeWriter
-  /** Requests in this message that must be answered at once if it cannot leave. */
+  /** The forwarded requests in this message, which fail immediately if it cannot be sent. */
   forwards: number[]
-  /** It waits for the end of the turn. */
+  /** Whether the outbox is queued for the end of the iteration. */
   isFilled: boolean
 }
 
 /**
- * Where envelopes go. Gathers all envelopes of a turn for one endpoint into one message, and remembers the requests that
- * were passed on to a leader.
+ * Sends envelopes. Batches all envelopes of an event-loop iteration for one endpoint into one message, and
+ * tracks the requests that were forwarded to a leader.
  */
 export class Router {
   readonly #runtime: Runtime
   readonly #open: OpenRequests
   readonly #clogged: (to: Endpoint) => void
   readonly #outboxes = new Map<Endpoint, Outbox>()
-  /** Of this turn, in the order in which they got their first envelope. */
+  /** The outboxes of this iteration, in order of their first envelope. */
   #filled: Outbox[] = []
   readonly #forwarded = new Map<number, { readonly to: Endpoint; readonly open: OpenRequest }>()
   #lastForward: number
 
-  /** `clogged` hears of an endpoint that could not take a message: what was in it is lost. */
+  /** `clogged` is called when an endpoint's send buffer is full and a message is dropped. */
   constructor(runtime: Runtime, open: OpenRequests, clogged: (to: Endpoint) => void = () => {}) {
     this.#runtime = runtime
     this.#open = open
     this.#clogged = clogged
-    // Somewhere else in every life of this process: a leader must not take a request for a copy of an earlier life's.
+    // A random start, so that a leader does not mistake a request for a duplicate of one from before a
+    // restart.
     this.#lastForward = runtime.random.integer(1, 0xffff_ffff)
   }
 
@@ -61,7 +62,7 @@ export class Router {
     this.#add(to, changes)
   }
 
-  /** Asks another node, mostly the leader for somebody else: one hop, with what is left of its time, without retry. */
+  /** Forwards a request to another node, usually the leader: one hop, with the remaining timeout and no retry. */
   forward(to: NodeId, group: GroupId, request: Request, timeoutMs: number, open: OpenRequest): void {
     const id = ++this.#lastForward
     this.#forwarded.set(id, { to: endpoint(to), open })
@@ -71,7 +72,7 @@ export class Router {
     outbox.forwards.push(id)
   }
 
-  /** The answer to a request that was passed on; only the node that was asked can give it. */
+  /** Handles the response to a forwarded request. It is accepted only from the node that was asked. */
   onResponse(from: Endpoint, id: number, response: Response): void {
     const forwarded = this.#forwarded.get(id)
     if (forwarded?.to !== from) return
@@ -79,7 +80,7 @@ export class Router {
     this.#open.finish(forwarded.open, response)
   }
 
-  /** A client's connection is gone: nothing more can be said to it. */
+  /** Discards the outbox of a client whose connection has closed. */
   forget(to: Endpoint): void {
     const outbox = this.#outboxes.get(to)
     if (outbox === undefined) return
@@ -91,7 +92,8 @@ export class Router {
     for (let i = 0; i < this.#filled.length; i++) {
       const outbox = this.#filled[i]!
       if (!outbox.isFilled) continue
-      // Taken out first: what cannot leave is answered, perhaps to one that had its message already.
+      // Clear the flag first: a failed send produces responses, possibly for an outbox that was already
+      // flushed.
       outbox.isFilled = false
       this.#send(outbox)
     }
@@ -117,7 +119,7 @@ export class Router {
   #send(outbox: Outbox): void {
     if (outbox.writer.isEmpty) return
     const outcome = this.#runtime.network.send(outbox.to, outbox.writer.take())
-    // A client that is gone, and was answered afterwards, leaves nothing behind.
+    // Drop the outbox that a late response created for a disconnected client.
     if (outcome === 'unreachable' && outbox.to > NODE_ID_MAX) this.forget(outbox.to)
     if (outcome === 'full') this.#clogged(outbox.to)
     const { forwards } = outbox
@@ -134,7 +136,7 @@ export class Router {
     }
   }
 
-  /** A forward whose request was answered by its deadline needs no entry any more. */
+  /** Removes the forwards whose requests have passed their deadline. */
   #dropExpiredForwards(): void {
     if (this.#forwarded.size <= 2 * this.#open.size + 64) return
     const nowMs = this.#runtime.clock.monotonicMs()

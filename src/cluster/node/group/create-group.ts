@@ -10,10 +10,13 @@ import { Group } from './group.ts'
 import type { GroupDependencies } from './group-dependencies.ts'
 import { CoalescedHeartbeats } from './time/coalesced-heartbeats.ts'
 
-/** Each comparison is an entry of the log, and a node may have hundreds of partitions. */
+/**
+ * Partitions are compared less often, because each comparison is a log entry and a node may have hundreds of
+ * them.
+ */
 const COMPARED_LESS_OFTEN = 10
 
-/** What a node gives to each of its groups. */
+/** The dependencies that a node passes to each of its groups. */
 export type CreateGroupDependencies = Omit<
   GroupDependencies,
   'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'protocolVersion'
@@ -21,7 +24,7 @@ export type CreateGroupDependencies = Omit<
 
 export type SharedGroupDependencies = Pick<GroupDependencies, 'heartbeats' | 'budget'>
 
-/** What the partitions of a node have together. */
+/** Creates the components that the partitions of a node share. */
 export const createSharedDependencies = (
   options: NodeOptions,
   dependencies: Pick<GroupDependencies, 'runtime' | 'router' | 'wake'>,
@@ -30,7 +33,10 @@ export const createSharedDependencies = (
   budget: new MemoryBudget({ ...storageDefaults, ...options.storage }),
 })
 
-/** A group from what recovery found of it; `partition` says what lies in any but the first. `appointed`: see `RaftConfig`. */
+/**
+ * Creates a group from its recovered state. `partition` is the key range of any group but the first. For
+ * `appointed`, see `RaftConfig`.
+ */
 export function createGroup(
   found: RecoveredState,
   options: NodeOptions,
@@ -52,7 +58,7 @@ export function createGroup(
   const compareIntervalMs = given.compareIntervalMs * (partition === undefined ? 1 : COMPARED_LESS_OFTEN)
   const storage = { ...given, compareIntervalMs }
   const { stateMachine = stateMachineBounds } = storage
-  // Where leaders are appointed, clients open their sessions in the log of the cluster.
+  // Clients of a group with an appointed leader open their sessions in the first group's log.
   const bounds = appointed === undefined ? stateMachine : { ...stateMachine, acceptsExternalSessions: true }
   return new Group({
     ...dependencies,

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { logIndex, term } from '../../../foundation/ids.ts'
 import { detachCommands, detachEntries } from './detach-bytes.ts'
 
-/** Views of one buffer, of 100 bytes each, as far apart as said. */
+/** 100-byte views of one buffer, `stepBytes` apart. */
 const commandsIn = (count: number, stepBytes: number, fill: number): Uint8Array[] => {
   const { buffer } = new Uint8Array(count * stepBytes).fill(fill)
   return Array.from({ length: count }, (_, i) => new Uint8Array(buffer, i * stepBytes, 100))
@@ -22,7 +22,7 @@ test('commands that are the smaller part of their message are copied out of it, 
   expect(owned.slice(0, 50).every((command, i) => command === dense[i])).toBe(true)
   expect(new Set(owned.slice(50).map(({ buffer }) => buffer)).size).toBe(1)
   expect(owned.at(-1)!.buffer.byteLength).toBe(5_000)
-  // Nothing that was given is changed.
+  // The input is not modified.
   expect(sparse[0]!.buffer.byteLength).toBe(15_000)
 })
 

@@ -1,10 +1,13 @@
 import type { Entry } from '../../../protocols/raft/entry.ts'
 
-/** So much of a buffer may be something else, besides as much as the commands in it take. */
+/** A retained buffer may hold this many unrelated bytes, plus as many as its commands take. */
 const SLACK_BYTES = 256
 const SLAB_BYTES = 16 << 10
 
-/** Copies that lie side by side. A partition gets few commands with each message, and a buffer for each few would cost more than they do. */
+/**
+ * A shared buffer for copied commands. A partition receives few commands per message, and a buffer for each
+ * message would cost more than the commands.
+ */
 export class Slab {
   #buffer: ArrayBuffer
   #usedBytes = 0
@@ -27,11 +30,11 @@ export class Slab {
 }
 
 /**
- * Commands as the log and the change feed keep them for long: views of the messages that they came in, or of segments
- * that were read, and these stay in memory with them. So where a buffer is mostly something else (reads, heartbeats,
- * zeros), the commands are copied out of it. What they hold is then at most twice their size and a little.
+ * Prepares commands for long retention by the log and the change feed. Commands are views of network messages
+ * or log segments, and keep those in memory. If a buffer mostly holds other data (reads, heartbeats, zeros),
+ * the commands are copied out, so they retain little more than twice their size.
  *
- * Those of one buffer stand beside each other.
+ * Commands from the same buffer are expected to be adjacent in the list.
  */
 export const detachCommands = (commands: readonly Uint8Array[], slab?: Slab): readonly Uint8Array[] =>
   own(commands, itself, (_, data) => data, slab)

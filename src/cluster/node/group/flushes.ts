@@ -10,28 +10,28 @@ interface FlushesDependencies {
   readonly stateMachine: StateMachine
   readonly storage: StorageOptions
   readonly runtime: Runtime
-  /** The log up to this entry is not needed any more, but for what is kept of it anyway. */
+  /** Allows the log up to this entry to be discarded, except for `keepBytes`. */
   readonly compact: (index: LogIndex, keepBytes: number) => void
-  /** Partitions share one. */
+  /** Shared by all partitions of a node. */
   readonly budget?: MemoryBudget | undefined
 }
 
-/** The change feed may hold the log back to so many times what is kept of it anyway. */
+/** The change feed may retain up to this multiple of the log's normal retention. */
 const FEED_LOG_FACTOR = 4
 
 /**
- * When a group's table is flushed, and what of the log is free after it.
+ * Decides when a group's table is flushed, and how much of the log can be discarded afterwards.
  *
- * A flush costs whatever was changed since the last one, once, however often; so the rarer the cheaper. Three things bound
- * how rare: the rows that wait in memory, the log that must be kept for them (the same rows written again and again take
- * much of it), and the time after a change.
+ * A flush writes each changed row once, however often it changed, so rarer flushes are cheaper. Three limits
+ * force a flush: the size of the unflushed rows, the log retained for them (large when the same rows are
+ * rewritten repeatedly), and the time since a change.
  */
 export class Flushes implements BudgetConsumer {
   readonly #dependencies: FlushesDependencies
   #timer: Timer | undefined
   #isFlushing = false
   #isClosed = false
-  /** Of commands that the last flush did not take. */
+  /** Bytes of commands applied since the last flush. */
   #logBytes = 0
   /** Log that the last flush kept for the feed, and that the feed has dropped since. */
   #droppedBytes = 0
@@ -69,13 +69,13 @@ export class Flushes implements BudgetConsumer {
     }
   }
 
-  /** An entry with so many bytes is about to be applied. */
+  /** Counts the bytes of an entry that is about to be applied. */
   passed(bytes: number): void {
     this.#logBytes += bytes
     this.#dependencies.budget?.spent(bytes)
   }
 
-  /** Flushes now, or has it done in time. */
+  /** Flushes now if a limit is reached, and otherwise schedules a flush. */
   whenDue(): void {
     this.#dependencies.budget?.countWhenDue()
     const { table, storage, runtime } = this.#dependencies
@@ -89,8 +89,8 @@ export class Flushes implements BudgetConsumer {
   }
 
   /**
-   * Brings everything that was applied into the table, durably. The change feed may go on referring to so much of the log;
-   * with 0 the table holds all of it, as a snapshot of it has to.
+   * Makes all applied entries durable in the table. The change feed may keep referring to `feedLogBytesMax`
+   * bytes of the log. With 0 the table is self-contained, as a snapshot requires.
    */
   flush(done: () => void, feedLogBytesMax = this.#feedLogBytesMax): void {
     const { table, stateMachine, compact } = this.#dependencies
@@ -99,9 +99,9 @@ export class Flushes implements BudgetConsumer {
     const flushed = (durable: TablePosition): void => {
       this.#isFlushing = false
       if (!this.#isClosed) {
-        // What lies between is needed by the feed that is durable now.
+        // The durable change feed still refers to the entries after `logNeededAfter`.
         compact(logNeededAfter ?? durable.index, this.#keepBytes)
-        // What was applied meanwhile may have been the last for long: it is flushed in its time all the same.
+        // Entries applied during the flush may be the last for a long time, so schedule their flush now.
         if (table.position.index > durable.index) this.whenDue()
       }
       done()

@@ -16,13 +16,13 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly addressOf: (node: NodeId) => string
   readonly areReplicasMoving: () => boolean
   readonly electionTimeoutMs: number
-  /** Members, what is known of them, or the leader changed. */
+  /** Called when the members, their records or the leader change. */
   readonly membersChanged: () => void
-  /** Whether a node may be removed; answered with what keeps it. */
+  /** Asks whether a node may be removed. The response says what prevents it. */
   readonly askToLeave: MemberRequestDependencies['askToLeave']
   /** See `LeaseShares.admit`. */
   readonly shareLeases: (command: Command, request: OpenRequest, propose: (own: OpenRequest) => void) => void
-  /** Of the cluster: see `CursorPosition`. */
+  /** The cluster's history id; see `CursorPosition`. */
   readonly history: number
   readonly observer: GroupObserver
   /** The core could win an election and needs a term: see `RaftConfig.appointed`. */

@@ -6,12 +6,12 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import type { CommandResult } from '../../wire/command/command.ts'
 import type { WireChange } from '../../wire/envelope/change-batch.ts'
 
-/** What a simulation, a metric or a test may watch; never changes anything. */
+/** Read-only hooks for simulations, metrics and tests. */
 export interface GroupObserver {
   persisted?(group: GroupId, hardState: HardState | undefined, entries: readonly Entry[]): void
   applied?(group: GroupId, entry: Entry, result: CommandResult | undefined): void
   stepped?(group: GroupId, raft: Raft): void
-  /** A message to another node leaves. */
+  /** Called when a message is sent to another node. */
   sent?(group: GroupId, message: Message): void
   installed?(group: GroupId, index: LogIndex): void
   /** After `applied`: what the entry at `index` changed, expiries first. Not called for entries that changed nothing. */

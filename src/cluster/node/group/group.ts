@@ -37,12 +37,12 @@ import { SnapshotTransfers } from './snapshot-transfers.ts'
 import { LeaderTime } from './time/leader-time.ts'
 import { TickTimer } from './time/tick-timer.ts'
 
-/** One try to learn where the leader's log ends. */
+/** Timeout of one request for the end of the leader's log. */
 const END_MS_MAX = 2_000
 
 /**
- * Hosts one Raft group: feeds events to the pure core and carries out its effects, in order, on the node's log, table
- * and network. A turn's requests become one proposal and one read point.
+ * Hosts one Raft group: feeds events to the pure core and performs its effects, in order, on the node's log,
+ * table and network. The requests of one event-loop iteration become one proposal and one read index.
  */
 export class Group {
   readonly id: GroupId
@@ -65,7 +65,7 @@ export class Group {
   readonly #slab: Slab | undefined
   #isStepping = false
   #isClosed = false
-  /** One counter for everything that is asked of the core, so that an answer names one request. */
+  /** One counter for all requests to the core, so that a token identifies exactly one request. */
   #lastToken = 0
   readonly #memberships = new Map<LogIndex, Membership>()
   readonly #memberRequests: MemberRequests
@@ -124,7 +124,7 @@ export class Group {
     })
   }
 
-  /** The last place at which the rows here were found to be those of the others, and whether that is in doubt. */
+  /** The last log index at which this replica matched the others, and whether the comparison is undecided. */
   get comparison(): Pick<ConsistencyChecker, 'comparedIndex' | 'isUndecided'> {
     return this.#housekeeping.comparison
   }
@@ -158,7 +158,7 @@ export class Group {
     this.#step({ type: 'transfer-leadership', nowMs: this.#nowMs(), to })
   }
 
-  /** For a copy that has left its group: frees the rows, or the log once the rows are gone. */
+  /** For a replica that has left its group: frees the rows, or the log once the rows are gone. */
   empty(): void {
     const { index, membership } = this.table.durablePosition
     const nowMs = this.#nowMs()
@@ -166,12 +166,12 @@ export class Group {
     else if (membership.voters.length === 0) this.#step({ type: 'compact', nowMs, index, keepBytes: 0 })
   }
 
-  /** Proposes a change as it is, when we lead; answered once it is in force. */
+  /** Proposes a change without further checks, if this node leads. Responds once the change is in effect. */
   changeMembership(change: MembershipChange, request: OpenRequest): void {
     this.#memberRequests.propose(change, request)
   }
 
-  /** Takes a request: serves it here, or passes it on to the leader unless it was passed on already. */
+  /** Serves a request here, or forwards it to the leader unless it was already forwarded. */
   serve(request: Request, hops: number, timeoutMs: number, open: OpenRequest): void {
     if (this.#tableReads.afterSeal(request, open)) return
     switch (request.kind) {
@@ -235,7 +235,7 @@ export class Group {
     }
   }
 
-  /** Whether a request reads on in a view that is held here. */
+  /** Whether a request continues to read from a snapshot that this group holds. */
   holdsViewOf(request: Request): boolean {
     return 'snapshot' in request && this.#ranges.find(request.snapshot) !== undefined
   }
@@ -250,7 +250,7 @@ export class Group {
     )
   }
 
-  /** Hands what the turn gathered to the core. */
+  /** Passes the work batched in this event-loop iteration to the core. */
   runIteration(): void {
     if (this.#isClosed) return
     this.#memberRequests.runIteration()
@@ -306,12 +306,12 @@ export class Group {
     return true
   }
 
-  /** After everything that was applied. */
+  /** The feed position after all applied entries. */
   get #now(): CursorPosition {
     return { history: this.#dependencies.history, index: logIndex(lastVisibleIndex(this) + 1), ordinal: 0 }
   }
 
-  /** By a strong read, of the leader's if another node leads. */
+  /** Finds the end of the feed with a strong read, which is forwarded if another node leads. */
   #findEnd(found: (end: FeedPosition | undefined) => void): void {
     const reply = (response: Response): void =>
       found(response.status === 'cursor' ? response.position : undefined)
@@ -368,7 +368,7 @@ export class Group {
         this.#memberRequests.leadershipLost()
         return this.#proposals.leadershipLost()
       case 'membership':
-        // That of an installed snapshot came with the table.
+        // The membership of an installed snapshot came with the table.
         if (effect.index > this.appliedIndex) this.#memberships.set(effect.index, effect.membership)
         return
       case 'deadline':
@@ -430,7 +430,7 @@ export class Group {
       this.#dependencies.observer.changed?.(this.id, index, changes)
   }
 
-  /** A row that cannot be read stops the node: going on without this entry would lose it in silence. */
+  /** An unreadable row stops the node, because continuing without this entry would silently lose it. */
   #applyCommand(data: Uint8Array, position: TablePosition): CommandResult {
     try {
       return this.stateMachine.apply(data, position)

@@ -3,24 +3,24 @@ import { encodeCommand } from '../../wire/command/codec.ts'
 import { type Command, versionOf } from '../../wire/command/command.ts'
 import { stampLogTime } from '../../wire/command/log-time.ts'
 
-/** What happens by itself while this node leads. */
+/** A background task that runs while this node leads. */
 export interface LeaderDuty {
-  /** This node leads. */
+  /** Called when this node becomes the leader. */
   start(): void
-  /** It leads no more, or ends. */
+  /** Called when this node loses leadership or shuts down. */
   stop(): void
 }
 
 /**
- * What a leader proposes by itself, gathered for the next turn. Its outcome is told by what is applied: a duty that wants it
- * looks again, and proposes again.
+ * Commands that the leader proposes on its own, batched for the next iteration. There is no response: a duty
+ * checks the applied state and proposes again if necessary.
  */
 export class LeaderCommands {
   readonly #protocolVersion: () => number
   readonly #wake: () => void
   #pending: Uint8Array[] = []
 
-  /** `wake` asks for a turn. */
+  /** `wake` schedules an iteration. */
   constructor(protocolVersion: () => number, wake: () => void) {
     this.#protocolVersion = protocolVersion
     this.#wake = wake

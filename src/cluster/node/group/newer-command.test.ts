@@ -15,7 +15,8 @@ test('a node that finds a command of a newer version in its log stops, and stops
   const simulated = cluster.nodes[0]!
   world.runUntil(() => simulated.node?.status.state === 'leader', { withinMs: 10_000 })
 
-  // As a newer leader would have appended it: ours refuses to propose what it does not know, so it is changed after that.
+  // Simulates an entry from a newer leader. This version refuses to propose an unknown command, so the bytes
+  // are changed afterwards.
   const command = encodeCommand({
     kind: 'commit',
     logTimeMs: 0,

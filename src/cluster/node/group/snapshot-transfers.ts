@@ -16,26 +16,26 @@ export type TransferEvent = Timeless<
 
 export interface SnapshotTransferDependencies {
   readonly table: Table
-  /** A snapshot that cannot be stored: the disk has failed. */
+  /** Called when a snapshot cannot be stored because the disk has failed. */
   readonly failed: (error: Error) => never
-  /** Makes what was applied durable, in a table that needs no log besides. */
+  /** Makes the applied state durable in a table that does not depend on the log. */
   readonly flush: (done: () => void) => void
   readonly step: (event: TransferEvent) => void
 }
 
 /**
- * Carries out what the core says about snapshots: reads chunks of the durable table for followers that are too far
- * behind the log, and takes in the chunks that a leader sends. Sending reads a view of its own and never holds writes
- * up; receiving touches the table only when all of it is there.
+ * Performs the core's snapshot effects: reads chunks of the durable table for followers that are too far
+ * behind the log, and stores the chunks that a leader sends. Sending uses a separate view and never blocks
+ * writes. Receiving changes the table only once the snapshot is complete.
  */
 export class SnapshotTransfers {
   readonly #table: Table
   readonly #flush: (done: () => void) => void
   readonly #step: (event: TransferEvent) => void
-  /** A snapshot that cannot be stored: the disk has failed. */
+  /** Called when a snapshot cannot be stored because the disk has failed. */
   readonly #failed: (error: Error) => never
   readonly #outgoing = new Map<NodeId, TableSnapshot>()
-  /** Who waits for the flush before a snapshot; what was asked for last counts. */
+  /** The followers whose snapshot waits for a flush. Only the latest request of each counts. */
   readonly #opening = new Map<NodeId, object>()
   #incoming: { readonly meta: SnapshotMeta; readonly receiver: SnapshotReceiver } | undefined
 
@@ -53,7 +53,10 @@ export class SnapshotTransfers {
     this.#read(to, snapshot, chunk)
   }
 
-  /** Right after a flush that leaves out nothing: after any other one the change feed refers to our log. */
+  /**
+   * Opens the snapshot right after a self-contained flush. After any other flush, the change feed refers to
+   * this node's log.
+   */
   #open(to: NodeId, chunk: number): void {
     this.done(to)
     const opening = {}
@@ -61,7 +64,7 @@ export class SnapshotTransfers {
     this.#flush(() => {
       if (this.#opening.get(to) !== opening) return
       this.#opening.delete(to)
-      // A snapshot of nothing helps nobody: the core asks again.
+      // An empty snapshot is useless. The core will ask again.
       if (this.#table.durablePosition.index === 0) return this.#step({ type: 'snapshot-read-failed', to })
       mark('node/snapshot-sent')
       const snapshot = this.#table.openSnapshot()
@@ -91,13 +94,13 @@ export class SnapshotTransfers {
     const incoming = this.#incoming
     assert(incoming?.meta.index === meta.index, 'chunks follow the first one of their snapshot')
     incoming.receiver.write(chunk, bytes, (error) => {
-      // A chunk of a snapshot that was given up meanwhile is answered too: the core counts what it handed over.
+      // A chunk of an abandoned snapshot is acknowledged too, because the core counts its outstanding chunks.
       if (error !== undefined && this.#incoming === incoming) this.#failed(error)
       this.#step({ type: 'snapshot-written', index: meta.index, chunk })
     })
   }
 
-  /** `installed` comes after the table stands at the snapshot, durably, and before the core hears of it. */
+  /** Calls `installed` after the snapshot is durably in the table, and before the core is notified. */
   install(meta: SnapshotMeta, installed: () => void): void {
     const incoming = this.#incoming
     assert(incoming?.meta.index === meta.index, 'what is installed was received')

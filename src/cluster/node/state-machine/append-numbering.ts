@@ -4,7 +4,7 @@ import type { RowChange, Table } from '../../storage/table/table.ts'
 import type { AppendOperation, CommandOperation, RowOperation } from '../../wire/command/command.ts'
 import { numberAt, putNumber, space } from './row.ts'
 
-/** What the appends of one commit are given. */
+/** The sequence numbers assigned to the appends of one commit. */
 export interface Numbering {
   /** For each operation, the last number of an append, else 0. */
   readonly numbers: readonly number[]
@@ -13,10 +13,11 @@ export interface Numbering {
 }
 
 /**
- * Gives every append of a commit the next numbers of its sequence. Undefined when a sequence has no numbers left.
+ * Assigns each append of a commit the next numbers of its sequence. Returns undefined if a sequence is
+ * exhausted.
  *
- * A sequence is a row in a space of its own, where no key of a user reaches and nothing expires. So it only ever grows, and it is part
- * of every snapshot and backup.
+ * A sequence is a row in a separate space, which user keys cannot reach and where nothing expires. It
+ * therefore only increases, and is part of every snapshot and backup.
  */
 export function numberAppends(table: Table, operations: readonly CommandOperation[]): Numbering | undefined {
   const sequences: { readonly key: Uint8Array; last: number }[] = []
@@ -46,7 +47,7 @@ export function numberAppends(table: Table, operations: readonly CommandOperatio
 
 const sequenceRowKey = (key: Uint8Array): Uint8Array => concatBytes([Uint8Array.of(space.sequence), key])
 
-/** An append as the put that it is once its number is known. */
+/** Converts an append to a put, once its number is known. */
 export const numbered = ({ count, ...append }: AppendOperation, number: number): RowOperation => ({
   ...append,
   kind: 'put',

@@ -126,7 +126,7 @@ describe('the feed refers to the log', () => {
     const steady = new Machine(bounds({ entriesMax: 30, blockBytes: 500 }))
     const shaken = new Machine(bounds({ entriesMax: 30, blockBytes: 500 }))
     for (let round = 0; round < 12; round++) {
-      // A lease ends, keys go by their time, and some deletions find nothing.
+      // A lease ends, keys expire, and some deletions find nothing.
       for (const machine of [steady, shaken]) {
         const lease = machine.index + 1
         machine.apply(grant(100, round * 1_000))
@@ -141,7 +141,7 @@ describe('the feed refers to the log', () => {
       for (let index = shaken.index + 1; index <= lost; index++) shaken.again(index)
       expect(shaken.machine.feed.compactedIndex).toBe(steady.machine.feed.compactedIndex)
       expect(shaken.changes()).toEqual(steady.changes())
-      // At once again, with what was written since the last flush and nothing besides.
+      // Crash again immediately, keeping only what was written since the last flush.
       shaken.crash()
       for (let index = shaken.index + 1; index <= lost; index++) shaken.again(index)
       expect(shaken.changes()).toEqual(steady.changes())
@@ -183,7 +183,7 @@ describe('the feed refers to the log', () => {
     machine.flush(0)
     expect(machine.logLength).toBe(0)
     const told = machine.changes()
-    // As a node that installed it: with the table, and no log.
+    // Like a node that installed the snapshot: it has the table and no log.
     machine.crash()
     expect(machine.changes()).toEqual(told)
     write(machine, 40)

@@ -7,19 +7,25 @@ import { type CommandAt, decodeEntries, decodeReferences, FeedBlock, isReference
 import { type EntryChanges, entrySizeBytes } from './feed-entry.ts'
 import { numberAt, putNumber, space, systemRowKey } from './row.ts'
 
-/** What the feed keeps: the newest entries up to both of these. A node may keep less of a partition's (`memory-budget.ts`). */
+/**
+ * The feed keeps the newest entries within both limits. A node may keep less for a partition
+ * (`memory-budget.ts`).
+ */
 export interface FeedBounds {
   readonly bytesMax: number
   readonly entriesMax: number
-  /** A row of the table, a piece of a snapshot: well below what one message takes, unless one entry alone is larger. */
+  /**
+   * The size of a block, which is one table row and is sent in snapshots. It is well below the message limit,
+   * unless a single entry is larger.
+   */
   readonly blockBytes: number
 }
 
 export const feedBounds: FeedBounds = { bytesMax: 32 << 20, entriesMax: 131_072, blockBytes: 64 << 10 }
 
-/** Where the commands are that rows of the table refer to: what a start found of the group's log. */
+/** The group's log as recovered at startup. It holds the commands that the feed's rows refer to. */
 export interface FeedLog {
-  /** The place before the first entry. */
+  /** The index before the first entry. */
   readonly base: { readonly index: LogIndex }
   readonly entries: readonly Entry[]
 }
@@ -28,28 +34,28 @@ const noLog: FeedLog = { base: { index: logIndex(0) }, entries: [] }
 
 /** What an entry of the log costs besides its data, roughly, in memory and on disk. */
 const LOG_ENTRY_BYTES = 128
-/** Where the log would be held back for too much, all of it is written but so small a part. */
+/** When the feed would retain too much log, all but this fraction of the limit is copied into the table. */
 const HELD_AFTER_SPILL = 1 / 4
 
 const startKey = new Uint8Array([space.changeStart])
 
 /**
- * The last changes, by the entry that made them: what watches read. Part of the replicated state.
+ * The recent changes by log entry, which watches read. Part of the replicated state.
  *
- * The log holds the same commands, so the feed only says which entries of the log it consists of, in memory and in the
- * table, and the log is kept as far back as that goes (`writeDirty`). An entry is decoded when somebody asks.
+ * The log holds the same commands, so the feed stores only references to log entries, in memory and in the
+ * table, and the log is retained as far back as they reach (`writeDirty`). Entries are decoded on demand.
  */
 export class ChangeFeed {
   readonly #bounds: FeedBounds
-  /** Oldest first; the last one takes what comes. */
+  /** Oldest first. New entries go into the last block. */
   #blocks: FeedBlock[] = []
-  /** So many entries of the first block are dropped. */
+  /** The number of entries dropped from the first block. */
   #head = 0
   #entryCount = 0
   #sizeBytes = 0
   #compactedIndex = logIndex(0)
   #lastIndex = logIndex(0)
-  /** Of the log up to where it is applied, in what its entries cost; from any beginning. */
+  /** A running total of the size of the applied log entries, from an arbitrary origin. */
   #logBytes = 0
 
   constructor(bounds: FeedBounds = feedBounds) {
@@ -70,7 +76,7 @@ export class ChangeFeed {
     return this.#entryCount
   }
 
-  /** What its entries cost in the log. */
+  /** The size of the feed's entries in the log. */
   get heldBytes(): number {
     return this.#sizeBytes + this.#entryCount * LOG_ENTRY_BYTES
   }
@@ -79,7 +85,10 @@ export class ChangeFeed {
     return this.#sizeBytes
   }
 
-  /** Up to here the log is not needed; undefined when it is not needed at all. True once what was written last is durable. */
+  /**
+   * The feed needs the log only after this index; undefined if it needs none. Valid once the last
+   * `writeDirty` is durable.
+   */
   get logNeededAfter(): LogIndex | undefined {
     const at = this.#firstReference
     if (at === -1) return undefined
@@ -87,8 +96,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Entries with changes after `index`, oldest first. `index` is `compactedIndex` at least. Take them in one turn: what
-   * is applied meanwhile may compact what comes next.
+   * Yields the entries with changes after `index`, oldest first. `index` must be at least `compactedIndex`.
+   * Consume them synchronously, because applying an entry may compact the remaining ones.
    */
   *after(index: number): Generator<EntryChanges, void, undefined> {
     assert(index >= this.#compactedIndex, 'what is asked of the feed was not compacted')
@@ -103,8 +112,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Takes what an entry changed: its commit, which is kept as it is, the log's own bytes, and what `encodeExtra` says of the
-   * entry besides.
+   * Adds an entry's changes: its commit, retained as the log's own bytes, and the extra data from
+   * `encodeExtra`.
    */
   append(index: LogIndex, extra: Uint8Array, commit: Uint8Array | undefined, changes: RowChange[]): void {
     const sizeBytes = entrySizeBytes(extra, commit)
@@ -123,15 +132,16 @@ export class ChangeFeed {
     return changes
   }
 
-  /** An entry of the log was applied, whether it changed something or not. After `append`. */
+  /** Counts an applied log entry, whether or not it changed anything. Call it after `append`. */
   passed(dataBytes: number): void {
     this.#logBytes += dataBytes + LOG_ENTRY_BYTES
   }
 
   /**
-   * The rows that hold what is not in the table yet. They refer to the log, which then has to keep what comes after
-   * `logNeededAfter`, but for no more than `logBytesMax` of it: where much passed that changed nothing, older entries are
-   * written out. With 0 the table holds all of it by itself, as a snapshot has to.
+   * Returns the rows for the changes that are not in the table yet. They refer to the log, which must then be
+   * retained after `logNeededAfter`. If that would exceed `logBytesMax`, as when many entries changed
+   * nothing, older entries are copied into the rows. With 0 the table is self-contained, as a snapshot
+   * requires.
    */
   writeDirty(logBytesMax: number): RowChange[] {
     const changes: RowChange[] = []
@@ -146,10 +156,13 @@ export class ChangeFeed {
     return changes
   }
 
-  /** Reads all rows: after a start, with what the log holds, and after a snapshot was installed, which needs no log. */
+  /**
+   * Loads the feed from the table: at startup, with the recovered log, and after installing a snapshot, which
+   * needs no log.
+   */
   load(table: Table, log: FeedLog = noLog): void {
     const start = table.get(startKey)
-    // A table that was written before there was a feed knows nothing of the past.
+    // A table from a release without a feed has no history.
     this.#compactedIndex = start === undefined ? table.position.index : logIndex(numberAt(start, 0))
     this.#lastIndex = this.#compactedIndex
     this.#blocks = []
@@ -211,14 +224,14 @@ export class ChangeFeed {
     }
   }
 
-  /** The first block whose row refers to the log: all before it are whole. */
+  /** The first block whose row refers to the log. All earlier blocks are self-contained. */
   get #firstReference(): number {
     return this.#blocks.findIndex(({ isWhole }) => !isWhole)
   }
 
   #dropOldest(changes: RowChange[]): void {
     let head = this.#blocks[0]!
-    // Where all of the only block was dropped it stayed, to take what comes.
+    // The last block is kept for new entries even after all its entries are dropped.
     if (this.#head === head.count) head = this.#dropBlock(changes)
     this.#compactedIndex = logIndex(head.indexAt(this.#head))
     this.#entryCount--

@@ -4,7 +4,7 @@ import { absent, type Version } from '../../../ports/key-value/version.ts'
 import type { Table } from '../../storage/table/table.ts'
 import { ROW_HEAD_BYTES, rowVersion, userRowKey } from './row.ts'
 
-/** A user's key as the table has it before a commit. */
+/** The row of a user key before a commit. */
 export interface RowBefore {
   readonly key: Uint8Array
   readonly rowKey: Uint8Array
@@ -17,7 +17,10 @@ export function rowBefore(table: Table, key: Uint8Array): RowBefore {
   return { key, rowKey, head: table.get(rowKey, ROW_HEAD_BYTES) }
 }
 
-/** The rows that a commit compares. It often writes the same ones in the same order, and then need not read them again. */
+/**
+ * Caches the rows that a commit compares. A commit often writes the same rows in the same order, and then
+ * need not read them again.
+ */
 export class ComparedRows {
   readonly #table: Table
   readonly #rows: RowBefore[] = []
@@ -36,7 +39,7 @@ export class ComparedRows {
     }
   }
 
-  /** For the next operation of the same commit. */
+  /** Returns the row for the commit's next operation. */
   before(key: Uint8Array): RowBefore {
     const row = this.#rows[this.#next]
     if (row === undefined || !equalBytes(row.key, key)) return rowBefore(this.#table, key)

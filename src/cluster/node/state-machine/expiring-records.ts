@@ -2,21 +2,27 @@ import { compareBytes } from '../../../foundation/bytes.ts'
 import type { RowChange, Table } from '../../storage/table/table.ts'
 import { numberAt, putNumber, systemRowKey } from './row.ts'
 
-/** Log time for which a record is kept. */
+/** How long a record is kept, in log time. */
 export const IDEMPOTENCY_RETENTION_MS = 60 * 60_000
-/** Expired records removed with each new one: more than one, so that their number falls. */
+/** Expired records removed per new record. It is more than one, so that the backlog shrinks. */
 const REMOVED_AT_ONCE_MAX = 4
 const TIME_BYTES = 8
 
 const isOver = (writtenMs: number, logTimeMs: number): boolean =>
   logTimeMs - writtenMs > IDEMPOTENCY_RETENTION_MS
 
-/** Records by name, each for its time. Rows of the table at once, since they live long; rows of a second space order them by time. */
+/**
+ * Named records that expire. They are long-lived, so they are written straight to the table. A second row
+ * space indexes them by time.
+ */
 export class ExpiringRecords {
   readonly #table: Table
   readonly #space: number
   readonly #expirySpace: number
-  /** No row by time stands before this one. What was removed lies in the table until a flush, and is not walked over again. */
+  /**
+   * A lower bound of the time index. Removed rows stay in the table as tombstones until a flush, and scans
+   * start here to skip them.
+   */
   #oldest: Uint8Array
 
   constructor(table: Table, space: number, expirySpace: number) {
@@ -26,7 +32,7 @@ export class ExpiringRecords {
     this.#oldest = new Uint8Array([expirySpace])
   }
 
-  /** The table may be another one. */
+  /** Resets the cached bound, because the table may have been replaced. */
   reload(): void {
     this.#oldest = new Uint8Array([this.#expirySpace])
   }
@@ -39,12 +45,12 @@ export class ExpiringRecords {
     return count
   }
 
-  /** Whether there is a record, be it expired. */
+  /** Whether the record exists, even if it has expired. */
   has(name: Uint8Array): boolean {
     return this.#table.get(this.#rowKey(name)) !== undefined
   }
 
-  /** Undefined when there is none, or its time is over. */
+  /** Returns undefined if the record is missing or has expired. */
   get(name: Uint8Array, logTimeMs: number): Uint8Array | undefined {
     const row = this.#table.get(this.#rowKey(name))
     if (row === undefined || isOver(numberAt(row, 0), logTimeMs)) return undefined
@@ -62,7 +68,7 @@ export class ExpiringRecords {
     ]
   }
 
-  /** Drops some expired records, but for that of `replaced`, which is about to be written again. `dropped` hears of each. */
+  /** Drops some expired records, except `replaced`, which is about to be rewritten. Calls `dropped` for each. */
   dropExpired(logTimeMs: number, replaced: Uint8Array | undefined, dropped: () => void): RowChange[] {
     const changes: RowChange[] = []
     for (const row of this.#byTime()) {
@@ -72,7 +78,7 @@ export class ExpiringRecords {
       changes.push({ key: this.#oldest, value: undefined })
       const name = row.key.slice(1 + TIME_BYTES)
       if (replaced !== undefined && compareBytes(name, replaced) === 0) continue
-      // A name that was used again after it expired has a younger record: that one stays.
+      // A name that was reused after it expired has a newer record, which is kept.
       const key = this.#rowKey(name)
       const record = this.#table.get(key)
       if (record === undefined || numberAt(record, 0) !== writtenMs) continue

@@ -4,7 +4,7 @@ import type { Table } from '../../storage/table/table.ts'
 import { ExpiryIndex } from './expiry-index.ts'
 import { space, systemRowKey } from './row.ts'
 
-/** Rows in order; says from which key each read began. */
+/** Sorted rows that record the start key of each scan. */
 class WatchedRows {
   rows: Uint8Array[] = []
   readonly begins: string[] = []

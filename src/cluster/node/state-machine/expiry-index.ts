@@ -5,26 +5,27 @@ import { numberAt, space, systemRowKey } from './row.ts'
 const end = new Uint8Array([space.expiry + 1])
 
 /**
- * The keys with a time to live, as rows ordered by the time they go: there may be as many as there are keys, so only
- * where the first of them stands is kept in memory.
+ * An index of the keys with a TTL, stored as rows ordered by expiry time. Every key may have one, so only the
+ * position of the first row is kept in memory.
  */
 export class ExpiryIndex {
   readonly #table: Table
   /**
-   * No row stands before this one; reading begins here. A row and not a time: what was removed lies in the table as a
-   * tombstone until it is flushed, and keys that go at one time would each be looked for beyond all before it.
+   * A lower bound at which scans start. It is a row key rather than a time: removed rows stay as tombstones
+   * until a flush, and keys with equal expiry times would otherwise be searched behind all earlier
+   * tombstones.
    */
   #from = rowAt(0)
-  /** The time of `#from`: no key goes before. `Infinity` when there is none. */
+  /** The time of `#from`. No key expires earlier. `Infinity` if there is none. */
   #earliestMs = 0
-  /** Whether a key does go then. */
+  /** Whether a key expires at exactly `#earliestMs`. */
   #isExact = false
 
   constructor(table: Table) {
     this.#table = table
   }
 
-  /** When the next key goes; `Infinity` when there is none. Reads the table at times. */
+  /** When the next key expires; `Infinity` if there is none. May read the table. */
   get nextExpiryMs(): number {
     if (!this.#isExact) {
       let first = rowAt(Number.POSITIVE_INFINITY)
@@ -38,7 +39,10 @@ export class ExpiryIndex {
     return this.#earliestMs
   }
 
-  /** Looks right away: later, a look would make the table keep an order that nobody needs. */
+  /**
+   * Scans immediately, because a later scan would make the table maintain a sort order that is otherwise
+   * unneeded.
+   */
   load(): void {
     this.#beginAt(rowAt(0))
     void this.nextExpiryMs
@@ -58,10 +62,10 @@ export class ExpiryIndex {
     if (expiresAtMs === this.#earliestMs) this.#isExact = false
   }
 
-  /** Up to `max` rows of keys whose time is over, as copies. They are to be removed. */
+  /** Returns copies of up to `max` index rows of expired keys. The caller must remove them. */
   takeExpired(logTimeMs: number, max: number): Uint8Array[] {
     const expired: Uint8Array[] = []
-    // Equality is too early, and the end of a scan is not included.
+    // A key is still live at its expiry time, and the end of a scan is exclusive.
     const to = rowAt(logTimeMs)
     for (const row of this.#table.scan(this.#from, to)) {
       if (expired.length === max) break

@@ -15,7 +15,7 @@ import { SharedLeases } from './shared-leases.ts'
 
 const empty = new Uint8Array(0)
 
-/** The entry that removes keys, and where it notes them. */
+/** The index of the entry that removes keys, and the lists that collect the removals. */
 interface Removal {
   readonly index: number
   readonly changes: RowChange[]
@@ -23,19 +23,23 @@ interface Removal {
 }
 
 /**
- * What goes by itself: leases with their keys, and keys with a time to live. Each attached key has a second row that
- * finds it by its lease or by its time; all removal is by these. A key that a transaction over partitions holds stays until its intent goes.
+ * Expires leases with their keys, and keys with a TTL. Each such key has an index row by lease or by expiry
+ * time, which drives its removal. A key that a cross-partition transaction holds stays until its intent is
+ * removed.
  */
 export class Expiry {
   readonly leases: Leases
-  /** In a partition, from the protocol version on that has them. */
+  /** Set in a partition, once the protocol version supports shared leases. */
   shared: SharedLeases | undefined
   readonly #held: LockedKeys | undefined
   readonly #table: Table
   readonly #perEntryMax: number
   readonly #index: ExpiryIndex
 
-  /** `perEntryMax`: leases and keys that one entry removes because their time is over; the next entries remove the rest. */
+  /**
+   * `perEntryMax`: the maximum number of expired leases and keys that one entry removes. Later entries remove
+   * the rest.
+   */
   constructor(table: Table, perEntryMax: number, leasesMax: number, held?: LockedKeys) {
     this.#held = held
     this.leases = new Leases(leasesMax)
@@ -56,10 +60,10 @@ export class Expiry {
     this.shared.load(this.#table)
   }
 
-  /** The log time at which something goes next; undefined when nothing will. */
+  /** The log time of the next expiry; undefined if nothing can expire. */
   get nextDueMs(): number | undefined {
     const nextMs = Math.min(this.leases.nextExpiryMs, this.#index.nextExpiryMs)
-    // At the time itself it is still there.
+    // An item is still live at its expiry time.
     return nextMs === Number.POSITIVE_INFINITY ? undefined : nextMs + 1
   }
 
@@ -106,7 +110,7 @@ export class Expiry {
     }
   }
 
-  /** Removes a lease with all its keys, however many. `existed`: it was there and not expired. */
+  /** Removes a lease with all its keys, however many. In the result, `existed` means that it had not expired. */
   end(id: LeaseId, logTimeMs: number, removal: Removal): CommandResult {
     if (this.shared !== undefined) return this.#endShared(this.shared, id, removal)
     const lease = this.leases.find(id)
@@ -117,7 +121,7 @@ export class Expiry {
     return { kind: 'lease-ended', existed }
   }
 
-  /** Answers `key-held` while a transaction holds a key of the lease, or is about to write one. */
+  /** Returns `key-held` while a transaction holds a key of the lease, or is about to write one. */
   #endShared(shared: SharedLeases, lease: LeaseId, { index, changes, removed }: Removal): CommandResult {
     shared.end(lease, index, changes)
     const rows = [...this.keysOf(lease)]
@@ -133,14 +137,14 @@ export class Expiry {
     return held ? { kind: 'key-held', key: held } : { kind: 'lease-ended', existed: rows.length > 0 }
   }
 
-  /** Whether a key is still there although its time or its shared lease is over. */
+  /** Whether a key still exists although its TTL or its shared lease has ended. */
   isOverdue(key: Uint8Array, logTimeMs: number): boolean {
     const found = this.#attachmentAt(key)
     if (found?.kind === 'lease') return this.shared?.hasEnded(found.lease) === true
     return found !== undefined && logTimeMs > found.expiresAtMs
   }
 
-  /** Removes the overdue keys whose intents a commit takes away, unless it writes them. */
+  /** Removes the overdue keys whose intents a commit deletes, unless the commit writes them. */
   removeFreed(operations: readonly RowOperation[], logTimeMs: number, { changes, removed }: Removal): void {
     if (this.shared === undefined) return
     for (const { kind, key: row } of operations) {
@@ -152,12 +156,12 @@ export class Expiry {
     }
   }
 
-  /** The put that carries out an intent gets the lease that the intent was written with. */
+  /** The put that applies an intent inherits the intent's lease. */
   intended(key: Uint8Array): Attachment | undefined {
     return this.shared && this.#held?.has(key) ? this.#attachmentAt(intentKey(key)) : undefined
   }
 
-  /** Why puts with a lease may not happen: it is gone, or holds as many keys as it may. */
+  /** Returns a refusal if a put names a lease that has ended or has reached its key limit. */
   refusalOf(operations: readonly RowOperation[], logTimeMs: number): CommandResult | undefined {
     let added: Map<number, number> | undefined
     for (const operation of operations) {
@@ -186,14 +190,14 @@ export class Expiry {
     return this.shared?.keyCount(lease) ?? this.leases.find(lease)?.keyCount ?? 0
   }
 
-  /** The keys that go with a lease. */
+  /** The keys attached to a lease. */
   *keysOf(lease: LeaseId): Iterable<Uint8Array> {
     if (this.#keyCount(lease) === 0) return
     const [from, to] = [systemRowKey(space.leaseKey, lease), systemRowKey(space.leaseKey, lease + 1)]
     for (const row of this.#table.scan(from, to)) yield new Uint8Array(row.key.subarray(9))
   }
 
-  /** Up to `max` keys of a lease; says how many. */
+  /** Removes up to `max` keys of a lease, and returns how many it removed. */
   #removeKeys(lease: Lease, max: number, changes: RowChange[], removed: Uint8Array[]): number {
     if (lease.keyCount === 0) return 0
     const rows: Uint8Array[] = []
@@ -216,7 +220,7 @@ export class Expiry {
   }
 }
 
-/** What a put asks for, as of now. */
+/** The lease or absolute expiry time that a put requests. */
 export function attachmentOf(
   put: { readonly ttlMs?: number; readonly lease?: LeaseId },
   logTimeMs: number,

@@ -12,11 +12,17 @@ import {
 } from './feed-entry.ts'
 import { viewOf } from './row.ts'
 
-/** The first byte of a row of references; that of a row of entries is 0, since none of them is as large as 16 MiB. */
+/**
+ * The first byte of a row of references. A row of entries starts with 0, because every entry is smaller than
+ * 16 MiB.
+ */
 const REFERENCES = 0xff
 const ENTRY_BYTES_MAX = 0xff_ffff
 
-/** Items of a row of references: so many entries after each other whose commands say all; or one with an extra. */
+/**
+ * The item kinds in a row of references: a run of consecutive entries without extra data, or one entry with
+ * extra data.
+ */
 const RUN = 0
 const EXTRA_ALONE = 1
 const EXTRA_AND_COMMAND = 2
@@ -25,8 +31,8 @@ const EXTRA_AND_COMMAND = 2
 export type CommandAt = (index: number) => Uint8Array | undefined
 
 /**
- * Entries of the feed that follow each other: what is a row of the table, and is dropped as a whole. Nothing is copied: the
- * commands lie in the very buffers that the log's entries lie in. What is kept of each is numbers, and no object of its own.
+ * Consecutive feed entries, which are stored as one table row and dropped together. Nothing is copied: the
+ * commands stay in the buffers of the log entries, and the block keeps only numbers for each, not an object.
  *
  * Its row has one of two forms:
  *
@@ -37,20 +43,23 @@ export type CommandAt = (index: number) => Uint8Array | undefined
  */
 export class FeedBlock {
   readonly firstIndex: number
-  /** `ChangeFeed.passed` where it began. */
+  /** The feed's running total of log bytes (see `ChangeFeed.passed`) when the block was started. */
   readonly logBytes: number
   readonly #indexes: number[] = []
-  /** Where each command lies. Undefined: the extra says all, or it was compacted before the block was read. */
+  /**
+   * The buffer of each command. Undefined if the extra data is sufficient, or the command was compacted
+   * before the block was loaded.
+   */
   readonly #buffers: (ArrayBufferLike | undefined)[] = []
   readonly #offsets: number[] = []
   readonly #lengths: number[] = []
   readonly #sizes: number[] = []
-  /** By place in the block. */
+  /** Keyed by position in the block. */
   #extras: Map<number, Uint8Array> | undefined
   #sizeBytes = 0
-  /** As many of its entries are in its row; 0 when it has none. */
+  /** The number of entries in the block's stored row; 0 if it has no row. */
   storedCount = 0
-  /** Its row holds entries, from the next flush on at the latest. Nothing is added any more. */
+  /** Whether the block is closed and its row holds full entries, from the next flush at the latest. */
   isWhole = false
 
   constructor(firstIndex: number, logBytes: number) {
@@ -66,7 +75,7 @@ export class FeedBlock {
     return this.#indexes[this.#indexes.length - 1]!
   }
 
-  /** As entries. */
+  /** The size of the block as a row of entries. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -94,19 +103,19 @@ export class FeedBlock {
     return decodeChanges(this.#indexes[at]!, this.#extraAt(at), this.#commandAt(at))
   }
 
-  /** Asks for a row of entries: the log is free to forget them once that is durable. */
+  /** Switches the row to full entries. Once that is durable, the log may discard them. */
   makeWhole(): void {
     this.isWhole = true
     this.storedCount = 0
   }
 
-  /** The value of its row. */
+  /** Encodes the block as a row value. */
   encode(): Uint8Array {
     this.storedCount = this.count
     return this.isWhole ? this.#encodeEntries() : this.#encodeReferences()
   }
 
-  /** It was read from its row, whichever form that had. */
+  /** Marks the block as loaded from a row of either form. */
   wasStored(isWhole: boolean, sizeBytes = this.#sizeBytes): this {
     this.isWhole = isWhole
     this.storedCount = this.count
@@ -138,7 +147,7 @@ export class FeedBlock {
       if (command !== undefined) bytes.set(command, offset + ENTRY_HEADER_BYTES + extra.length)
       offset += sizeBytes
     }
-    // Less than was counted, if commands were compacted before the block was read.
+    // Shorter than counted if commands were compacted before the block was loaded.
     return bytes.subarray(0, offset)
   }
 
@@ -170,7 +179,7 @@ export class FeedBlock {
 /** Whether the log has to keep the entries of a block with this row. */
 export const isReferences = (row: Uint8Array): boolean => row[0] === REFERENCES
 
-/** From a row of entries, which is copied. */
+/** Decodes a copy of a row of entries. */
 export function decodeEntries(row: Uint8Array): FeedBlock {
   const bytes = new Uint8Array(row)
   const view = viewOf(bytes)
@@ -188,8 +197,8 @@ export function decodeEntries(row: Uint8Array): FeedBlock {
 }
 
 /**
- * From a row of references. Of entries up to `compactedIndex` the place is known and
- * no more. Throws `corrupt` when the log lacks one that comes after.
+ * Decodes a row of references. For entries up to `compactedIndex`, only the index is known. Throws `corrupt`
+ * if the log lacks a later entry.
  */
 export function decodeReferences(
   row: Uint8Array,

@@ -11,26 +11,26 @@ import type { WireChange } from '../../wire/envelope/change-batch.ts'
 import { numbered } from './append-numbering.ts'
 import { type Move, sourcesOf } from './claim-selection.ts'
 
-/** An entry that changed something, and how. */
+/** The changes of one log entry. */
 export interface EntryChanges {
   readonly index: LogIndex
-  /** Views of the feed's memory: not to be changed, and dear to keep for long. */
+  /** Views of the feed's memory. Do not modify them, and avoid retaining them. */
   readonly changes: readonly WireChange[]
 }
 
-/** Size (4 bytes), index (6 bytes), size of the extra (4 bytes): what stands before extra and command in a row. */
+/** The header of an entry in a row: size (4 bytes), index (6 bytes) and size of the extra data (4 bytes). */
 export const ENTRY_HEADER_BYTES = 14
 
 /** Most entries have none. */
 export const noExtra: Uint8Array = new Uint8Array(0)
 
-/** What an entry counts as: part of what is agreed on. */
+/** The size that an entry counts toward the feed's bounds. It must be the same on every replica. */
 export const entrySizeBytes = (extra: Uint8Array, command: Uint8Array | undefined): number =>
   ENTRY_HEADER_BYTES + extra.length + (command?.length ?? 0)
 
-/** What an entry did that its command does not say. */
+/** The effects of an entry that cannot be derived from its command. */
 export interface Extra {
-  /** Keys that went by themselves, before the operations. */
+  /** Keys that expired before the operations ran. */
   readonly removed: readonly Uint8Array[]
   /** Operations, by number from 0, that found nothing to delete. */
   readonly missed: readonly number[] | undefined
@@ -45,11 +45,11 @@ export interface Moved {
   readonly sources: readonly ClaimSource[]
 }
 
-/** The removed keys, then the numbers of the appends, of which there are as many as the command has, then the missed deletions. */
+/** Encodes the removed keys, then one number for each append in the command, then the missed deletions. */
 export function encodeExtra({ removed, missed, numbers, moved }: Extra): Uint8Array {
   if (moved !== undefined) return encodeMoves(removed, moved)
   if (removed.length === 0 && missed === undefined && numbers === undefined) return noExtra
-  // Kept as long as the entry is, and most have one number: no larger than that needs.
+  // The buffer lives as long as the entry, and usually holds one number, so start small.
   const writer = new ByteWriter(removed.length === 0 ? 24 : 256)
   writer.varint(removed.length)
   for (const key of removed) writer.bytes(key)

@@ -6,15 +6,15 @@ import { decodeCommandResult, encodeCommandResult } from '../../wire/command/res
 import { ExpiringRecords } from './expiring-records.ts'
 import { putNumber, space, viewOf } from './row.ts'
 
-/** From this protocol version on a request that was refused leaves its key to others, and records are not counted. */
+/** From this protocol version on, a refused request does not use up its key, and records are not counted. */
 const REFUSALS_APART = 3
-/** Before that. */
+/** The record limit before `REFUSALS_APART`. */
 const RECORDS_MAX = 100_000
 const FINGERPRINT_BYTES = 4
 
 /**
- * Keys that callers chose (HTTP's `Idempotency-Key`), with the answers of their requests: the same request has the same answer,
- * and of all requests under one key one is committed at most. None is forgotten before its time.
+ * Stores the responses for caller-chosen idempotency keys (HTTP's `Idempotency-Key`). A repeated request gets
+ * the same response, and at most one request commits under each key. No record is dropped before it expires.
  */
 export class IdempotencyRecords {
   /** By key: the request that was committed. Before `REFUSALS_APART` the first request, whatever its answer. */
@@ -39,7 +39,10 @@ export class IdempotencyRecords {
     this.#count = protocolVersion < REFUSALS_APART ? this.#first.count() : 0
   }
 
-  /** What to answer without running the command; `undefined`: run it, then `remember`. */
+  /**
+   * Returns the response if the command must not run. Otherwise returns undefined: run it, then call
+   * `remember`.
+   */
   before(command: CommitCommand, logTimeMs: number, protocolVersion: number): CommandResult | undefined {
     const name = utf8(command.idempotencyKey)
     const print = fingerprint(command)
@@ -97,7 +100,7 @@ function recordOf(print: number, result: CommandResult): Uint8Array {
 
 const resultOf = (record: Uint8Array): CommandResult => decodeCommandResult(record.slice(FINGERPRINT_BYTES))
 
-/** One for each key and request: all fingerprints have the same length. */
+/** Unique per key and request, because all fingerprints have the same length. */
 function refusalName(name: Uint8Array, print: number): Uint8Array {
   const refusal = new Uint8Array(name.length + FINGERPRINT_BYTES)
   refusal.set(name)
@@ -105,7 +108,7 @@ function refusalName(name: Uint8Array, print: number): Uint8Array {
   return refusal
 }
 
-/** Tells another request under the same key from a retry. */
+/** Distinguishes a retry from a different request with the same key. */
 function fingerprint(command: CommitCommand): number {
   let sum = 0
   const number = new Uint8Array(8)

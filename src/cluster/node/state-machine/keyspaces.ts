@@ -29,8 +29,9 @@ import { PrimaryKeyspaces } from './primary-keyspaces.ts'
 import { storedRow, userRowKey } from './row.ts'
 
 /**
- * The map: which keyspaces are kept without a leader, and how, and which are split over partitions, and where. It follows the rows of the
- * first group, so every node that has applied the same entries has the same map.
+ * The keyspace map: which keyspaces are leaderless, with their settings, and which are partitioned, with
+ * their placement. It is derived from the first group's rows, so all nodes that have applied the same entries
+ * have the same map.
  */
 export class Keyspaces implements OwnedKeyRange {
   readonly #settings = new Map<string, KeyspaceSettings>()
@@ -41,16 +42,16 @@ export class Keyspaces implements OwnedKeyRange {
   /** The keys of each keyspace that has settings, and the version of those. */
   readonly #createdRanges = new Map<string, VersionedRange>()
   #revision = 0
-  /** Of whose nodes all copies are complete, as the row said last. */
+  /** The last recorded membership for which all replicas were complete. */
   #stableMembers: StableMembers | undefined
   #leavingMembers = noLeavingMembers
-  /** Hears of each change of the members, and of the map of keyspaces without a leader. */
+  /** Called when the members or the leaderless keyspaces change. */
   onChange: () => void = () => {}
-  /** Those with a primary. */
+  /** The keyspaces with a primary. */
   readonly primaries = new PrimaryKeyspaces()
   #protocolVersion = PROTOCOL_VERSION_MIN
 
-  /** That the cluster uses: every member must know what other kinds of keyspaces are. */
+  /** The cluster's protocol version. A kind of keyspace takes effect only once every member supports it. */
   get protocolVersion(): number {
     return this.#protocolVersion
   }
@@ -88,7 +89,7 @@ export class Keyspaces implements OwnedKeyRange {
     this.#revision++
   }
 
-  /** A row of a user has another value, or none. */
+  /** Called when a user row is written or deleted. */
   changed(key: Uint8Array, value: Uint8Array | undefined, version: Version): void {
     if (equalBytes(key, stableMembersKey)) {
       this.#stableMembers = value && { names: text(value), version }
@@ -125,14 +126,17 @@ export class Keyspaces implements OwnedKeyRange {
     return this.protocolVersion < LEADERLESS_VERSION ? none : this.#settings
   }
 
-  /** Whether a key lies in a keyspace that is kept in a way of its own. Partitions are refused as a territory. */
+  /**
+   * Whether a key belongs to a leaderless or primary keyspace. Keys of partitions are refused by the
+   * `OwnedKeyRange` methods instead.
+   */
   isStoredElsewhere(key: Uint8Array): boolean {
     return this.of(key) !== undefined || this.primaries.nameOf(key) !== undefined
   }
 
-  /** Of the keyspace that a key lies in; undefined where there is a leader. */
+  /** The settings of the key's keyspace if it is leaderless, and otherwise undefined. */
   of(key: Uint8Array): KeyspaceSettings | undefined {
-    // Most clusters have none: then this costs nothing.
+    // Fast path: most clusters have no such keyspace.
     return this.#settings.size === 0 ? undefined : this.all.get(nameOf(key))
   }
 
@@ -141,12 +145,12 @@ export class Keyspaces implements OwnedKeyRange {
     return this.#revision
   }
 
-  /** Of each keyspace that is split. */
+  /** The partition map of each split keyspace. */
   get maps(): ReadonlyMap<string, PartitionMap> {
     return this.protocolVersion < PARTITIONS_VERSION ? noMaps : this.#maps
   }
 
-  /** Keyspaces that somebody wants to be split, and that are not yet. */
+  /** Keyspaces whose split was requested but has not happened yet. */
   get splitRequests(): readonly (readonly [string, SplitSettings])[] {
     if (this.#splitRequests.size === this.#maps.size || this.protocolVersion < SPLITS_VERSION) return []
     return [...this.#splitRequests].filter(([keyspace]) => !this.#maps.has(keyspace))
@@ -187,18 +191,24 @@ export class Keyspaces implements OwnedKeyRange {
   }
 }
 
-/** The members whose copies were complete last, as one text, and the version of the row that says so. */
+/** The last membership whose replicas were complete, as one string, and the version of the row that records it. */
 export interface StableMembers {
   readonly names: string
   readonly version: Version
 }
 
-/** Kept in the strong store, so that a node that starts, or joins, knows who may have what the present members lack. */
+/**
+ * Stored in the first group, so that a starting or joining node knows which former members may have data that
+ * the current ones lack.
+ */
 export const stableMembersKey: Uint8Array = utf8('+copies\0members')
 
 const LEADERLESS_VERSION = 5
 const PRIMARY_VERSION = 7
-/** Older nodes know neither planned splits nor how to settle a transaction, so no keyspace gets partitions while one is a member. */
+/**
+ * Older nodes support neither planned splits nor transaction resolution, so no keyspace is partitioned while
+ * one is a member.
+ */
 const SPLITS_VERSION = 8
 const none: ReadonlyMap<string, KeyspaceSettings> = new Map()
 const noMaps: ReadonlyMap<string, PartitionMap> = new Map()

@@ -4,18 +4,18 @@ import type { LeaseId } from '../../../foundation/ids.ts'
 export interface Lease {
   readonly id: LeaseId
   readonly ttlMs: number
-  /** It is gone once log time is beyond this. */
+  /** The lease expires once log time exceeds this. */
   expiresAtMs: number
-  /** Keys that go with it. */
+  /** The number of keys attached to the lease. */
   keyCount: number
-  /** What the heap orders it by: never later than `expiresAtMs`. */
+  /** The heap's sort key, which is never later than `expiresAtMs`. */
   queuedMs: number
   heapAt: number
 }
 
 /**
- * Leases, the next to expire first, of equals the older one. A keep-alive costs nothing here: a lease stays where it was
- * queued, which is too early, and moves back when it comes to the front.
+ * A heap of leases by expiry time, with ties broken by age. A renewal does not touch the heap: the lease
+ * keeps its earlier position, and is requeued when it reaches the front.
  */
 export class LeaseHeap {
   readonly #leases: Lease[] = []

@@ -9,10 +9,10 @@ export const LEASES_MAX = 1_000_000
 const ROW_BYTES = 24
 
 /**
- * Leases and when they expire. They live in memory, since keep-alives change them all the time; `writeDirty` turns the
- * changed ones into rows just before the table is flushed (as sessions).
+ * Leases and their expiry times. They are kept in memory because renewals change them constantly; as with
+ * sessions, `writeDirty` converts the changed ones to rows just before a flush.
  *
- * A lease whose time is over is gone for all who ask, even while it or its keys wait to be removed.
+ * An expired lease is treated as gone, even while it or its keys await removal.
  */
 export class Leases {
   readonly #leases = new Map<LeaseId, Lease>()
@@ -24,12 +24,12 @@ export class Leases {
     this.#leasesMax = leasesMax
   }
 
-  /** Those that expired and were not removed yet included. */
+  /** Includes expired leases that have not been removed yet. */
   get size(): number {
     return this.#leases.size
   }
 
-  /** No lease expires before this: quick, and perhaps too early. */
+  /** A cheap lower bound of the next expiry. */
   get earliestMs(): number {
     return this.#heap.earliestMs
   }
@@ -51,7 +51,7 @@ export class Leases {
     }
   }
 
-  /** A new lease, named by the index of the entry that grants it. False when there are too many. */
+  /** Creates a lease whose id is the index of the granting entry. Returns false if there are too many leases. */
   grant(id: LeaseId, ttlMs: number, logTimeMs: number): boolean {
     if (this.#leases.size >= this.#leasesMax) return false
     assert(!this.#leases.has(id), 'an entry grants one lease')
@@ -60,7 +60,7 @@ export class Leases {
     return true
   }
 
-  /** The lease, unless it is gone. */
+  /** The lease, unless it has expired or was removed. */
   live(id: LeaseId, logTimeMs: number): Lease | undefined {
     const lease = this.#leases.get(id)
     return lease === undefined || logTimeMs > lease.expiresAtMs ? undefined : lease
@@ -71,7 +71,7 @@ export class Leases {
     return this.#leases.get(id)
   }
 
-  /** False when it is gone. */
+  /** Renews the lease. Returns false if it has expired or was removed. */
   keep(id: LeaseId, logTimeMs: number): boolean {
     const lease = this.live(id, logTimeMs)
     if (lease === undefined) return false
@@ -80,7 +80,7 @@ export class Leases {
     return true
   }
 
-  /** Keys come to a lease, or leave it. */
+  /** Adjusts the number of keys attached to a lease. */
   countKeys(id: LeaseId, difference: number): void {
     const lease = this.#leases.get(id)
     if (lease === undefined) return
@@ -88,7 +88,7 @@ export class Leases {
     this.#dirty.add(id)
   }
 
-  /** The first of those whose time is over. */
+  /** The earliest lease that has expired. */
   firstExpired(logTimeMs: number): Lease | undefined {
     if (this.#heap.earliestMs >= logTimeMs) return undefined
     const lease = this.#heap.first()

@@ -19,7 +19,7 @@ export const noLeavingMembers: LeavingMembers = { leaving: [], handedOver: [], r
 export const encodeLeavingMembers = (leavingMembers: LeavingMembers): Uint8Array =>
   utf8(JSON.stringify(leavingMembers))
 
-/** Total, because an administrator can write any bytes into the row and every node applies them. */
+/** Never throws, because an administrator can write any bytes into the row and every node applies them. */
 export function decodeLeavingMembers(value: Uint8Array | undefined): LeavingMembers {
   if (value === undefined) return noLeavingMembers
   try {

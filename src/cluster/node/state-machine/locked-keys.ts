@@ -7,12 +7,12 @@ import type { CommandResult, CommitCommand } from '../../wire/command/command.ts
 import { ROW_HEAD_BYTES, rowAttachment, storedRow, userRowKey } from './row.ts'
 
 /**
- * The keys of a partition that a transaction over several partitions holds, by its intents. Nobody else changes them, or depends on them in a
- * commit, before it is decided.
+ * The keys of a partition that cross-partition transactions hold through intents. No other commit can write
+ * or depend on such a key until the transaction is decided.
  */
 export class LockedKeys {
   readonly #table: Table
-  /** By the characters of the key. */
+  /** Keyed by the key as a string with one character per byte. */
   readonly #held = new Map<string, { readonly key: Uint8Array; readonly row: Uint8Array }>()
 
   constructor(table: Table) {
@@ -28,7 +28,7 @@ export class LockedKeys {
     }
   }
 
-  /** A row is there now, or is not. */
+  /** Called when a row is written or deleted. */
   changed(row: Uint8Array, exists: boolean): void {
     const key = keyOfIntent(row)
     if (key === undefined) return
@@ -45,25 +45,28 @@ export class LockedKeys {
     return [...this.#held.values()].map(({ key }) => key)
   }
 
-  /** Why a commit must not happen; undefined when it may. */
+  /** Returns the refusal of a commit, or undefined if it may proceed. */
   refusalOf(command: CommitCommand): CommandResult | undefined {
     const held = this.#heldFrom(command)
     if (held !== undefined) return { kind: 'key-held', key: held }
     return undefined
   }
 
-  /** The same before `SHARED_LEASES_VERSION`, where expiry does not wait for intents. */
+  /** An additional check before `SHARED_LEASES_VERSION`, when expiry does not wait for intents. */
   refusalOfExpiring(command: CommitCommand): CommandResult | undefined {
     for (const { kind, key } of command.operations) {
       const on = kind === 'put' ? keyOfIntent(key) : undefined
       const row = on && this.#table.get(userRowKey(on), ROW_HEAD_BYTES)
-      // Its time could end before the transaction does, and what that has read would not hold any more.
+      // The key could expire before the transaction ends, which would invalidate its read.
       if (row !== undefined && rowAttachment(row) !== undefined) return withTimeToLive
     }
     return undefined
   }
 
-  /** A key of the commit that another transaction holds. One that compares the intent knows of it, and may end it. */
+  /**
+   * Finds a key of the commit that another transaction holds. A commit that compares the intent is aware of
+   * it, and may remove it.
+   */
   #heldFrom({ comparisons, ranges = [], operations }: CommitCommand): Uint8Array | undefined {
     if (this.#held.size === 0) return undefined
     const known = new Set(

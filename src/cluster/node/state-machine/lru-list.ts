@@ -1,11 +1,11 @@
-/** What `LruList` keeps of an item, in the item itself. */
+/** The links that `LruList` stores in each item. */
 export interface Used<Item> {
   /** Used just before this one. */
   older: Item | undefined
   newer: Item | undefined
 }
 
-/** Items in the order of their last use: using one, removing one and finding the oldest cost the same however many there are. */
+/** Items in order of last use. Using an item, removing one and finding the oldest take constant time. */
 export class LruList<Item extends Used<Item>> {
   #oldest: Item | undefined
   #newest: Item | undefined
@@ -14,7 +14,7 @@ export class LruList<Item extends Used<Item>> {
     return this.#oldest
   }
 
-  /** An item that is new here, and was used last. */
+  /** Adds an item as the most recently used. */
   add(item: Item): void {
     item.older = this.#newest
     item.newer = undefined

@@ -15,7 +15,7 @@ test('who came is known with its address, who went is known for ever', () => {
   const members = new Members()
   expect(members.apply(change([add(6)], addresses(6)), logIndex(5))).toHaveLength(1)
   expect(members.get(nodeId(6))).toEqual({ node: 6, peer: 'h6:1', http: 'h6:2', removedAt: undefined })
-  // A promotion says nothing new.
+  // A promotion does not change the record.
   expect(members.apply(change([{ kind: 'add-voter', node: nodeId(6) }]), logIndex(6))).toEqual([])
   expect(members.apply(change([remove(6)]), logIndex(7))).toHaveLength(1)
   expect(members.get(nodeId(6))).toEqual({ node: 6, peer: 'h6:1', http: 'h6:2', removedAt: 7 })

@@ -7,21 +7,24 @@ import { space, viewOf } from './row.ts'
 /** Where a member listens. */
 export interface MemberAddresses {
   readonly node: NodeId
-  /** Peers and clients, `host:port`. */
+  /** The `host:port` for peers and clients. */
   readonly peer: string
-  /** HTTP; '' when nobody said. */
+  /** The HTTP address; '' if unknown. */
   readonly http: string
 }
 
 export interface MemberRecord extends MemberAddresses {
-  /** The entry that removed it. Its id is never used again: what it promised under it may still be on a disk somewhere. */
+  /**
+   * The entry that removed the member. Its id is never reused, because its Raft state may still exist on a
+   * disk.
+   */
   readonly removedAt: LogIndex | undefined
 }
 
 /**
- * Who belongs to the cluster and where it listens, and who did: replicated, so that a node that starts with an old command
- * line finds the others all the same. It changes only by the entries that change the membership, which carry the
- * addresses, so the two are never apart.
+ * The current and former members and their addresses. They are replicated, so that a node started with an
+ * outdated command line still finds the others. Only membership entries change them, and those carry the
+ * addresses, so membership and addresses always agree.
  */
 export class Members {
   readonly #records = new Map<NodeId, MemberRecord>()
@@ -61,12 +64,12 @@ export class Members {
   }
 }
 
-/** What a membership change carries, so that everybody learns where its members listen. */
+/** Encodes the addresses that a membership change carries to all nodes. */
 export function encodeAddresses(members: readonly MemberAddresses[]): Uint8Array {
   return utf8(JSON.stringify(members.map(({ node, peer, http }) => [node, peer, http])))
 }
 
-/** Total: what makes no sense says nothing. */
+/** Never throws: malformed data yields no addresses. */
 function decodeAddresses(context: Uint8Array | undefined): readonly MemberAddresses[] {
   if (context === undefined || context.length === 0) return []
   let given: unknown

@@ -9,25 +9,25 @@ import { routingKey } from '../../../protocols/partitions/split-rule.ts'
 import type { Command } from '../../wire/command/command.ts'
 
 /**
- * Which of the users' keys a group has. What it does not have is refused when a request comes, and once more when its entry is
- * applied: the map may have changed in between.
+ * The user keys that a group owns. Other keys are refused when a request arrives, and again when its entry is
+ * applied, because the map may have changed in between.
  */
 export interface OwnedKeyRange {
-  /** Whether commits are worth a look before they enter the log: most clusters have nothing elsewhere. */
+  /** Whether commits must be checked before they are proposed. In most clusters one group owns every key. */
   readonly isDivided: boolean
   /** Left out for the first group, and for a keyspace with a primary. */
   readonly isPartition?: true
-  /** A partition that was split: nothing lies here any more. */
+  /** Set once a partition has been split and owns no keys. */
   isSealed: boolean
-  /** Why a key does not lie here; undefined when it does. */
+  /** Why the group does not own the key; undefined if it does. */
   refusal(key: Uint8Array): string | undefined
-  /** Why some key of a range could lie elsewhere; undefined when none can. */
+  /** Why the group may not own the whole range; undefined if it does. */
   rangeRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined
-  /** The same for a range that is only read: a reader who knows the map asks each partition for its part. */
+  /** Like `rangeRefusal`, for a range read. A reader that knows the map asks each partition for its part. */
   readRefusal(from: Uint8Array, to: Uint8Array | undefined): string | undefined
 }
 
-/** That of one partition. It never changes. */
+/** The key range of one partition, which never changes. */
 export class PartitionKeyRange implements OwnedKeyRange {
   readonly isDivided = true
   readonly isPartition = true
@@ -36,11 +36,11 @@ export class PartitionKeyRange implements OwnedKeyRange {
   readonly #map: PartitionMap
   readonly #prefix: Uint8Array
   readonly #end: Uint8Array
-  /** Its routing keys; the last partition has no end. */
+  /** The bounds of its routing keys. The last partition has no upper bound. */
   readonly #from: string
   readonly #to: string | undefined
 
-  /** `map` is any that names the partition and those beside it as they were when it began. */
+  /** `map` is any map that lists the partition and its neighbors as they were when it was created. */
   constructor(id: GroupId, keyspace: string, map: PartitionMap) {
     this.#id = id
     this.#map = map
@@ -75,7 +75,7 @@ export class PartitionKeyRange implements OwnedKeyRange {
     return isWithin ? undefined : this.#elsewhereMessage(from)
   }
 
-  /** What follows the name of the keyspace; undefined for a key of another one. */
+  /** The key without its keyspace prefix; undefined for a key of another keyspace. */
   #within(key: Uint8Array): Uint8Array | undefined {
     return this.#isInKeyspace(key) ? bytesFrom(key, this.#prefix.length) : undefined
   }
@@ -100,7 +100,7 @@ export function refuseElsewhere(reason: string | undefined): void {
   if (reason !== undefined) throw new DureError('unsupported', reason)
 }
 
-/** Why a command must not be applied to a group; undefined when all its keys lie there. */
+/** Why a command must not be applied to a group; undefined if the group owns all its keys. */
 export function refusalOf(ownedRange: OwnedKeyRange, command: Command): string | undefined {
   if (command.kind !== 'commit') return undefined
   const { comparisons, ranges = [], operations } = command
@@ -119,7 +119,10 @@ export function refusalOf(ownedRange: OwnedKeyRange, command: Command): string |
   return undefined
 }
 
-/** Why a command must not enter the log of a group that has the keys it names: what it appends would lie under keys that are looked for elsewhere. */
+/**
+ * Why a command must not be proposed although the group owns the keys that it names: the keys that its
+ * appends create could belong to another group.
+ */
 export function appendRefusal(ownedRange: OwnedKeyRange, command: Command): string | undefined {
   if (command.kind !== 'commit') return undefined
   for (const { kind, key } of command.operations) {

@@ -7,7 +7,7 @@ import {
   type PrimarySettings,
 } from '../../../ports/key-value/primary-settings.ts'
 
-/** The part of the map that tells of keyspaces with a primary: how each is kept, and where it lies now. */
+/** The part of the keyspace map for keyspaces with a primary: their settings and current placement. */
 export class PrimaryKeyspaces {
   readonly #settings = new Map<string, PrimarySettings>()
   readonly #placements = new Map<string, PrimaryPlacement>()
@@ -15,7 +15,7 @@ export class PrimaryKeyspaces {
   /** Grows with each change. */
   revision = 0
 
-  /** Whether every member knows what such keyspaces are. */
+  /** Sets whether every member supports such keyspaces. */
   use(isInUse: boolean): void {
     this.#isInUse = isInUse
     this.revision++
@@ -29,9 +29,9 @@ export class PrimaryKeyspaces {
     return this.#placements.get(keyspace)
   }
 
-  /** The keyspace with a primary that a key lies in; undefined for any other one. */
+  /** The name of the key's keyspace if it has a primary, and otherwise undefined. */
   nameOf(key: Uint8Array): string | undefined {
-    // Most clusters have none: then this costs nothing.
+    // Fast path: most clusters have no such keyspace.
     const { settings } = this
     if (settings.size === 0) return undefined
     const name = text(key.subarray(0, Math.max(0, key.indexOf(0))))
@@ -44,7 +44,7 @@ export class PrimaryKeyspaces {
     this.revision++
   }
 
-  /** A row has another value, or none. `keyspace` is the one whose settings it holds. */
+  /** Called when a row is written or deleted. `keyspace` is set if the row holds that keyspace's settings. */
   changed(keyspace: string | undefined, key: Uint8Array, value: Uint8Array | undefined): void {
     if (keyspace !== undefined) {
       change(this.#settings, keyspace, value && decodePrimarySettings(value))

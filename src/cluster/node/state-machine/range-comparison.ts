@@ -3,7 +3,7 @@ import type { Table } from '../../storage/table/table.ts'
 import type { CommandRange } from '../../wire/command/command.ts'
 import { rowVersion, userRowKey, userSpaceEnd } from './row.ts'
 
-/** Whether the range has the rows that a commit expects. Looks at one more than those at most. */
+/** Whether the range has the rows that a commit expects. Reads at most one row more than expected. */
 export function rangeMatches(table: Table, { from, to, rowCount, newest }: CommandRange): boolean {
   let count = 0
   let newestFound = 0
@@ -15,7 +15,7 @@ export function rangeMatches(table: Table, { from, to, rowCount, newest }: Comma
   return count === rowCount && newestFound === newest
 }
 
-/** The range as it is, for a commit that expects no other. */
+/** Builds a comparison that holds only while the range is unchanged. */
 export function countRange(table: Table, { from, to }: Pick<CommandRange, 'from' | 'to'>): CommandRange {
   let rowCount = 0
   let newest = absent

@@ -21,10 +21,10 @@ import {
   source,
 } from './testing/machine.ts'
 
-/** Of the log, for the feed: some ten entries. */
+/** The log retained for the feed: about ten entries. */
 const LOG_BYTES_MAX = 1_500
 
-/** So small that all of them are met. */
+/** Small enough that every bound is reached. */
 const bounds: StateMachineBounds = {
   feed: { bytesMax: 600, entriesMax: 12, blockBytes: 150 },
   expiredPerEntryMax: 3,
@@ -170,7 +170,7 @@ const observed = ({ machine, index }: Machine) => ({
   entries: [...machine.feed.after(machine.feed.compactedIndex)],
 })
 
-/** Which changes are written out, and which are left to the log, is each node's own affair. */
+/** Each node decides independently which changes it copies into the table and which it leaves in the log. */
 const withoutFeed = (rows: readonly [string, string][]) =>
   rows.filter(([key]) => !key.startsWith(`0${space.change}`))
 

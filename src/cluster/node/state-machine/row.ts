@@ -6,8 +6,8 @@ import { type Version, versionFromNumber } from '../../../ports/key-value/versio
 import type { Row } from '../../storage/table/table.ts'
 
 /**
- * How the state machine lays its state out in the table: the first byte of a row's key is its space, so that all of
- * it is one ordered set of rows that one snapshot carries.
+ * The layout of the state machine's table. The first byte of a row key is its space, so the whole state is
+ * one ordered set of rows that one snapshot carries.
  */
 export const space = {
   /** One row: the log time. */
@@ -16,15 +16,15 @@ export const space = {
   idempotency: 0x02,
   idempotencyExpiry: 0x03,
   lease: 0x04,
-  /** By lease and key: the keys that go with it. */
+  /** By lease and key: the keys attached to each lease. */
   leaseKey: 0x05,
-  /** By time and key: the keys that go by themselves. */
+  /** By expiry time and key: the keys with a TTL. */
   expiry: 0x06,
   /** By index: blocks of the change feed. */
   change: 0x07,
   /** One row: where the change feed begins. */
   changeStart: 0x08,
-  /** Where members listen, and whose ids are used up. */
+  /** The members' addresses, and the ids of removed members. */
   member: 0x09,
   /** One row: the protocol version that the cluster uses; none for `PROTOCOL_VERSION_MIN`. */
   protocol: 0x0a,
@@ -39,20 +39,23 @@ export const space = {
   user: 0x10,
 } as const
 
-/** The first place after all users' keys. */
+/** The first table key after all user keys. */
 export const userSpaceEnd: Uint8Array = new Uint8Array([space.user + 1])
 
 const VERSION_BYTES = 8
-/** A version is positive, so its sign is free: set, it says that an attachment stands between version and value. */
+/**
+ * A version is positive, so its sign bit is free. If set, an attachment is stored between the version and the
+ * value.
+ */
 const ATTACHED = 0x80
 const ATTACHED_BYTES = VERSION_BYTES + 1 + 8
 const BY_LEASE = 1
 const BY_TIME = 2
 
-/** What makes a value go by itself. */
+/** The lease or expiry time that removes a value automatically. */
 export type Attachment =
   | { readonly kind: 'lease'; readonly lease: LeaseId }
-  /** Gone once log time is beyond this. */
+  /** The value expires once log time exceeds this. */
   | { readonly kind: 'expiry'; readonly expiresAtMs: number }
 
 /** The table's key of a user's key. */
@@ -110,7 +113,7 @@ export function rowAttachment(row: Uint8Array): Attachment | undefined {
 export const rowContent = (row: Uint8Array): Uint8Array =>
   bytesFrom(row, row[0]! < ATTACHED ? VERSION_BYTES : ATTACHED_BYTES)
 
-/** A row of the table as the port shows it. */
+/** Converts a table row to the port's `StoredRow`. */
 export function storedRow(row: Row): StoredRow {
   return { key: bytesFrom(row.key, 1), value: rowContent(row.value), version: rowVersion(row.value) }
 }
@@ -125,7 +128,10 @@ export function systemRowKey(inSpace: number, number: number, bytes?: Uint8Array
   return rowKey
 }
 
-/** Numbers pass through here, because a view of a small row costs more than the row (`IN_HEAP_BYTES_MAX`). */
+/**
+ * A scratch buffer for numbers, because a view of a small row costs more than the row itself
+ * (`IN_HEAP_BYTES_MAX`).
+ */
 const numberBytes = new Uint8Array(8)
 const numberView = new DataView(numberBytes.buffer)
 

@@ -29,7 +29,7 @@ test('when as many sessions are there as may be, one that ends makes room', () =
   expect(sessions.open(sessionId(count + 1), 0, 3)).toBe(true)
   expect(sessions.open(sessionId(count + 2), 0, 3)).toBe(false)
 
-  // Clients that died leave theirs behind: after a minute they are no obstacle.
+  // Crashed clients leave their sessions behind. After a minute those can be evicted.
   expect(sessions.open(sessionId(count + 2), 60_000, 3)).toBe(false)
   expect(sessions.open(sessionId(count + 2), 60_001, 2), 'as members of an older version do').toBe(false)
   expect(sessions.open(sessionId(count + 2), 60_001, 3)).toBe(true)
@@ -41,7 +41,7 @@ test('the same sessions make way on a node that restarted as on the others', () 
   const sessions = new Sessions()
   let count = 0
   while (sessions.open(sessionId(count + 1), 0, 3)) count++
-  // The first two in one moment, in the other order than their ids.
+  // The first two are used at the same log time, in reverse order of their ids.
   sessions.before(sessionId(1), 1, 1, 0)
   for (let id = 3; id <= count; id++) sessions.before(sessionId(id), 1, 1, 1)
 

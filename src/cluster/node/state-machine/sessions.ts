@@ -7,16 +7,19 @@ import { decodeCommandResult, encodeCommandResult } from '../../wire/command/res
 import { LruList, type Used } from './lru-list.ts'
 import { space, systemRowKey, viewOf } from './row.ts'
 
-/** Log time after which a session that nobody used is gone. */
+/** An idle session expires after this much log time. */
 export const SESSION_IDLE_MS_MAX = 10 * 60_000
 const SESSIONS_MAX = 100_000
-/** Where there is no room, those that nobody used for so long make way: their clients open others with their next writes. */
+/**
+ * When the session limit is reached, sessions idle for this long are evicted. Their clients open new ones on
+ * their next write.
+ */
 const EVICTION_GRACE_MS = 60_000
-/** From this protocol version on. */
+/** The first protocol version that evicts sessions. */
 const MAKES_WAY = 3
 /** Responses that one session may have waiting for acknowledgement: more than a client has in flight. */
 const RESPONSES_PER_SESSION_MAX = 16_384
-/** All of a session is one row, which has to fit into one message of a snapshot. */
+/** A session is stored as one row, which must fit in one snapshot message. */
 const RESPONSE_BYTES_PER_SESSION_MAX = 2 << 20
 
 interface Session extends Used<Session> {
@@ -27,16 +30,17 @@ interface Session extends Used<Session> {
   lowWater: number
   /** Encoded lazily: nearly every response is acknowledged and forgotten before a flush. */
   readonly responses: Map<number, CommandResult>
-  /** By `weightOf`. */
+  /** As estimated by `weightOf`. */
   responseBytes: number
 }
 
 /**
- * Duplicate detection: `(session, sequence)` gives the response of the first time. Replicated state: it changes only
- * by applied commands, and its rows are part of every flush and snapshot (Ongaro's dissertation, section 6.3).
+ * Deduplicates writes: `(session, sequence)` maps to the original response. This is replicated state: only
+ * applied commands change it, and its rows are part of every flush and snapshot (Ongaro's dissertation,
+ * section 6.3).
  *
- * Sessions live in memory; `writeDirty` turns the changed ones into rows just before the table is flushed, because
- * nearly all of their churn is gone by then.
+ * Sessions are kept in memory. `writeDirty` converts the changed ones to rows just before a flush, when most
+ * responses have already been discarded.
  */
 export class Sessions {
   readonly #sessions = new Map<SessionId, Session>()
@@ -44,12 +48,12 @@ export class Sessions {
   readonly #dirty = new Set<SessionId>()
   readonly #idleMsMax: number
   readonly #acceptsExternal: boolean
-  /** Where sessions are opened in another log: the largest id that was known here and is not any more. */
+  /** For sessions that are opened in another log: the highest id that this group has removed. */
   #lastForgotten = sessionId(0)
 
   /**
-   * `idleMsMax`: log time after which a session that nobody used is gone. `takesOthers`: sessions are opened in another log, and
-   * begin here with their first command.
+   * `idleMsMax`: the log time after which an idle session expires. `takesOthers`: sessions are opened in
+   * another log, and start here with their first command.
    */
   constructor(idleMsMax = SESSION_IDLE_MS_MAX, takesOthers = false) {
     this.#idleMsMax = idleMsMax
@@ -78,7 +82,7 @@ export class Sessions {
     for (const session of byUse) this.#byUse.add(session)
   }
 
-  /** A new session, named by the index of the entry that opened it. False when too many are in use. */
+  /** Creates a session whose id is the index of the opening entry. Returns false if too many are in use. */
   open(id: SessionId, logTimeMs: number, protocolVersion: number): boolean {
     for (;;) {
       const { oldest } = this.#byUse
@@ -88,7 +92,8 @@ export class Sessions {
     if (this.#sessions.size >= SESSIONS_MAX) {
       const { usedMs } = this.#byUse.oldest!
       if (protocolVersion < MAKES_WAY || logTimeMs - usedMs <= EVICTION_GRACE_MS) return false
-      // All of that moment: a node that restarted has lost their order, and must remove the same ones.
+      // Evict all sessions with this timestamp: a restarted node has lost their order, and must evict the
+      // same ones.
       while (this.#byUse.oldest?.usedMs === usedMs) this.#remove(this.#byUse.oldest)
     }
     assert(!this.#sessions.has(id), 'an entry opens one session')
@@ -99,14 +104,14 @@ export class Sessions {
     return true
   }
 
-  /** Its client needs no more answers. Says whether it was there. */
+  /** Removes a session. Returns whether it existed. */
   end(id: SessionId): boolean {
     const session = this.#sessions.get(id)
     if (session !== undefined) this.#remove(session)
     return session !== undefined
   }
 
-  /** What a command of before was answered; undefined when it certainly did not run. Changes nothing. */
+  /** The stored response to an earlier command; undefined if it certainly did not run. Changes nothing. */
   responseTo(id: SessionId, sequence: number): CommandResult | undefined {
     const session = this.#sessions.get(id)
     if (session === undefined || sequence < session.lowWater) return { kind: 'session-expired' }
@@ -114,8 +119,8 @@ export class Sessions {
   }
 
   /**
-   * What to answer without running the command: the remembered response of a retry, or why it may not run.
-   * `undefined`: run it, then `remember`.
+   * Returns the stored response of a retry, or a refusal. Otherwise returns undefined: run the command, then
+   * call `remember`.
    */
   before(id: SessionId, sequence: number, lowWater: number, logTimeMs: number): CommandResult | undefined {
     if (this.#acceptsExternal) this.#begin(id, logTimeMs)
@@ -163,7 +168,10 @@ export class Sessions {
     return changes
   }
 
-  /** One that was forgotten here must not begin again: a retry would happen twice. Its client opens another one, with a larger id. */
+  /**
+   * A removed session must not start again, or a retry would be applied twice. Its client opens a new one,
+   * with a higher id.
+   */
   #begin(id: SessionId, logTimeMs: number): void {
     if (!this.#sessions.has(id) && id > this.#lastForgotten) this.open(id, logTimeMs, MAKES_WAY)
   }
@@ -185,7 +193,7 @@ const newSession = (id: SessionId, usedMs: number, lowWater: number): Session =>
   ...{ older: undefined, newer: undefined },
 })
 
-/** A client may state any number: what is walked through is what is there, or less. */
+/** A client may send any number, so iterate over the smaller of the sequence range and the stored responses. */
 function acknowledge(session: Session, lowWater: number): void {
   if (lowWater - session.lowWater <= session.responses.size) {
     for (let sequence = session.lowWater; sequence < lowWater; sequence++) forget(session, sequence)
@@ -202,7 +210,7 @@ function forget(session: Session, sequence: number): void {
   session.responseBytes -= weightOf(result)
 }
 
-/** No less than what it takes in the row. */
+/** An upper bound of the result's size in the row. */
 function weightOf(result: CommandResult): number {
   if (result.kind === 'claim-applied') return 64 + 3 * result.counts.length
   return 64 + (result.kind === 'comparison-failed' ? 8 * result.found.length : 0)

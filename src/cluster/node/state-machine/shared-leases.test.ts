@@ -21,7 +21,7 @@ beforeEach(() => {
 })
 
 const write = (operation: RowOperation) => partition.apply(commit({ operations: [operation] }))
-/** Any time to live is over by then, too. */
+/** Every TTL has also expired by then. */
 const endLease = () => partition.apply({ kind: 'end-lease', logTimeMs: 9_000, lease }).kind
 function finish(...operations: RowOperation[]): void {
   partition.flush()

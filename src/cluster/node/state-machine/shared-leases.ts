@@ -2,10 +2,13 @@ import { type LeaseId, leaseId } from '../../../foundation/ids.ts'
 import type { RowChange, Table } from '../../storage/table/table.ts'
 import { numberAt, putNumber, space, systemRowKey } from './row.ts'
 
-/** A put that comes after the end of so many later leases is accepted, and the leader then ends its lease again. */
+/**
+ * The number of ended leases that are remembered. A put for a lease that ended earlier is accepted, and the
+ * leader then ends that lease again.
+ */
 const ENDED_MAX = 1_024
 
-/** The leases of the first group as a partition knows them: how many keys each has here, and which have ended lately. */
+/** A partition's view of the first group's leases: how many keys each has here, and which have ended recently. */
 export class SharedLeases {
   readonly #keyCounts = new Map<LeaseId, number>()
   /** In the order in which they ended. */
@@ -40,7 +43,7 @@ export class SharedLeases {
     return this.#ended.has(lease)
   }
 
-  /** `index` is that of the entry that ends it. */
+  /** `index` is the index of the entry that ends the lease. */
   end(lease: LeaseId, index: number, changes: RowChange[]): void {
     if (this.#ended.has(lease)) return
     this.#ended.add(lease)

@@ -132,7 +132,7 @@ test('an idempotency key that expired may be used anew, and its new record lives
   machine.apply(write(0))
   const later = IDEMPOTENCY_RETENTION_MS + 1
   expect(machine.apply(write(later))).toMatchObject({ kind: 'committed' })
-  // Expired records go a few at a time with each new one; the one that replaced an expired one must not.
+  // Each new record removes a few expired ones, but must not remove a record that replaced an expired one.
   for (let i = 0; i < 20; i++)
     machine.apply(commit({ logTimeMs: later, idempotencyKey: `new ${i}`, operations: [put('b', '1')] }))
   machine.apply(commit({ operations: [put('a', 'changed')] }))
@@ -270,7 +270,7 @@ test('a command of a newer version is never passed over: nothing changes, and th
   }
 })
 
-/** A command of any kind, on few keys, sessions and times, so that they meet. */
+/** Any command, drawn from few keys, sessions and times so that commands interact. */
 const commands = fc.oneof(
   fc.record({ kind: fc.constant('open-session' as const), logTimeMs: fc.nat({ max: 2_000_000 }) }),
   fc.nat({ max: 3 }).map((id) => endSession(id)),

@@ -54,27 +54,28 @@ const writtenByNewer = (index: LogIndex, cause: UnknownCommandError): DureError 
 const logTimeKey = new Uint8Array([space.time])
 const protocolKey = new Uint8Array([space.protocol])
 
-/** Part of what is agreed on: the same on every node. */
+/** These bounds affect the replicated state, so they must be the same on every node. */
 export interface StateMachineBounds {
   readonly feed: FeedBounds
-  /** Leases and keys that one entry removes because their time is over. */
+  /** The maximum number of expired leases and keys that one entry removes. */
   readonly expiredPerEntryMax: number
-  /** Log time after which a session that nobody used is gone; `SESSION_IDLE_MS_MAX` unless said. */
+  /** The log time after which an idle session expires (default `SESSION_IDLE_MS_MAX`). */
   readonly sessionIdleMsMax?: number
   /** Whether sessions are opened in another log. */
   readonly acceptsExternalSessions?: boolean
-  /** `LEASES_MAX` unless said. */
+  /** Defaults to `LEASES_MAX`. */
   readonly leasesMax?: number
 }
 
 export const stateMachineBounds: StateMachineBounds = { feed: feedBounds, expiredPerEntryMax: 256 }
 
 /**
- * The replicated state machine: applied commands in, rows and results out. Deterministic and total: every node that
- * applies the same entries holds the same rows and answers the same. Only what a newer version wrote has no answer here.
+ * The replicated state machine, which turns commands into rows and results. It is deterministic: all nodes
+ * that apply the same entries have the same rows and results. Every command has a result, except one from a
+ * newer version.
  *
- * A key's version is the index of the entry that wrote it, so a later write of a key has a larger one and no two
- * writes share one.
+ * A key's version is the index of the entry that wrote it, so each write of a key has a higher version than
+ * the last.
  */
 export class StateMachine {
   readonly #table: Table
@@ -84,22 +85,26 @@ export class StateMachine {
   readonly members = new Members()
   readonly keyspaces = new Keyspaces()
   readonly users = new Users()
-  /** Which keys lie here: all that the map has nowhere else, or those of a partition. */
+  /** The keys that this group owns: those of a partition, or all that the map does not assign elsewhere. */
   readonly ownedRange: OwnedKeyRange
-  /** In partitions alone: a transaction over several groups has its home in the first one where that takes part. */
+  /**
+   * Only in partitions. The first group holds no intents, because it is the home of every transaction that it
+   * is part of.
+   */
   readonly lockedKeys: LockedKeys | undefined
-  /** Before any entry raised it. */
+  /** The protocol version before any entry raised it. */
   readonly #firstProtocolVersion: number
   readonly #expiry: Expiry
   /** The last changes, for watches. */
   readonly feed: ChangeFeed
-  /** The largest time a leader stamped on an applied command; not wall time, and never going back. */
+  /** The highest timestamp of any applied command. It is not wall-clock time, and never decreases. */
   #logTimeMs = 0
   #protocolVersion: number = PROTOCOL_VERSION_MIN
 
   /**
-   * `log` is what a start found: the table may refer to entries that it has applied (see `ChangeFeed`). `knownVersion` is the
-   * newest protocol version whose commands this node can apply. `partition` says what lies here in any group but the first.
+   * `log` is the recovered log, whose applied entries the table may refer to (see `ChangeFeed`).
+   * `knownVersion` is the newest protocol version that this node can apply. `partition` is the key range of
+   * any group but the first.
    */
   constructor(
     table: Table,
@@ -129,7 +134,7 @@ export class StateMachine {
     return this.#idempotency.size
   }
 
-  /** Those that expired and were not removed yet included. */
+  /** Includes expired leases that have not been removed yet. */
   get leaseCount(): number {
     return this.#expiry.leases.size
   }
@@ -138,19 +143,19 @@ export class StateMachine {
     return this.#logTimeMs
   }
 
-  /** What the cluster uses: its log holds nothing that this version does not know. */
+  /** The cluster's protocol version. The log holds no command newer than this. */
   get protocolVersion(): number {
     return this.#protocolVersion
   }
 
-  /** The log time at which an entry removes what is due: a lease or a key. Undefined when nothing ever is. */
+  /** The log time at which the next lease or key expires; undefined if nothing can expire. */
   get nextDueMs(): number | undefined {
     return this.ownedRange.isSealed ? undefined : this.#expiry.nextDueMs
   }
 
   /**
-   * Takes the table as it is: after a start, and after a snapshot was installed, which holds all by itself. Throws `data-directory`
-   * when its cluster uses a newer protocol version: what follows in the log means more than this node would do.
+   * Loads the state from the table, at startup and after installing a snapshot. Throws `data-directory` if
+   * the cluster uses a newer protocol version, whose entries this node could not apply correctly.
    */
   reload(log?: FeedLog): void {
     this.#sessions.load(this.#table)
@@ -187,9 +192,9 @@ export class StateMachine {
   }
 
   /**
-   * Applies the command of the entry at `position.index`; rows and position become visible in one step. `data` is kept by the
-   * feed and not changed any more: the log's own bytes. Throws what the node must
-   * end with, nothing changed: `data-directory` for a command of a newer version, `corrupt` for a row that is damaged.
+   * Applies the command at `position.index`. Its rows and the position become visible atomically. The feed
+   * retains `data`, which must not change afterwards. Errors change nothing and are fatal to the node:
+   * `data-directory` for a command of a newer version, `corrupt` for a damaged row.
    */
   apply(data: Uint8Array, position: TablePosition): CommandResult {
     const work = newWork(data, position)
@@ -203,22 +208,23 @@ export class StateMachine {
     return result
   }
 
-  /** Applies the entry of a membership change: who came is noted with its addresses, who went is never let in again. */
+  /** Applies a membership change: records the addresses of added members, and bars removed members permanently. */
   changeMembership(change: MembershipChange, position: TablePosition): void {
     this.feed.passed(0)
     this.#table.commit(this.members.apply(change, position.index), position)
     this.keyspaces.onChange()
   }
 
-  /** Advances past an entry that is none of ours (a no-op). */
+  /** Advances past an entry without a command (a no-op). */
   skip(position: TablePosition): void {
     this.feed.passed(0)
     this.#table.commit([], position)
   }
 
   /**
-   * Brings what lives in memory into the table; right before a flush takes its position, with no entry in between. Once
-   * that is durable the log is needed after the place that this answers, or not at all: for at most so many bytes of it.
+   * Writes the in-memory state to the table. Call it right before a flush takes its position, with no entry
+   * in between. Returns the index after which the log is still needed once the flush is durable (at most
+   * `logBytesMax` bytes), or undefined if none is.
    */
   prepareFlush(logBytesMax = Number.POSITIVE_INFINITY): LogIndex | undefined {
     const time = new Uint8Array(8)
@@ -236,9 +242,10 @@ export class StateMachine {
     try {
       command = decodeCommand(work.data)
     } catch (error) {
-      // What others do with it would be missing here, and nobody would know: better no node than another table.
+      // Skipping the command would make this replica diverge silently, so stop the node instead.
       if (error instanceof UnknownCommandError) throw writtenByNewer(work.index, error)
-      // Leaders check commands before they propose them. Malformed bytes of a known kind are the same to every version.
+      // Leaders validate commands before proposing them. Every version treats malformed bytes of a known kind
+      // in the same way.
       if (error instanceof DureError) return { kind: 'invalid', message: error.message }
       throw error
     }
@@ -273,7 +280,10 @@ export class StateMachine {
     }
   }
 
-  /** Of a partition that was split: what a command did before that, or that it certainly did nothing. */
+  /**
+   * For a partition that was split: returns the command's result from before the split, or reports that it
+   * certainly did nothing.
+   */
   respondWhenSealed(command: Command): CommandResult {
     const moved = { kind: 'elsewhere', message: this.ownedRange.refusal(sealKey)! } as const
     switch (command.kind) {
@@ -311,7 +321,10 @@ export class StateMachine {
     work.changes.push({ key: protocolKey, value })
   }
 
-  /** Before the command, which must find gone what is due. Nobody looks in between, so it is one step for readers. */
+  /**
+   * Runs before the command, which must not see expired keys. No read runs in between, so readers see one
+   * atomic step.
+   */
   #expire(work: Work): void {
     const changes: RowChange[] = []
     this.#expiry.expire(this.#logTimeMs, changes, work.removed)
@@ -336,7 +349,7 @@ export class StateMachine {
       const response = this.#idempotency.before(command, this.#logTimeMs, this.#protocolVersion)
       if (response !== undefined) return response
       const result = this.#commit(command, work)
-      // It is sent again, under the same key, when the other transaction has ended.
+      // Not recorded: the client retries with the same key once the other transaction has ended.
       if (result.kind === 'key-held') return result
       const records = this.#idempotency.remember(command, result, this.#logTimeMs, this.#protocolVersion)
       for (const change of records) work.changes.push(change)
@@ -357,7 +370,7 @@ export class StateMachine {
     if (this.#expiry.shared) return { kind: 'invalid', message: 'ask the first group for a lease' }
     const lease = leaseId(index)
     if (!this.#expiry.leases.grant(lease, ttlMs, this.#logTimeMs)) return { kind: 'too-many-leases' }
-    // Indexes grow, so tokens do.
+    // Log indexes increase, so fencing tokens do too.
     return { kind: 'lease-granted', lease, token: index as number as FencingToken }
   }
 
@@ -370,7 +383,7 @@ export class StateMachine {
 
   #commit(command: CommitCommand, work: Work): CommandResult {
     const { comparisons, ranges, operations } = command
-    // It was sent before its sender had heard how the keyspace is kept: nobody would ever read here what it writes.
+    // The sender did not know the keyspace's settings yet. Rows written here would never be read.
     if (!this.ownedRange.isPartition && operations.some(({ key }) => this.keyspaces.isStoredElsewhere(key))) {
       return {
         kind: 'invalid',
@@ -394,7 +407,7 @@ export class StateMachine {
     return this.#operateAll(operations as readonly RowOperation[], work)
   }
 
-  /** Every append is a put, once it is known under which number. */
+  /** Numbers the appends, and then applies each as a put. */
   #commitNumbered(operations: readonly CommandOperation[], work: Work): CommandResult {
     const numbering = numberAppends(this.#table, operations)
     if (numbering === undefined) return { kind: 'invalid', message: 'a sequence has no numbers left' }
@@ -425,7 +438,7 @@ export class StateMachine {
     return { kind: 'committed', version, existed }
   }
 
-  /** The seal of a partition says who voted: the same on every node, because it is a place in the log. */
+  /** A partition's seal records its voters, which are the same on every node at this log index. */
   #sealing(operation: RowOperation, { voters }: Work): RowOperation {
     if (this.lockedKeys === undefined || operation.kind === 'delete' || !isSealKey(operation.key))
       return operation
@@ -433,7 +446,7 @@ export class StateMachine {
     return { ...operation, value: encodeSeal(voters) }
   }
 
-  /** Says whether the key was there before. */
+  /** Applies one operation. Returns whether the key existed. */
   #operate(operation: RowOperation, version: Version, { changes, compared }: Work): boolean {
     const { rowKey: key, head: before } =
       compared?.before(operation.key) ?? rowBefore(this.#table, operation.key)

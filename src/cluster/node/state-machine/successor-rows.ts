@@ -4,13 +4,17 @@ import type { Row } from '../../storage/table/table.ts'
 import type { OwnedKeyRange } from './owned-key-range.ts'
 import { space, viewOf } from './row.ts'
 
-/** How the rows of a partition that was split go to its successors: to each, to none, or by a key that stands behind so many bytes. */
+/**
+ * How each space of a split partition is inherited: by every successor, by none, or by the owner of the user
+ * key at this byte offset.
+ */
 const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {
-  // The row is as old as the last flush, which was at another place on each node.
+  // The row dates from the last flush, which happens at a different index on each node.
   time: 'none',
-  // A client asks the partition that was split what became of its writes, and opens another session with a successor.
+  // A client asks the split partition for the outcome of its writes, and opens a new session with a
+  // successor.
   session: 'none',
-  // Whoever repeats a request under its key finds the answer wherever the key of the value lies.
+  // A retry with the same idempotency key must find its response in whichever successor owns the key.
   idempotency: 'each',
   idempotencyExpiry: 'each',
   refusal: 'each',
@@ -33,7 +37,10 @@ const bySpace = new Map(
   Object.entries(shares).map(([name, share]) => [space[name as keyof typeof space], share]),
 )
 
-/** Whether a successor begins with a row of its parent: the same on every node. `isFirstSuccessor`: it has what belongs to no key. */
+/**
+ * Whether a successor inherits a row of its parent. The result is the same on every node. The first successor
+ * inherits the rows that belong to no key.
+ */
 export function isSuccessorRow(
   key: Uint8Array,
   ownedRange: OwnedKeyRange,
@@ -46,7 +53,7 @@ export function isSuccessorRow(
   )
 }
 
-/** Log time goes on from that of the parent at its seal. */
+/** A successor's log time continues from its parent's at the seal. */
 export function timeRow(logTimeMs: number): Row {
   const time = new Uint8Array(8)
   viewOf(time).setFloat64(0, logTimeMs)

@@ -11,16 +11,19 @@ export interface KnownUser {
   readonly fingerprint: string
   readonly secret: string
   readonly roles: readonly Role[]
-  /** Infinity where there is none. */
+  /** Infinity means no limit. */
   readonly limits: { readonly [Name in keyof UserLimits]-?: number }
 }
 
 const ANY = Number.POSITIVE_INFINITY
 
-/** Who may do what. It follows the rows of the table, so a change counts on every node that has applied it. */
+/**
+ * The users and their roles. They are derived from table rows, so a change takes effect on each node when it
+ * is applied.
+ */
 export class Users {
   readonly #users = new Map<string, KnownUser>()
-  /** Hears of users that were changed or removed. */
+  /** Called when a user is changed or removed. */
   onChange: (name: string) => void = () => {}
 
   load(table: Table): void {
@@ -34,7 +37,7 @@ export class Users {
     for (const name of before) if (!this.#users.has(name)) this.onChange(name)
   }
 
-  /** A row of the table has another value, or none. */
+  /** Called when a row is written or deleted. */
   changed(key: Uint8Array, value: Uint8Array | undefined): void {
     const name = textAfter(USERS, key)
     if (name === undefined) return
@@ -49,7 +52,7 @@ export class Users {
     this.onChange(name)
   }
 
-  /** Undefined for somebody whom nobody has added, and for a token that is no longer good. */
+  /** Returns undefined for an unknown user, and for a token that is no longer valid. */
   find({ name, fingerprint }: Caller): KnownUser | undefined {
     const user = this.#users.get(name)
     if (user === undefined || (fingerprint !== undefined && fingerprint !== user.fingerprint))

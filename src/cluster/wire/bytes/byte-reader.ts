@@ -13,15 +13,15 @@ const SHORT_STRING_BYTES_MAX = 32
  * reader.expectEnd()
  * ```
  *
- * Whatever does not fit ends in a `DureError` of code `protocol` that names the place; nothing is read out of bounds,
- * and nothing is allocated by a length that was not checked against what is there. Each value has one encoding only.
+ * Malformed input throws a `protocol` error that names the offset. Nothing is read out of bounds, and every
+ * length is checked against the remaining bytes before it is allocated. Each value has exactly one encoding.
  */
 export class ByteReader {
   readonly #bytes: Uint8Array
-  /** What is being read, for messages. */
+  /** Names what is being read, for error messages. */
   readonly #subject: string
   readonly #length: number
-  /** Of the message, once it was asked for: that is a call into native code. */
+  /** The message's buffer, cached because reading `.buffer` calls into native code. */
   #buffer: ArrayBufferLike | undefined
   #offset = 0
 
@@ -74,12 +74,12 @@ export class ByteReader {
     const length = this.#checkedLength()
     const offset = this.#offset
     this.#offset = offset + length
-    // Not `subarray`: on a Node Buffer it makes another Buffer, by a slower way.
+    // Not `subarray`, which on a Node Buffer takes a slower path and creates another Buffer.
     this.#buffer ??= this.#bytes.buffer
     return new Uint8Array(this.#buffer, this.#bytes.byteOffset + offset, length)
   }
 
-  /** Passes over a byte string and says how long it is. */
+  /** Skips a byte string and returns its length. */
   skipBytes(): number {
     const length = this.#checkedLength()
     this.#offset += length
@@ -109,7 +109,10 @@ export class ByteReader {
     }
   }
 
-  /** How many items follow, each of at least `itemBytesMin`: a count that cannot fit is refused before it is used. */
+  /**
+   * Reads an item count. Rejects it if that many items of at least `itemBytesMin` cannot fit in the remaining
+   * bytes.
+   */
   count(itemBytesMin: number): number {
     const start = this.#offset
     const count = this.varint()
@@ -128,7 +131,7 @@ export class ByteReader {
       this.fail(`expected the end, found ${this.#length - this.#offset} more bytes`)
   }
 
-  /** Ends in the error; the place named is `back` bytes before the current one. */
+  /** Throws a `protocol` error for the offset `back` bytes before the current one. */
   fail(problem: string, back = 0): never {
     const position = `at offset ${this.#offset - back} of ${this.#length} bytes`
     throw new DureError(
@@ -147,7 +150,10 @@ export class ByteReader {
     return length
   }
 
-  /** Two bytes and more. Up to 28 bits in whole-number arithmetic, beyond that in floating point, exact to 2^53. */
+  /**
+   * Reads a varint of two or more bytes. Uses integer arithmetic up to 28 bits, then floating point, which is
+   * exact to 2^53.
+   */
   #longVarint(): number {
     const bytes = this.#bytes
     const length = this.#length

@@ -1,9 +1,9 @@
 import { assert } from '../../../foundation/assert.ts'
 
 const encoder = new TextEncoder()
-/** Below this a loop beats the call of `set`. */
+/** Below this length, a loop is faster than `set`. */
 const LOOP_BYTES_MAX = 24
-/** Slabs begin as small as asked and double with use up to this: an idle connection holds little. */
+/** Slabs start at the requested size and double up to this limit, so an idle connection uses little memory. */
 const SLAB_BYTES_MAX = 64 << 10
 
 /**
@@ -16,14 +16,14 @@ const SLAB_BYTES_MAX = 64 << 10
  * const message = writer.take()
  * ```
  *
- * Byte strings of `referenceFromBytes` or more are only remembered and copied once, by `take`; they must not change
- * before it.
+ * Byte strings of `referenceFromBytes` or more are held by reference and copied once, by `take`. They must
+ * not change until then.
  */
 export class ByteWriter {
   #slabBytes: number
   readonly #referenceFromBytes: number
   #slab: Uint8Array
-  /** Of the slab: asking a typed array for its buffer is a call into native code. */
+  /** The slab's buffer, cached because reading `.buffer` calls into native code. */
   #buffer: ArrayBuffer
   /** Where the current message begins in the slab, and where its next byte goes. */
   #start = 0
@@ -38,7 +38,7 @@ export class ByteWriter {
     this.#slab = new Uint8Array(this.#buffer)
   }
 
-  /** Of the current message. */
+  /** The size of the current message. */
   get sizeBytes(): number {
     return this.#end - this.#start + this.#referencedBytes
   }
@@ -52,7 +52,10 @@ export class ByteWriter {
     this.byte(value ? 1 : 0)
   }
 
-  /** A whole number from 0 to 2^53 - 1, seven bits a byte, lowest first: 1 byte below 128, 4 below 2^28, at most 8. */
+  /**
+   * Writes an integer from 0 to 2^53 - 1, seven bits per byte, low bits first: 1 byte below 128, 4 below
+   * 2^28, at most 8.
+   */
   varint(value: number): void {
     if (this.#end + 8 > this.#slab.length) this.#grow(8)
     if (value >= 0 && value < 0x80 && (value | 0) === value) {
@@ -71,7 +74,7 @@ export class ByteWriter {
     this.#slab[this.#end++] = value
   }
 
-  /** Six bytes, lowest first: for a place that is written over later. */
+  /** Writes six little-endian bytes. The fixed width lets the field be overwritten later. */
   uint48(value: number): void {
     if (this.#end + 6 > this.#slab.length) this.#grow(6)
     putUint48(this.#slab, this.#end, value)
@@ -106,7 +109,7 @@ export class ByteWriter {
     this.bytes(encoder.encode(value))
   }
 
-  /** The current message; the next one begins. Its bytes are never written again. */
+  /** Returns the current message and starts the next one. The returned bytes are never modified. */
   take(): Uint8Array {
     const start = this.#start
     const end = this.#end
@@ -124,7 +127,7 @@ export class ByteWriter {
       from = at
     }
     message.set(this.#slab.subarray(start + from, end), to)
-    // The slab's part of this message was copied out: it can be used again.
+    // The message was copied out of the slab, so its space can be reused.
     this.#start = this.#end = start
     this.#references = []
     this.#referencedBytes = 0
@@ -176,7 +179,7 @@ export function putUint48(bytes: Uint8Array, offset: number, value: number): voi
   bytes[offset + 5] = high >>> 8
 }
 
-/** What `ByteWriter.varint` takes. */
+/** The number of bytes that `ByteWriter.varint` writes for the value. */
 export function varintSizeBytes(value: number): number {
   let size = 1
   while (value >= 0x80) {

@@ -24,12 +24,12 @@ import {
 import { operationSizeBytesMax, readOperations, writeOperations } from './operation-codec.ts'
 import { UnknownCommandError } from './unknown-command-error.ts'
 
-/** Commands up to this size share memory: an allocation of its own costs a small one more than all the rest. */
+/** Commands up to this size share a slab, because a separate allocation would cost more than encoding them. */
 const SMALL_BYTES_MAX = 1 << 10
 const smallCommands = new ByteWriter(4 << 10)
 
 /**
- * The bytes of a command, as they travel and as they stand in the log.
+ * Encodes a command. The same bytes are sent over the network and stored in the log.
  *
  * ```ts
  * const encoded = encodeCommand({ kind: 'open-session', logTimeMs: 0 })
@@ -39,7 +39,7 @@ const smallCommands = new ByteWriter(4 << 10)
 export function encodeCommand(command: Command): Uint8Array {
   const sizeBytes = sizeBytesMax(command)
   const writer = sizeBytes <= SMALL_BYTES_MAX ? smallCommands : new ByteWriter(sizeBytes)
-  // Of a command that could not be encoded.
+  // Discard the bytes left by a command whose encoding threw.
   if (writer.sizeBytes > 0) writer.take()
   writer.byte(COMMAND_FORMAT)
   switch (command.kind) {
@@ -103,8 +103,8 @@ export function encodeCommand(command: Command): Uint8Array {
 }
 
 /**
- * Keys and values are views of `bytes`. Throws `protocol` when they are malformed, `UnknownCommandError` of it when a newer version
- * wrote them; limits are not looked at.
+ * Keys and values are views of `bytes`. Throws `protocol` for malformed bytes, and its subclass
+ * `UnknownCommandError` for a command from a newer version. Does not check limits.
  */
 export function decodeCommand(bytes: Uint8Array): Command {
   const reader = new ByteReader(bytes, 'command')
@@ -160,7 +160,7 @@ type CommandKind =
   | typeof COMMIT_WITH_RANGES
   | typeof CLAIM
 
-/** A look at the beginning, because it may be asked of every command. */
+/** Reads only the first two bytes, because it may be called for every command. */
 export const isKeepLeases = (bytes: Uint8Array): boolean =>
   bytes[0] === COMMAND_FORMAT && bytes[1] === KEEP_LEASES
 
@@ -238,9 +238,9 @@ function readCommit(reader: ByteReader, logTimeMs: number, hasRanges: boolean): 
     : { kind, logTimeMs, session, sequence, lowWater, idempotencyKey, comparisons, ranges, operations }
 }
 
-/** Enough for the command, and close: what is not used stays with the encoded command. */
+/** A tight upper bound, because the encoded command retains any unused space. */
 function sizeBytesMax(command: Command): number {
-  // `varint` wants eight bytes free before it writes.
+  // `varint` requires eight free bytes before it writes.
   const slackBytes = 8
   let size = LOG_TIME_OFFSET + LOG_TIME_BYTES + slackBytes
   switch (command.kind) {

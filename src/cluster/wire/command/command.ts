@@ -24,7 +24,10 @@ export function versionOf(kind: Command['kind'] | 'commit with ranges' | 'append
   return kind === 'compare-copies' || kind === 'end-session' || kind === 'commit with ranges' ? 3 : 2
 }
 
-/** Log time is no wall time: it advances only while somebody leads, at the rate of the leader's monotonic clock. */
+/**
+ * Log time is not wall-clock time: it advances only while there is a leader, at the rate of the leader's
+ * monotonic clock.
+ */
 interface Timed {
   /**
    * The leader's log clock when it proposed, written into the encoded command in place by `stampLogTime`. The state
@@ -38,16 +41,16 @@ export interface OpenSessionCommand extends Timed {
   readonly kind: 'open-session'
 }
 
-/** Every write: comparisons, then operations, as one. */
+/** A write: comparisons and then operations, applied atomically. */
 export interface CommitCommand extends Timed {
   readonly kind: 'commit'
-  /** 0 for none: then nothing is remembered. */
+  /** 0 for no session, in which case the response is not stored. */
   readonly session: SessionId
   /** Grows by one for each new request of the session; 0 without a session. */
   readonly sequence: number
-  /** All sequences below this were answered to the client: their responses may be forgotten. */
+  /** The client has received the responses for all lower sequence numbers, so they may be discarded. */
   readonly lowWater: number
-  /** Remembered by itself, without a session (HTTP's `Idempotency-Key`); empty for none. */
+  /** Deduplicates the commit without a session (HTTP's `Idempotency-Key`). Empty for none. */
   readonly idempotencyKey: string
   readonly comparisons: readonly { readonly key: Uint8Array; readonly version: Version }[]
   /** Never empty. */
@@ -56,8 +59,8 @@ export interface CommitCommand extends Timed {
 }
 
 /**
- * Holds when the range has so many rows and this is the newest version among them. As versions only grow, that is so only while
- * it has exactly the rows that were counted.
+ * A range comparison. It holds if the range has `rowCount` rows and their newest version is `newest`.
+ * Versions only increase, so this means that the range has exactly the rows that were read.
  */
 export interface CommandRange {
   readonly from: Uint8Array
@@ -84,7 +87,7 @@ export interface SelectedCount {
   readonly mayHaveMore: boolean
 }
 
-/** Told apart from a retry by session and sequence, as a commit. The lease's id is the index of its entry. */
+/** Deduplicated by session and sequence, like a commit. The lease id is the index of the entry. */
 export interface GrantLeaseCommand extends Timed {
   readonly kind: 'grant-lease'
   readonly session: SessionId
@@ -105,26 +108,32 @@ export interface EndLeaseCommand extends Timed {
   readonly lease: LeaseId
 }
 
-/** Only log time passes, so that what is due expires without other traffic. Proposed by the leader itself. */
+/** Advances log time, so that expiry happens without other traffic. Only the leader proposes it. */
 export interface AdvanceTimeCommand extends Timed {
   readonly kind: 'advance-time'
 }
 
-/** From this entry on the cluster uses the protocol version. Proposed by the leader once every member has said that it knows it. */
+/**
+ * The cluster uses this protocol version from this entry on. The leader proposes it once every member has
+ * reported support for it.
+ */
 export interface RaiseProtocolCommand extends Timed {
   readonly kind: 'raise-protocol'
   readonly version: number
 }
 
-/** Changes nothing. Every node takes a checksum of its rows as they are here. Proposed by the leader itself. */
+/**
+ * Makes every node compute a checksum of its rows at this entry, without changing them. Only the leader
+ * proposes it.
+ */
 export interface CompareReplicasCommand extends Timed {
   readonly kind: 'compare-copies'
-  /** A key of the table: the rows from it on, until they have so many bytes. */
+  /** The table key at which the checksum starts. It covers rows up to `bytesMax`. */
   readonly from: Uint8Array
   readonly bytesMax: number
 }
 
-/** Its client has closed: nothing of it will be asked again. Safe to repeat. */
+/** Ends the session of a client that has closed and will send no more retries. Safe to repeat. */
 export interface EndSessionCommand extends Timed {
   readonly kind: 'end-session'
   readonly session: SessionId
@@ -132,12 +141,15 @@ export interface EndSessionCommand extends Timed {
 
 export type CommandOperation = RowOperation | AppendOperation
 
-/** Says which row it changes. */
+/** An operation whose key is known before it is applied. */
 export type RowOperation =
   | ({ readonly kind: 'put' } & CommandValue)
   | { readonly kind: 'delete'; readonly key: Uint8Array }
 
-/** A put whose key is found when it is applied: `key` and the last of the next `count` numbers. */
+/**
+ * A put whose key is determined when it is applied: `key`, followed by the last of the next `count` sequence
+ * numbers.
+ */
 export interface AppendOperation extends CommandValue {
   readonly kind: 'append'
   readonly count: number
@@ -147,7 +159,7 @@ interface CommandValue {
   readonly key: Uint8Array
   readonly value: Uint8Array
   readonly ttlMs?: number
-  /** Not together with a `ttlMs`. */
+  /** Mutually exclusive with `ttlMs`. */
   readonly lease?: LeaseId
 }
 
@@ -165,28 +177,31 @@ export type CommandResult =
   /** The stored form of `claimed`. A retry receives it only if the change feed has dropped the rows. */
   | { readonly kind: 'claim-applied'; readonly version: Version; readonly counts: readonly SelectedCount[] }
   | { readonly kind: 'comparison-failed'; readonly found: readonly Version[] }
-  /** The session is unknown or expired, or the response was already acknowledged: what happened cannot be told. */
+  /** The session is unknown or expired, or the response was already acknowledged. The outcome is unknown. */
   | { readonly kind: 'session-expired' }
-  /** A retry carried the same token with another request. */
+  /** The same token was reused for a different request. */
   | { readonly kind: 'token-reused' }
-  /** Too many idempotency records or sessions are kept: nothing was done. */
+  /** The limit of idempotency records or sessions is reached. Nothing was changed. */
   | { readonly kind: 'overloaded' }
   | { readonly kind: 'lease-granted'; readonly lease: LeaseId; readonly token: FencingToken }
-  /** For each lease of the command, whether it was there and lives on. */
+  /** For each lease in the command, whether it existed and was renewed. */
   | { readonly kind: 'leases-kept'; readonly kept: readonly boolean[] }
   | { readonly kind: 'lease-ended'; readonly existed: boolean }
-  /** A put named a lease that is gone: nothing was done. */
+  /** A put named a lease that no longer exists. Nothing was changed. */
   | { readonly kind: 'lease-gone'; readonly lease: LeaseId }
-  /** A put would have given a lease more keys than it may hold: nothing was done. */
+  /** A put would have exceeded the limit of keys per lease. Nothing was changed. */
   | { readonly kind: 'lease-full'; readonly lease: LeaseId }
-  /** As many leases are held as may be: none was granted. */
+  /** The limit of leases is reached, so none was granted. */
   | { readonly kind: 'too-many-leases' }
   | { readonly kind: 'session-ended'; readonly existed: boolean }
-  /** A transaction over several partitions holds the key: nothing was done. Only partitions answer so. */
+  /** A cross-partition transaction holds the key. Nothing was changed. Only partitions return this. */
   | { readonly kind: 'key-held'; readonly key: Uint8Array }
-  /** The key lies in another group: nothing was done. The map of its keyspace says where. Also the refusal of a claim that must be emulated. */
+  /**
+   * The key belongs to another group, which the keyspace's partition map names. Nothing was changed. Also
+   * returned for a claim that must be emulated.
+   */
   | { readonly kind: 'elsewhere'; readonly message: string }
-  /** A command of the leader's own. Nothing but the log time is changed for users. */
+  /** The result of a leader-only command. Users see no change except in log time. */
   | { readonly kind: 'time-advanced' }
   /** Malformed bytes of a known kind of command. Nothing was done. */
   | { readonly kind: 'invalid'; readonly message: string }

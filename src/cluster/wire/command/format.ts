@@ -14,16 +14,17 @@
  * |   | of the end of a session: its id |
  * |   | of a claim: session, sequence, low water, comparisons, label, skip marker, selections |
  *
- * An operation is its kind, the key, of an append the count of its numbers, of both a put and an append the value, and then its time
- * to live or its lease if it has one.
+ * An operation consists of its kind, its key, the count of numbers (appends only), the value (puts and
+ * appends), and its TTL or lease if it has one.
  *
- * The numbers stand in logs on disk: none is ever given another meaning, and a known kind never gets other fields, but a number of
- * its own. A node that finds a number it does not know stops (`unknown-command-error.ts`), because others do what it would leave
- * out. Such a node should not come to see one: a new number comes with a new protocol version (`../protocol-version.ts`), which a
- * cluster uses once all its members know it, and with a new format of the data directory (`identity.ts`).
+ * Kind numbers are stored in logs on disk. A number is never reassigned, and a change of fields requires a
+ * new number. A node that finds an unknown number stops (`unknown-command-error.ts`), because skipping a
+ * command that other nodes apply would make it diverge. That should not happen: a new number comes with a
+ * new protocol version (`../protocol-version.ts`), which a cluster uses only once all members support it,
+ * and with a new format of the data directory (`identity.ts`).
  *
- * Known numbers with malformed bytes are another matter: leaders check before they propose, so no log holds them; should one
- * come, every version answers `invalid` and changes nothing, all nodes the same.
+ * Malformed bytes of a known kind are handled differently. Leaders validate commands before proposing them,
+ * so no log should contain any. If one does, every version returns `invalid` and changes nothing.
  */
 export const COMMAND_FORMAT = 1
 

@@ -14,7 +14,7 @@ import {
 } from './format.ts'
 import { UnknownCommandError } from './unknown-command-error.ts'
 
-/** The operations of a commit, in the bytes of a command. */
+/** Encodes the operations of a commit. */
 export function writeOperations(writer: ByteWriter, operations: readonly CommandOperation[]): void {
   writer.varint(operations.length)
   for (const operation of operations) {
@@ -25,7 +25,7 @@ export function writeOperations(writer: ByteWriter, operations: readonly Command
     }
     const { kind, key, value, ttlMs, lease } = operation
     assert(ttlMs === undefined || lease === undefined, 'a value has a time to live or a lease, not both')
-    // The kinds with a time to live and with a lease stand in the same places for both.
+    // Puts and appends each have a kind for a TTL and a kind for a lease.
     if (ttlMs !== undefined) writer.byte(kind === 'put' ? PUT_WITH_TTL : APPEND_WITH_TTL)
     else if (lease !== undefined) writer.byte(kind === 'put' ? PUT_WITH_LEASE : APPEND_WITH_LEASE)
     else writer.byte(kind === 'put' ? PUT : APPEND)
@@ -49,7 +49,7 @@ export function readOperations(reader: ByteReader): CommandOperation[] {
     }
     const count = kind >= APPEND ? reader.varint() : 0
     const value = reader.bytes()
-    // Written out: it is read for every entry, and spreading costs.
+    // The cases are spelled out because this runs for every entry, and object spread is slow.
     if (kind === PUT) operations.push({ kind: 'put', key, value })
     else if (kind === PUT_WITH_TTL) operations.push({ kind: 'put', key, value, ttlMs: reader.varint() })
     else if (kind === PUT_WITH_LEASE) {

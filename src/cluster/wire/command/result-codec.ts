@@ -7,7 +7,7 @@ import { ByteWriter } from '../bytes/byte-writer.ts'
 import { readSelected, readSelectedCounts, writeSelected, writeSelectedCounts } from './claim-codec.ts'
 import type { CommandResult } from './command.ts'
 
-/** The format of a stored result; inside an envelope the format of the message stands for it. */
+/** The format number of a stored result. Inside an envelope, the message format covers it. */
 const RESULT_FORMAT = 1
 
 const SESSION_OPENED = 1
@@ -31,7 +31,7 @@ const ELSEWHERE = 18
 const CLAIMED = 19
 const CLAIM_APPLIED = 20
 
-/** The bytes of a result, as they stand in the state of a session. */
+/** Encodes a result for storage in a session. */
 export function encodeCommandResult(result: CommandResult): Uint8Array {
   const writer = new ByteWriter(32)
   writer.byte(RESULT_FORMAT)

@@ -1,8 +1,8 @@
 import { DureError } from '../../../foundation/errors.ts'
 
 /**
- * A command of a format, a kind or with an operation that this version has no name for: a newer one wrote it. Told apart from
- * malformed bytes, because what it does cannot be left out where others do it.
+ * A command whose format, kind or operation is unknown, because a newer version wrote it. Unlike a malformed
+ * command it must not be skipped, because other nodes apply it.
  */
 export class UnknownCommandError extends DureError {
   constructor(what: 'format' | 'kind' | 'operation' | 'protocol version', found: number, offset: number) {

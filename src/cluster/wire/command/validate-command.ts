@@ -37,7 +37,7 @@ import {
 } from './format.ts'
 import { readOperationKind } from './operation-codec.ts'
 
-/** Throws `invalid`, stating the limit, when a command goes beyond what the port accepts. */
+/** Throws `invalid`, stating the limit, if a command exceeds a limit of the port. */
 export function validateCommand(command: Command): void {
   switch (command.kind) {
     case 'open-session':
@@ -91,8 +91,9 @@ export function validateCommand(command: Command): void {
 }
 
 /**
- * The same on encoded bytes, and their structure, without building the command: what a leader does before it proposes
- * what came from outside. Throws `protocol` or `invalid`, and `unsupported` for what is newer than the cluster's protocol version.
+ * Validates the structure and limits of an encoded command without decoding it. A leader calls this before it
+ * proposes a client's command. Throws `protocol`, `invalid`, or `unsupported` if the command is newer than
+ * the cluster's protocol version.
  */
 export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   const reader = new ByteReader(bytes, 'command')
@@ -111,7 +112,10 @@ export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
   reader.expectEnd()
 }
 
-/** A cluster that has just begun, or was updated, soon uses what all its members know: what a client needs is worth waiting for. */
+/**
+ * A new or freshly upgraded cluster soon raises its version to the one that all members support, so a client
+ * may usefully retry.
+ */
 function checkVersion(kind: Parameters<typeof versionOf>[0], protocolVersion: number): void {
   if (versionOf(kind) <= protocolVersion) return
   throw new DureError(
@@ -144,7 +148,7 @@ function checkLeaseCount(count: number): void {
   }
 }
 
-/** Answers the bytes of their bounds. */
+/** Returns the total size of the range bounds in bytes. */
 function checkRanges(reader: ByteReader): number {
   const ranges = reader.count(4)
   if (ranges === 0) reader.fail('expected a range, found none')

@@ -10,40 +10,43 @@ export interface WireChange {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
   readonly version: Version
-  /** Its number among the changes of its entry, from 1: the `ordinal` of the place right after it. */
+  /** The change's 1-based number within its entry, which is also the `ordinal` of the position just after it. */
   readonly ordinal: number
 }
 
 /**
- * Part of one or more watches of a connection: one batch, however many of them it is for. Without a change it says that the
- * node is there, and how far it has come.
+ * One batch of changes for one or more watches on a connection. An empty batch is a heartbeat that reports
+ * the node's progress.
  */
 export interface ChangesEnvelope {
   readonly type: 'changes'
   readonly watches: readonly {
-    /** Of the request that opened the watch. */
+    /** The id of the request that opened the watch. */
     readonly id: number
-    /** 1 for the first one of a watch, then one more each: so a watcher sees what is missing, late or there twice. */
+    /**
+     * Counts the messages of a watch from 1, so that the watcher detects lost, reordered and duplicate
+     * messages.
+     */
     readonly sequence: number
   }[]
   readonly batch: ChangeBatch
 }
 
-/** What a change costs beside its key and its value, about. */
+/** The approximate size of a change, excluding its key and value. */
 const CHANGE_OVERHEAD_BYTES = 16
 const SLAB_BYTES = 256
 
-/** What a change takes of a watch's window, counted the same at both ends. */
+/** The bytes that a change counts against a watch's window. Both ends use this formula. */
 export const changeSizeBytes = ({ key, value }: WireChange): number =>
   key.length + (value?.length ?? 0) + CHANGE_OVERHEAD_BYTES
 
-/** By the order of the log: negative when `left` comes first. */
+/** Compares positions in log order: negative if `left` comes first. */
 export const compareFeedPositions = (left: FeedPosition, right: FeedPosition): number =>
   left.index - right.index || left.ordinal - right.ordinal
 
 /**
- * Changes of one range in the order of the log, and how far they reach: all of the range up to `upTo` is in here or was
- * in an earlier batch. Encoded once, however many watchers it is sent to.
+ * Changes of one range, in log order. Every change in the range up to `upTo` is in this batch or an earlier
+ * one. A batch is encoded once, however many watchers receive it.
  *
  * ```ts
  * const batch = new ChangeBatch(changes, { index: logIndex(8), ordinal: 0 })
@@ -53,7 +56,7 @@ export const compareFeedPositions = (left: FeedPosition, right: FeedPosition): n
 export class ChangeBatch {
   readonly changes: readonly WireChange[]
   readonly upTo: FeedPosition
-  /** What it takes of a window. */
+  /** The bytes that the batch counts against a window. */
   readonly sizeBytes: number
   #encoded: Uint8Array | undefined
 
@@ -70,7 +73,7 @@ export class ChangeBatch {
     return this.#encoded
   }
 
-  /** The same on memory of its own: changes are views of a message, or of a feed, that is much larger. */
+  /** Returns a copy with its own memory, because the changes are views of a much larger message or feed. */
   copy(): ChangeBatch {
     return decodeChangeBatch(this.encoded)
   }

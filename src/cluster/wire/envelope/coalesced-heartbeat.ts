@@ -10,9 +10,12 @@ export interface QuiescentGroup {
   readonly index: LogIndex
 }
 
-/** Stands for the heartbeats of all resting partitions between two nodes. From protocol version 9 on. */
+/** Replaces the heartbeats of all quiescent partitions between two nodes. Since protocol version 9. */
 export type CoalescedHeartbeatEnvelope =
-  /** `list` names the set of those partitions. `quiescent` spells it out until the receiver has it, and is empty from then on. */
+  /**
+   * `list` identifies the set of quiescent partitions. `quiescent` enumerates it until the receiver has
+   * acknowledged it, and is empty afterwards.
+   */
   | {
       readonly type: 'coalesced-heartbeat'
       readonly list: number

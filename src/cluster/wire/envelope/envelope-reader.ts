@@ -22,13 +22,13 @@ import { readForwardedRequest, readRequest } from './request-codec.ts'
 import { readResponse } from './response-codec.ts'
 
 /**
- * Hands over the envelopes of a message, in order. Their bytes are views of the message, which belongs to the receiver.
+ * Calls `handle` for each envelope in order. Their bytes are views of the message, which the receiver owns.
  *
  * ```ts
  * network.onMessage((from, message) => readEnvelopes(message, (envelope) => host.receive(from, envelope)))
  * ```
  *
- * Throws `protocol`, naming what was found at which offset; the envelopes before that place were handed over.
+ * Throws `protocol` with the offset of malformed bytes, after handling the envelopes that precede them.
  */
 export function readEnvelopes(message: Uint8Array, handle: (envelope: Envelope) => void): void {
   const reader = new ByteReader(message, 'message')

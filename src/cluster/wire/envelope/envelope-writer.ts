@@ -9,7 +9,7 @@ import { writeRequest } from './request-codec.ts'
 import { writeResponse } from './response-codec.ts'
 
 const SLAB_BYTES = 1_024
-/** From here on a value is copied once, straight into the message. */
+/** Values of this size or more are copied only once, directly into the message. */
 const REFERENCE_FROM_BYTES = 4_096
 
 /**
@@ -60,12 +60,12 @@ export class EnvelopeWriter {
     return this.#writer.sizeBytes === 0
   }
 
-  /** Of the message so far; 0 when it is empty. */
+  /** The current size of the message; 0 when it is empty. */
   get sizeBytes(): number {
     return this.#writer.sizeBytes
   }
 
-  /** The message, for the network to keep; the writer begins the next one. */
+  /** Returns the message, which the network may retain, and starts the next one. */
   take(): Uint8Array {
     return this.#writer.take()
   }

@@ -10,8 +10,8 @@ import type { CoalescedHeartbeatEnvelope } from './coalesced-heartbeat.ts'
 import type { CursorPosition } from './feed-position.ts'
 
 /**
- * What travels between endpoints. One message of the network carries many envelopes: all that a turn of the event loop
- * had for one endpoint.
+ * The unit of communication between endpoints. One network message carries all the envelopes that an
+ * event-loop iteration produced for one endpoint.
  */
 export type Envelope =
   | { readonly type: 'raft'; readonly group: GroupId; readonly message: Message }
@@ -26,12 +26,12 @@ export interface RequestEnvelope {
   /** Chosen by the sender, unique among its open requests. */
   readonly id: number
   readonly group: GroupId
-  /** What is left of the caller's deadline. The receiver gives up then. */
+  /** The time left until the caller's deadline, at which the receiver abandons the request. */
   readonly timeoutMs: number
-  /** 1 when a follower passed it on: it is not passed on again. */
+  /** 1 if a follower forwarded the request, which is then not forwarded again. */
   readonly hops: number
   readonly request: Request
-  /** The user that a node passes it on for. Only members are believed. From protocol version 9 on. */
+  /** The user on whose behalf a node forwards the request. Trusted only from members. Since protocol version 9. */
   readonly caller?: ForwardedCaller
 }
 
@@ -41,43 +41,44 @@ export interface ResponseEnvelope {
   readonly response: Response
 }
 
-/** From a watcher to the node that serves it. No answer. */
+/** Flow control from a watcher to the node that serves it. There is no response. */
 export interface WatchEnvelope {
   readonly type: 'watch'
   readonly group: GroupId
   /** The id of the request that opened the watch. */
   readonly id: number
   /**
-   * Bytes of changes (`changeSizeBytes`) that the node may send in all, since it was opened; 0 ends the watch. A total,
-   * so that it does no harm when one is lost, comes twice or late.
+   * The total bytes of changes (`changeSizeBytes`) that the node may send since the watch opened; 0 ends the
+   * watch. A running total tolerates lost, duplicate and delayed envelopes.
    */
   readonly allowedBytes: number
 }
 
-/** `own`: the level of the keyspace that is read; from protocol version 5 on, older nodes hang up. */
+/** `own` selects the keyspace's own level. Since protocol version 5; older nodes close the connection. */
 export type Consistency = 'strong' | 'eventual' | 'own'
 
-/** What a read asks for beyond its level. From protocol version 8 on. */
+/** The requirements of a read in addition to its consistency level. Since protocol version 8. */
 export interface ReadRequirements {
   readonly isCausal: boolean
   /** The reader's session wrote the key at this version, or at a lower one; 0 if it did not. */
   readonly after: number
-  /** Copies that must answer; 0 for as many as the level needs. */
+  /** The number of replicas that must respond; 0 for the level's default. */
   readonly read: number
 }
 
-/** For a write to a keyspace without a leader. From protocol version 8 on. */
+/** The requirements of a write to a leaderless keyspace. Since protocol version 8. */
 export interface WriteRequirements {
   /** As for a read. The write gets a higher version. */
   readonly after: number
-  /** The dots of the siblings that it replaces; undefined for all that the node knows. */
+  /** The dots of the siblings that the write replaces; undefined for all siblings that the node knows. */
   readonly replaces: string | undefined
 }
 
 export type Request =
   /**
-   * An encoded `Command`, passed into the log as it is but for its log time. `acknowledge`: answered once so many nodes have it on their
-   * disks, in a keyspace with a primary or without a leader; from protocol version 7 on.
+   * An encoded `Command`, appended to the log unchanged except for its log time. `acknowledge` is the number
+   * of nodes that must have it on disk before the response, in a primary or leaderless keyspace (since
+   * protocol version 7).
    */
   | {
       readonly kind: 'command'
@@ -95,13 +96,16 @@ export type Request =
   | {
       readonly kind: 'range'
       readonly from: Uint8Array
-      /** Not included; undefined for the end. */
+      /** Exclusive; undefined for no upper bound. */
       readonly to: Uint8Array | undefined
       readonly limit: number
       readonly consistency: Consistency
       /** The snapshot of the first page, 0 to open one. */
       readonly snapshot: number
-      /** From the last row to the first; then `next` of the answer is the end of the next page. From protocol version 4 on. */
+      /**
+       * Reads in descending order; the response's `next` is then the end of the next page. Since protocol
+       * version 4.
+       */
       readonly reverse?: true
       /** The node may truncate each value to this size. From protocol version 10 on. */
       readonly valueBytesMax?: number
@@ -109,27 +113,28 @@ export type Request =
       readonly isLastPage?: true
     }
   /**
-   * Answered by `rows`: those that are there, in the order of the keys. `next` is the first key that was not looked at. From protocol
-   * version 4 on; older nodes hang up.
+   * Answered by `rows`: the existing rows, in key-list order. `next` is the first key that was not read.
+   * Since protocol version 4; older nodes close the connection.
    */
   | {
       readonly kind: 'get-many'
       readonly keys: readonly Uint8Array[]
       readonly consistency: Consistency
-      /** The snapshot of the first answer, 0 to open one. */
+      /** The snapshot of the first response, or 0 to open one. */
       readonly snapshot: number
     }
   | { readonly kind: 'end-range'; readonly snapshot: number }
-  /** The place of now, a strong read. Answered by `cursor`. */
+  /** A strong read of the current feed position. Answered by `cursor`. */
   | { readonly kind: 'cursor' }
   /**
-   * Followed by any number of `ChangesEnvelope`, the first at once and without a change, and answered by an error at last;
-   * by the very node that was asked, a follower too, from what it has applied. Not passed on.
+   * Answered by any number of `ChangesEnvelope`s and finally by an error. The first envelope is empty and is
+   * sent immediately. The request is never forwarded: the receiving node, even a follower, serves it from its
+   * applied state.
    */
   | {
       readonly kind: 'watch'
       readonly from: Uint8Array
-      /** Not included; undefined for the end. */
+      /** Exclusive; undefined for no upper bound. */
       readonly to: Uint8Array | undefined
       readonly after: CursorPosition
       /**
@@ -141,7 +146,7 @@ export type Request =
   /** Answers with the node's status as JSON. */
   | { readonly kind: 'status' }
   | MemberRequest
-  /** From a member to the leader: the checksum of its rows at an entry that compares copies. Answered by a verdict, as JSON. */
+  /** Reports a member's checksum at a `compare-copies` entry to the leader. Answered by a verdict in JSON. */
   | {
       readonly kind: 'checksum-report'
       readonly node: NodeId
@@ -153,31 +158,33 @@ export type Request =
   | BackupRequest
 
 /**
- * From people who look after a keyspace without a leader; answered by `json`. From protocol version 5 on.
+ * A request about a leaderless keyspace, mostly for operators. Answered by `json`. Since protocol version 5.
  *
- * - `repair`: compares all copies, and tells what differed.
- * - `where`: which nodes keep a key, and the version on each. Under the name `+partitions` the key is the number of a partition.
- * - `distribution`: how much each node has.
- * - `update`: changes a value that merges; answered as a commit.
- * - `resolve`: from a client that has met a transaction over several partitions, or ends its own (`ResolveRequest`). It names no keyspace.
+ * - `repair`: compares all replicas and reports the differences.
+ * - `where`: the nodes that store a key, and the version on each. With the name `+partitions`, the key is a
+ *   partition number.
+ * - `distribution`: how much data each node stores.
+ * - `update`: changes a mergeable value. Answered like a commit.
+ * - `resolve`: sent by a client that found a cross-partition transaction or ends its own (`ResolveRequest`).
+ *   It names no keyspace.
  */
 export interface KeyspaceRequest {
   readonly kind: 'keyspace'
   readonly action: 'repair' | 'where' | 'distribution' | 'update' | 'resolve' | 'snapshot'
   readonly name: string
-  /** '' where none is meant. */
+  /** '' if the action takes no key. */
   readonly key: string
   /** JSON, for `update`, `resolve` and `snapshot`; else ''. */
   readonly changes: string
 }
 
 /**
- * From the node that gives out a backup to one that has a partition. From protocol version 7 on.
+ * Sent by the node that streams a backup to a node that holds a partition. Since protocol version 7.
  *
- * - `open`: a snapshot of the partition, with all that was acknowledged before. Answered by `json`: its id and its header.
- * - `next`: its next chunk. Answered by `value`, without a value after the last.
- * - `keep`: it is still wanted. Answered by `done`.
- * - `close`: it is not. Answered by `done`.
+ * - `open`: opens a snapshot with all acknowledged writes. Answered by `json` with its id and header.
+ * - `next`: reads the next chunk. Answered by `value`, which is absent after the last chunk.
+ * - `keep`: keeps the snapshot open. Answered by `done`.
+ * - `close`: releases the snapshot. Answered by `done`.
  */
 export interface BackupRequest {
   readonly kind: 'backup'
@@ -187,16 +194,16 @@ export interface BackupRequest {
 }
 
 /**
- * From one node to another, about rows of keyspaces without a leader: what to do is said by `action` and the fields that it needs. Answered
- * by `rows`. From protocol version 5 on.
+ * A node-to-node request about the rows of leaderless keyspaces. Each `action` uses only some of the fields.
+ * Answered by `rows`. Since protocol version 5.
  */
 export interface ReplicaRequest {
   readonly kind: 'replica'
   readonly action: ReplicaAction
-  /** A value is an encoded copy, and a version the time of its write. */
+  /** Each value is an encoded replica value, and each version is the timestamp of its write. */
   readonly rows: readonly StoredRow[]
   readonly from: Uint8Array
-  /** Not included; undefined for the end. */
+  /** Exclusive; undefined for no upper bound. */
   readonly to: Uint8Array | undefined
   /** From the last row to the first, as in `range`. */
   readonly isReverse: boolean
@@ -204,15 +211,16 @@ export interface ReplicaRequest {
 }
 
 /**
- * - `write`: merges copies into those of the node. The answer has what it holds then.
- * - `read`: copies by their keys.
- * - `scan`: copies of a range, deleted ones included.
- * - `sums`: the slots of the ring in which a node has something else than the sender.
- * - `exchange`: copies in some slots that are newer than those of the sender, and which of the sender's are newer.
- * - `standing`: how far a node is after the members changed, as JSON in place of a copy.
- * - `forget`: that keys were deleted. Each row says which deletion; a node that has something else keeps it.
- * - `gossip`: a message of SWIM, as JSON in place of a copy. From protocol version 8 on.
- * - `time`: what the clock on the wall of the node says. The answer has it in place of the version of a row.
+ * - `write`: merges values into the node's replicas, and returns the merged values.
+ * - `read`: reads values by key.
+ * - `scan`: reads a range, including tombstones.
+ * - `sums`: returns the ring slots in which the node differs from the sender.
+ * - `exchange`: returns the values in some slots that are newer than the sender's, and which of the sender's
+ *   are newer.
+ * - `standing`: returns the node's progress after a membership change, as JSON in a row's value.
+ * - `forget`: removes tombstones. Each row identifies a deletion; a node with a different value keeps it.
+ * - `gossip`: carries a SWIM message, as JSON in a row's value. Since protocol version 8.
+ * - `time`: returns the node's wall-clock time in a row's version.
  */
 export type ReplicaAction =
   | 'write'
@@ -226,21 +234,21 @@ export type ReplicaAction =
   | 'gossip'
 
 /**
- * A change of the membership, answered by `done` once it is in force. Each is safe to repeat.
+ * A membership change, answered by `done` once it is in effect. Each change is idempotent.
  *
- * - `add`: a learner, that copies everything and decides nothing.
- * - `announce`: a member says itself where it listens now.
+ * - `add`: adds a learner, which replicates all data but does not vote.
+ * - `announce`: a member reports its own current addresses.
  * - `promote`: a learner that has caught up becomes a voter.
- * - `remove`: for good; its id is never used again.
+ * - `remove`: removes a member permanently; its id is never reused.
  */
 export interface MemberRequest {
   readonly kind: 'member'
   readonly change: 'add' | 'announce' | 'promote' | 'remove'
   readonly node: NodeId
-  /** Where it listens; '' when that is not asked. */
+  /** The node's listening address; '' if the change does not need it. */
   readonly peerAddress: string
   readonly httpAddress: string
-  /** Even when those that are left cannot decide anything. */
+  /** Makes the change even if the remaining voters cannot form a quorum. */
   readonly force: boolean
 }
 
@@ -253,7 +261,10 @@ export type Response =
       readonly rows: readonly StoredRow[]
       /** Where the next page begins; undefined when this was the last one. */
       readonly next: Uint8Array | undefined
-      /** Held for the pages to come by the node that answered, or that it asked; 0 when none is needed. */
+      /**
+       * The snapshot that the responding node, or the node it forwarded to, holds for further pages; 0 if
+       * none is needed.
+       */
       readonly snapshot: number
     }
   | { readonly status: 'cursor'; readonly position: CursorPosition }
@@ -269,7 +280,7 @@ export interface ErrorResponse {
   /** 0 for none. */
   readonly retryAfterMs: number
   readonly message: string
-  /** Where the leader is thought to be: node id and client address; 0 and '' when unknown. */
+  /** The presumed leader's node id and client address; 0 and '' if unknown. */
   readonly leader: number
   readonly leaderAddress: string
 }

@@ -1,16 +1,16 @@
 import type { LogIndex } from '../../../foundation/ids.ts'
 
 /**
- * A place between two changes. All changes of the entries below `index` lie before it, and the first `ordinal` of entry
- * `index`. So `{ index: n + 1, ordinal: 0 }` lies after everything of entry n.
+ * A position between two changes. It follows all changes of the entries below `index`, and the first
+ * `ordinal` changes of entry `index`. So `{ index: n + 1, ordinal: 0 }` follows all of entry n.
  */
 export interface FeedPosition {
   readonly index: LogIndex
   readonly ordinal: number
 }
 
-/** A place that another node can go on from; a port's `Cursor` is its text. */
+/** A position from which any node can resume a watch. The port's `Cursor` is its string form. */
 export interface CursorPosition extends FeedPosition {
-  /** Names the history that the index belongs to: a restored cluster has another one. */
+  /** Identifies the history that the index belongs to. A restored cluster has a new history. */
   readonly history: number
 }

@@ -1,7 +1,7 @@
 /**
- * A message: its format (one byte, 1), then envelopes one after another to the end. An envelope begins with one of the
- * kinds below; each has one layout and no length of its own. A change of a layout is a new
- * format. The readers know the kinds of one sort by their first and last number.
+ * A message is a format byte (1) followed by envelopes. An envelope begins with one of the kinds below; each
+ * kind has a fixed layout and no length prefix. Changing a layout requires a new format. Readers recognize a
+ * family of kinds by its first and last number.
  */
 export const MESSAGE_FORMAT = 1
 

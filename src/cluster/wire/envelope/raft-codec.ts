@@ -192,8 +192,8 @@ function readFlags(reader: ByteReader): number {
 }
 
 /**
- * One byte says the kind of an entry, and whether its index or term is not what the entry before lets expect (the next
- * index, the same term): only then they follow.
+ * One byte holds the entry's kind and two flags. The index and term are written only if they differ from the
+ * expected values: the next index and the same term.
  */
 const KIND_MASK = 3
 const OTHER_INDEX = 4

@@ -32,7 +32,7 @@ const OWN = 8
 const TRUNCATES = 16
 const LAST_PAGE = 32
 const RANGE_FLAGS = STRONG | HAS_END | REVERSE | OWN | TRUNCATES | LAST_PAGE
-/** Never reordered. */
+/** The index is the wire code, so the order must never change. */
 const MEMBER_CHANGES = ['add', 'announce', 'promote', 'remove'] as const
 const REPLICA_ACTIONS = [
   'write',
@@ -317,7 +317,7 @@ function writeHead(writer: ByteWriter, kind: number, envelope: RequestEnvelope):
   writer.byte(kind)
   writer.varint(envelope.id)
   writer.varint(envelope.group)
-  // What is left of a deadline is rarely whole, and may be over: it travels in whole milliseconds.
+  // The remaining time may be fractional or negative, and is sent as whole milliseconds.
   writer.varint(Math.max(Math.ceil(envelope.timeoutMs), 0))
   writer.varint(envelope.hops)
 }

@@ -18,7 +18,7 @@ function openDecoder(): StreamFrameDecoder {
   return decoder
 }
 
-/** Cuts bytes at the given places. */
+/** Splits bytes at the given offsets. */
 function chunksOf(bytes: Uint8Array, cuts: readonly number[]): Uint8Array[] {
   const places = [0, ...cuts.map((cut) => cut % (bytes.length + 1)).sort((a, b) => a - b), bytes.length]
   return places.slice(1).map((end, i) => bytes.subarray(places[i]!, end))

@@ -3,8 +3,8 @@ import type { FrameDecoder } from '../../../runtime/node/framing.ts'
 import { frameChecksum, HEADER_BYTES, readUint32 } from './frame.ts'
 
 /**
- * Finds frames in a stream of chunks. A frame within one chunk is a view of that chunk; one that spans chunks is
- * gathered in a buffer of its own, so no byte is copied twice.
+ * Extracts frames from a stream of chunks. A frame within one chunk is a view of that chunk; a frame that
+ * spans chunks is assembled in its own buffer, so no byte is copied twice.
  */
 export class StreamFrameDecoder implements FrameDecoder {
   readonly #messageBytesMax: number
@@ -84,7 +84,7 @@ export class StreamFrameDecoder implements FrameDecoder {
   }
 }
 
-/** What speaks another protocol, by its first four bytes, which are read as a length. */
+/** Recognizes another protocol by its first four bytes, which were read as a frame length. */
 function strangerOf(length: number): string | undefined {
   const first = Buffer.alloc(4)
   first.writeUInt32LE(length)

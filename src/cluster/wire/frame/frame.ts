@@ -13,7 +13,7 @@ export function frameChecksum(payload: Uint8Array): number {
   return checksum(payload, (payload.length ^ CHECKSUM_SALT) >>> 0)
 }
 
-/** Writes what stands before `payload`; eight stores beat a `DataView` that would have to be made for each chunk. */
+/** Writes the header for `payload`. Eight byte stores are faster than creating a `DataView` for each chunk. */
 export function writeHeader(target: Uint8Array, offset: number, payload: Uint8Array): void {
   const length = payload.length
   const check = frameChecksum(payload)

@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Greeting, Hello, Refusal } from '../../../runtime/node/framing.ts'
 
-/** Never changes: by it a side of any version knows that it speaks to Dure. */
+/** Never changes, so that a peer of any version can recognize Dure. */
 const MAGIC = utf8('DURE')
 const KIND_HELLO = 1
 const KIND_REFUSAL = 2
@@ -18,7 +18,7 @@ const REFUSAL_REASONS = [
 
 export const CLUSTER_ID_BYTES_MAX = 64
 const REFUSAL_MESSAGE_BYTES_MAX = 512
-/** The largest greeting: an unknown side cannot make us hold more. */
+/** The maximum greeting size, which bounds the memory that an unidentified peer can use. */
 export const GREETING_BYTES_MAX = 1024
 
 /**
@@ -73,7 +73,7 @@ function encodeRefusal(refusal: Refusal): Uint8Array {
   return bytes
 }
 
-/** A greeting, or what is wrong with it. Never throws, whatever the bytes. */
+/** Returns the greeting, or an error that describes what is malformed. Never throws. */
 export function decodeGreeting(payload: Uint8Array): Greeting | DureError {
   if (payload.length < 5 || MAGIC.some((byte, i) => payload[i] !== byte)) {
     return new DureError(
@@ -98,7 +98,7 @@ function decodeHello(payload: Uint8Array, view: DataView): Hello | DureError {
   if (clusterBytes > CLUSTER_ID_BYTES_MAX) return malformed(`its cluster id has ${clusterBytes} bytes`)
   if (payload.length < 14 + clusterBytes) return malformed(`it ends after ${payload.length} bytes`)
   const tokenAt = 14 + clusterBytes
-  // Left out by older releases.
+  // Older releases omit the token.
   const token = payload.subarray(tokenAt + 1, tokenAt + 1 + (payload[tokenAt] ?? 0))
   if (token.length < (payload[tokenAt] ?? 0)) return malformed(`it ends after ${payload.length} bytes`)
   const hello: Hello = {

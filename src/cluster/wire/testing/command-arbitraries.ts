@@ -10,7 +10,7 @@ import type {
   CommitCommand,
 } from '../command/command.ts'
 
-/** For tests: what fast-check draws commands and their results from. */
+/** fast-check generators for commands and their results. */
 export const anyNumber: fc.Arbitrary<number> = fc.oneof(
   fc.maxSafeNat(),
   fc.nat({ max: 300 }),
@@ -224,7 +224,7 @@ export const anyCommandResult: fc.Arbitrary<CommandResult> = fc.oneof(
   fc.record({ kind: fc.constant('invalid' as const), message: anyString }),
 )
 
-/** A real message made wrong: cut, lengthened, or with a few bytes changed. */
+/** Corrupts a valid message: truncates it, extends it, or changes a few bytes. */
 export function anyMutation(original: Uint8Array): fc.Arbitrary<Uint8Array> {
   const last = Math.max(original.length - 1, 0)
   return fc.oneof(

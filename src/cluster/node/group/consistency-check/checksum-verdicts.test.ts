@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { logIndex, nodeId } from '../../../../foundation/ids.ts'
 import { ChecksumVerdicts } from './checksum-verdicts.ts'
 
-/** What each node is told, in the order in which it is. */
+/** Returns the verdict for each node, in delivery order. */
 function reportChecksum(
   voters: number,
   ...reports: readonly [node: number, index: number, sum: number][]

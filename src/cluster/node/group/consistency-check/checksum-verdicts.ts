@@ -1,23 +1,23 @@
 import type { LogIndex, NodeId } from '../../../../foundation/ids.ts'
 
-/** What a member found of its own rows at one place of the log. */
+/** A member's checksum of its rows at one log index. */
 export interface ChecksumReport {
   readonly node: NodeId
-  /** The place of the comparison. */
+  /** The log index of the comparison. */
   readonly index: LogIndex
   readonly sum: number
 }
 
 /**
- * - `same`: as most voters have it.
- * - `different`: most voters have another one.
- * - `undecided`: the voters have different ones, and none of them has a majority.
+ * - `same`: a majority of voters has this checksum.
+ * - `different`: a majority of voters has another checksum.
+ * - `undecided`: the checksums differ, and none has a majority.
  */
 export type ChecksumVerdict = 'same' | 'different' | 'undecided'
 
 /**
- * On a leader: what the members report of their rows at one place of the log, and who of them is right. A majority decides, as
- * it does about everything else; the leader's own copy counts like any other.
+ * Collects the members' checksums for one log index on the leader, and judges each by majority. The leader's
+ * own checksum counts like any other.
  */
 export class ChecksumVerdicts {
   readonly #voters: () => readonly NodeId[]
@@ -30,8 +30,8 @@ export class ChecksumVerdicts {
   }
 
   /**
-   * `judged` is called once, when enough have reported. When too few did before a later place is compared, it is called then if those
-   * few differ, and never if they do not.
+   * Calls `judged` once, when enough members have reported. If a later comparison starts first, `judged` is
+   * called only if the checksums so far differ.
    */
   report({ node, index, sum }: ChecksumReport, judged: (verdict: ChecksumVerdict) => void): void {
     if (index < this.#index) return
@@ -57,7 +57,7 @@ export class ChecksumVerdicts {
     if (agreed !== undefined || sums.length === count) this.#report(agreed)
   }
 
-  /** `agreed`: what a majority has. */
+  /** `agreed` is the majority's checksum. */
   #report(agreed: number | undefined): void {
     const waiting = this.#waiting
     this.#waiting = []

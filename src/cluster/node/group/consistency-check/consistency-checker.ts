@@ -8,8 +8,8 @@ import type { ChecksumReport, ChecksumVerdict } from './checksum-verdicts.ts'
 import { RowsChecksum } from './rows-checksum.ts'
 
 /**
- * Read at a time: less than half a millisecond in which nobody else is served. Then others have the processor for much longer, because a
- * read that needs three nodes waits for a step on each of them. All of a part takes about ten seconds.
+ * One step blocks the event loop for less than half a millisecond. The pause is much longer, because a read
+ * that needs three nodes may wait for a step on each of them. A whole part takes about ten seconds.
  */
 const STEP_BYTES = 32 << 10
 const STEP_PAUSE_MS = 10
@@ -22,42 +22,42 @@ export interface ConsistencyCheckerDependencies {
   readonly self: NodeId
   readonly table: Table
   readonly intervalMs: number
-  /** Whether there is anybody to compare with who knows how. */
+  /** Whether there are other members, and they support comparisons. */
   readonly isPossible: () => boolean
   readonly propose: (command: CompareReplicasCommand) => void
-  /** Tells the leader; `judged` comes at most once. */
+  /** Reports to the leader. `judged` is called at most once. */
   readonly report: (report: ChecksumReport, judged: (verdict: ChecksumVerdict) => void) => void
-  /** Most voters have other rows than this node at that place of the log. */
+  /** Called when this node's rows differ from the majority's at that log index. */
   readonly isDifferent: (index: LogIndex) => void
 }
 
 /**
- * Finds a copy whose rows are not those of the others: damage that no checksum saw, or a fault of ours.
+ * Detects a replica that has diverged, through corruption that no checksum caught or through a bug.
  *
- * While this node leads it proposes a comparison at every interval. Every node takes a checksum of its rows as they are at that
+ * The leader proposes a comparison at every interval. Each node computes a checksum of its rows as of that
  * entry, and reports it to the leader.
  */
 export class ConsistencyChecker implements LeaderDuty {
   readonly #dependencies: ConsistencyCheckerDependencies
   #timer: Timer | undefined
-  /** Where the next part begins; every node knows, because any of them may lead by then. */
+  /** Where the next part begins. Every node tracks it, because any of them may be the leader by then. */
   #next: Uint8Array = new Uint8Array(0)
   #reading: { readonly view: FrozenTable; timer: Timer | undefined } | undefined
   #comparedIndex = 0
   #isUndecided = false
-  /** Found since the first part was compared. A later part that is the same does not settle it. */
+  /** Set if any part of the current pass was undecided. A later matching part does not clear it. */
   #hasUndecidedPart = false
 
   constructor(dependencies: ConsistencyCheckerDependencies) {
     this.#dependencies = dependencies
   }
 
-  /** The last place at which these rows were found to be those of the others; 0 before the first time. */
+  /** The last log index at which this replica matched the others; 0 before the first match. */
   get comparedIndex(): number {
     return this.#comparedIndex
   }
 
-  /** Members hold different rows, and no majority says which are right. */
+  /** Whether the members' rows differ without a majority. */
   get isUndecided(): boolean {
     return this.#isUndecided
   }
@@ -84,13 +84,13 @@ export class ConsistencyChecker implements LeaderDuty {
 
   /** The entry at `index` was just applied. */
   compare({ from, bytesMax }: CompareReplicasCommand, index: LogIndex): void {
-    // The last one is not over: this node is slow, and says nothing this time.
+    // The previous checksum is still being computed, so this slow node skips the comparison.
     if (this.#reading !== undefined) return
     let view: FrozenTable
     try {
       view = this.#dependencies.table.freeze()
     } catch (error) {
-      // Too many views are open: there is a next time.
+      // Too many views are open. Skip this comparison.
       if (error instanceof DureError) return
       throw error
     }

@@ -3,8 +3,8 @@ import type { FrozenTable } from '../../../storage/table/table.ts'
 import { space } from '../../state-machine/row.ts'
 
 /**
- * Whose rows are the same on every node at the same place of the log, by the space of a row. The others are kept in memory
- * and become rows at a flush, which every node does in its own time.
+ * The row spaces that are identical on every node at the same log index. The others are kept in memory and
+ * written at a flush, whose timing differs between nodes.
  */
 const isCompared: Readonly<Record<keyof typeof space, boolean>> = {
   time: false,
@@ -30,28 +30,28 @@ const comparedSpaces: readonly number[] = Object.entries(space)
   .map(([, number]) => number)
   .sort((a, b) => a - b)
 
-/** The checksum of some rows of one moment. */
+/** The checksum of a range of rows in one snapshot. */
 export interface RowsSum {
   readonly sum: number
-  /** The key of the table from which on rows were left out; empty when none were. */
+  /** The first table key that was not covered; empty if the checksum reached the end. */
   readonly next: Uint8Array
 }
 
-/** Takes the checksum of a view in steps, so that nobody waits for long. */
+/** Computes the checksum of a view in steps, to avoid blocking the event loop. */
 export class RowsChecksum {
   readonly #table: FrozenTable
   #from: Uint8Array
   #bytesLeft: number
   #sum = 0
 
-  /** Of the rows from a key on, until they have so many bytes. */
+  /** Covers up to `bytesMax` bytes of rows, starting at `from`. */
   constructor(table: FrozenTable, from: Uint8Array, bytesMax: number) {
     this.#table = table
     this.#from = from
     this.#bytesLeft = bytesMax
   }
 
-  /** Reads about so many bytes. Answers the sum when it is complete. */
+  /** Reads about `bytes` bytes. Returns the checksum once it is complete. */
   step(bytes: number): RowsSum | undefined {
     let left = Math.min(bytes, this.#bytesLeft)
     for (const number of comparedSpaces) {
@@ -60,7 +60,7 @@ export class RowsChecksum {
       const from = this.#from[0] === number ? this.#from : start
       for (const { key, value } of this.#table.scan(from, Uint8Array.of(number + 1))) {
         if (left <= 0) return this.#stopBefore(key)
-        // Lengths too: bytes that moved from a key to its value are another row.
+        // Include the lengths, so that moving bytes from a key to its value changes the checksum.
         this.#sum = (checksum(value, checksum(key, this.#sum)) ^ (key.length << 20) ^ value.length) >>> 0
         const size = key.length + value.length
         left -= size

@@ -9,7 +9,7 @@ import type { OpenRequest } from './open-requests.ts'
 import type { Proposals } from './proposals.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
-/** What a command from outside passes before a leader proposes it. */
+/** The checks that an external command must pass before the leader proposes it. */
 export class Admission {
   readonly #dependencies: GroupDependencies
   readonly #proposals: Proposals
@@ -38,7 +38,7 @@ export class Admission {
       )
   }
 
-  /** Returns the command where partitions may have a say in it. */
+  /** Returns the decoded command if it may involve partitions. */
   #check(bytes: Uint8Array): Command | undefined {
     const { stateMachine, table, storage, budget } = this.#dependencies
     if (
@@ -57,7 +57,7 @@ export class Admission {
   }
 
   #enqueue(bytes: Uint8Array, request: OpenRequest): void {
-    // It has waited beyond its deadline, and was told that nothing happened.
+    // The request timed out while waiting, and its client was told that it failed.
     if (!this.#dependencies.open.isOpen(request)) return
     this.#proposals.enqueue(bytes, request)
     this.#dependencies.wake()

@@ -1,19 +1,19 @@
 import type { Endpoint } from '../../../../runtime/network.ts'
 
-/** Of one sender. A copy arrives right behind the original or within a few more messages. */
+/** Request ids remembered per sender. A duplicate arrives within a few messages of the original. */
 const REMEMBERED = 256
 
 /**
- * Tells a request from a copy of it. A copy must not be answered: when leadership is lost between the two, the first is
- * appended and may yet be committed, while the second is refused, and the refusal would tell its sender that nothing
- * happened.
+ * Detects duplicate requests. A duplicate must get no response: if leadership is lost between the two, the
+ * original is appended and may still commit, while the duplicate's refusal would wrongly report that the
+ * write failed.
  *
- * Ids are of the sender alone and grow, so each one has its slot.
+ * Each sender's ids increase, so an id maps to a slot of a ring buffer.
  */
 export class DuplicateFilter {
   readonly #ids = new Map<Endpoint, Float64Array>()
 
-  /** Notes it. False for a copy. */
+  /** Records the id. Returns false for a duplicate. */
   isNew(from: Endpoint, id: number): boolean {
     let ids = this.#ids.get(from)
     if (ids === undefined) this.#ids.set(from, (ids = new Float64Array(REMEMBERED)))
@@ -23,7 +23,7 @@ export class DuplicateFilter {
     return true
   }
 
-  /** The connection is gone: its endpoint is never used again. */
+  /** Called when a connection closes. Its endpoint number is never reused. */
   forget(from: Endpoint): void {
     this.#ids.delete(from)
   }

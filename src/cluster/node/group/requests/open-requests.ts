@@ -8,14 +8,14 @@ import type { Response } from '../../../wire/envelope/envelope.ts'
 
 export type Reply = (response: Response) => void
 
-/** A request that a node has taken and not answered. */
+/** A request that a node has accepted and not yet answered. */
 export interface OpenRequest extends Indexed {
-  /** Let go once it was called: maps that the request stood in may hold it for long (`IndexedSet`). */
+  /** Cleared after it is called, because maps may retain a deleted request for a long time (see `IndexedSet`). */
   reply: Reply
   readonly deadlineMs: number
   /** What a timeout would mean: `unknown` once a write may have reached the log of any node. */
   outcomeOnTimeout: Outcome
-  /** Travels with the request if it is passed on. */
+  /** Sent with the request if it is forwarded. */
   readonly caller?: ForwardedCaller | undefined
 }
 
@@ -23,7 +23,7 @@ const isAnswered: Reply = () => {}
 
 const SWEEP_INTERVAL_MS = 50
 
-/** Every request is answered exactly once: by its result, or by its deadline. */
+/** Ensures that every request gets exactly one response: its result, or a timeout at its deadline. */
 export class OpenRequests {
   readonly #runtime: Runtime
   readonly #open = new IndexedSet<OpenRequest>()
@@ -45,12 +45,12 @@ export class OpenRequests {
     return request
   }
 
-  /** Not answered yet. */
+  /** Whether the request still awaits its response. */
   isOpen(request: OpenRequest): boolean {
     return request.setIndex !== -1
   }
 
-  /** Answers, unless the deadline already did. */
+  /** Responds, unless the request has already timed out. */
   finish(request: OpenRequest, response: Response): void {
     if (!this.#open.delete(request)) return
     const { reply } = request
@@ -58,7 +58,7 @@ export class OpenRequests {
     reply(response)
   }
 
-  /** Answers everything: the node is closing. */
+  /** Fails every open request when the node closes. */
   finishAll(code: ErrorCode, message: string): void {
     for (const request of this.#open.all()) {
       this.finish(

@@ -15,14 +15,15 @@ interface Appended {
 }
 
 /**
- * Commands on their way through the log: gathered for a turn, then appended, then applied. While we lead, what we
- * appended at an index is what will be applied there; once we do not, nobody here can tell.
+ * Tracks commands through the log: batched for an iteration, appended, then applied. While this node leads,
+ * the entry that it appended at an index is the one that will be applied there. After it loses leadership,
+ * the outcome is unknown.
  */
 export class Proposals {
   readonly #open: OpenRequests
   #pending: OpenRequest[] = []
   #commands: Uint8Array[] = []
-  /** The core answers a proposal in the step that takes it, so there is one at most. */
+  /** The core responds to a proposal in the same step, so at most one is outstanding. */
   #proposed: { readonly token: number; readonly requests: readonly OpenRequest[] } | undefined
   readonly #appended = new Queue<Appended>()
 
@@ -39,7 +40,7 @@ export class Proposals {
     this.#pending.push(request)
   }
 
-  /** All that was gathered, as one proposal; but for what was told meanwhile that nothing happened. */
+  /** Returns the batched commands as one proposal, omitting those whose requests have already failed. */
   takePending(token: number): readonly Uint8Array[] {
     let commands = this.#commands
     let requests = this.#pending
@@ -75,8 +76,8 @@ export class Proposals {
   }
 
   /**
-   * We lead no more. What we appended may still be committed, by us or by another leader, or never; whoever asked learns
-   * it sooner by asking again, with the same token, than by waiting here.
+   * Fails the appended proposals with the outcome `unknown`: any leader may still commit them. A client
+   * learns the outcome sooner by retrying with the same token than by waiting here.
    */
   leadershipLost(): void {
     if (this.#appended.size === 0) return
@@ -87,7 +88,7 @@ export class Proposals {
       for (const request of this.#appended.shift()!.requests) this.#open.finish(request, unknown)
   }
 
-  /** The list is empty for a proposal that the group made by itself. */
+  /** The list is empty for a proposal of the group's own. */
   #takeProposed(token: number): readonly OpenRequest[] {
     const proposed = this.#proposed
     if (proposed?.token !== token) return []
@@ -96,7 +97,7 @@ export class Proposals {
   }
 }
 
-/** What a client is told when the core refuses: nothing has happened, and who might help. */
+/** The response when the core refuses a request: nothing was changed, and the leader is named if it is known. */
 export function refusal(reason: RefusalReason, leader: NodeId | undefined, leaderAddress: string) {
   const where = { retryable: true, leader: leader ?? 0, leaderAddress }
   switch (reason) {

@@ -1,7 +1,7 @@
 import type { Runtime } from '../../../../runtime/runtime.ts'
 import type { FrozenTable } from '../../../storage/table/table.ts'
 
-/** An unfinished range whose reader does not come back is let go after this. */
+/** The snapshot of an unfinished range read is released after this idle time. */
 const IDLE_MS_MAX = 30_000
 /** Each one pins memory and table pages. */
 export const RANGE_SNAPSHOTS_MAX = 64
@@ -11,7 +11,7 @@ interface Held {
   usedMs: number
 }
 
-/** The frozen views that ranges in pages read from, by the id that travels with each page. */
+/** The frozen views of paged range reads, keyed by the snapshot id that is sent with each page. */
 export class RangeSnapshots {
   readonly #runtime: Runtime
   readonly #held = new Map<number, Held>()
@@ -26,7 +26,7 @@ export class RangeSnapshots {
   }
 
   hold(table: FrozenTable): number {
-    // Drawn at random: another node must not answer for it by coincidence.
+    // Random, so that another node does not have the same id by coincidence.
     const id = this.#runtime.random.id()
     this.#held.set(id, { table, usedMs: this.#runtime.clock.monotonicMs() })
     if (!this.#isSweeping) this.#sweepLater()

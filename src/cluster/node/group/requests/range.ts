@@ -11,7 +11,7 @@ const PAGE_BYTES_MAX = 512 << 10
 /** A page of truncated values ends after this many bytes were read for it. */
 const PAGE_READ_BYTES_MAX = 8 << 20
 
-/** What is read in pages. */
+/** A request whose result is read in pages. */
 export type PagedRequest = Extract<Request, { kind: 'range' | 'get-many' }>
 
 interface ReadPage {
@@ -19,7 +19,10 @@ interface ReadPage {
   readonly next: Uint8Array | undefined
 }
 
-/** One page of rows: of the snapshot that is named, or of the present state, which is then held for the next pages. */
+/**
+ * Reads one page from the named snapshot, or from the current state, which is then frozen for the following
+ * pages.
+ */
 export function servePage(table: Table, held: RangeSnapshots, request: PagedRequest): Response {
   const isFirst = request.snapshot === 0
   const snapshot = isFirst ? undefined : held.find(request.snapshot)
@@ -59,7 +62,7 @@ function readKeys(source: Table | FrozenTable, keys: readonly Uint8Array[]): Rea
 
 function findRow(source: Table | FrozenTable, key: Uint8Array): Uint8Array | undefined {
   if ('get' in source) return source.get(key)
-  // Nothing lies between a key and the same with a zero byte.
+  // No key sorts between a key and that key followed by a zero byte.
   for (const row of source.scan(key, concatBytes([key, Uint8Array.of(0)]))) return row.value
   return undefined
 }

@@ -6,13 +6,13 @@ import { refusal } from './proposals.ts'
 
 interface PendingRead {
   readonly request: OpenRequest
-  /** Answers from the state as it is now. */
+  /** Responds from the current state. */
   readonly serve: () => void
 }
 
 /**
- * Strong reads: gathered for a turn, confirmed together by one read point of Raft (dissertation, section 6.4), then
- * served once the state has reached it.
+ * Strong reads. Those of one iteration are confirmed together by one Raft read index (Ongaro's dissertation,
+ * section 6.4), and are served once the state machine has applied that index.
  */
 export class Reads {
   readonly #open: OpenRequests
@@ -62,7 +62,7 @@ export class Reads {
     for (const { reads } of ready) this.#serve(reads)
   }
 
-  /** But for those whose time is up: a range would hold a snapshot for nobody. */
+  /** Skips requests that have timed out, because a range read would open a snapshot that is never used. */
   #serve(reads: readonly PendingRead[]): void {
     for (const { request, serve } of reads) if (this.#open.isOpen(request)) serve()
   }

@@ -13,9 +13,9 @@ import type { Response } from '../../../wire/envelope/envelope.ts'
 import type { HousekeepingDependencies } from '../../host/housekeeping.ts'
 import { refuseElsewhere } from '../../state-machine/owned-key-range.ts'
 
-/** Further readers try without a pause. */
+/** Further readers proceed without pausing writes. */
 const PAUSES_MAX = 64
-/** Beyond so many entries a range counts as changed, because looking would hold up the node. */
+/** After this many entries a range counts as changed, because checking them would block the node. */
 const ENTRIES_MAX = 20_000
 
 interface Pause extends BoundedRange {
@@ -26,12 +26,13 @@ interface Pause extends BoundedRange {
 type Dependencies = Pick<HousekeepingDependencies, 'runtime' | 'stateMachine' | 'table'>
 
 /**
- * A partition's half of a list of one moment (`client/partitions/snapshot-scan.ts`). Only the change feed says whether a range has
- * changed. A pause just makes that unlikely, so it lives in the leader's memory.
+ * A partition's side of a cross-partition snapshot scan (`client/partitions/snapshot-scan.ts`). Only the
+ * change feed decides whether a range has changed. A pause merely makes a change unlikely, so it is kept in
+ * the leader's memory only.
  */
 export class SnapshotReads {
   readonly #dependencies: Dependencies
-  /** By their readers, the oldest first. */
+  /** Keyed by reader, oldest first. */
   readonly #pauses = new Map<number, Pause>()
 
   constructor(dependencies: Dependencies) {
@@ -57,7 +58,10 @@ export class SnapshotReads {
     return { status: 'json', json: JSON.stringify(result) }
   }
 
-  /** A command waits for one reader at most. The end of a transaction never waits, because readers need it. */
+  /**
+   * A command waits for at most one reader. A command that finishes a transaction never waits, because
+   * readers depend on it.
+   */
   whenResumed(command: Command, resume: () => void): void {
     if (this.#pauses.size === 0) return resume()
     const operations = command.kind === 'commit' ? command.operations : []

@@ -11,7 +11,7 @@ import type { OpenRequest, OpenRequests } from './open-requests.ts'
 import { type PagedRequest, servePage } from './range.ts'
 import type { RangeSnapshots } from './range-snapshots.ts'
 
-/** Answers reads from a group's table as it is now. */
+/** Serves reads from the current state of a group's table. */
 export class TableReads {
   readonly #table: Table
   readonly #stateMachine: StateMachine
@@ -25,7 +25,10 @@ export class TableReads {
     this.#open = open
   }
 
-  /** What was sealed never changes, so every node that knows of it has the answer: what a write did before, and where a key is now. */
+  /**
+   * Serves a request to a sealed partition. Its state never changes, so any replica can report the result of
+   * an earlier write, or where a key has moved.
+   */
   afterSeal(request: Request, open: OpenRequest): boolean {
     if (!this.#stateMachine.ownedRange.isSealed) return false
     switch (request.kind) {
@@ -51,7 +54,7 @@ export class TableReads {
     }
   }
 
-  /** Answers a read that needs no leader, and says whether it did. */
+  /** Serves a read that needs no leader. Returns whether it did. */
   getIfFresh(
     { key, consistency, requirements }: Extract<Request, { kind: 'get' }>,
     open: OpenRequest,
@@ -63,7 +66,7 @@ export class TableReads {
     return isFresh
   }
 
-  /** 0 for a damaged row too: the leader may have a good one. */
+  /** Returns 0 for a corrupt row too, because the leader may have an intact one. */
   #versionOf(key: Uint8Array): number {
     try {
       return this.#stateMachine.get(key).version
@@ -83,7 +86,7 @@ export class TableReads {
 
   page(request: PagedRequest, open: OpenRequest): void {
     this.respond(open, () => {
-      // Later pages are of a view that was taken while all of it lay here.
+      // Later pages come from a view that was frozen while this group owned the whole range.
       const isFirst = request.snapshot === 0
       if (isFirst) this.#requireOwn(request)
       const page = servePage(this.#table, this.#ranges, request)
@@ -91,7 +94,7 @@ export class TableReads {
     })
   }
 
-  /** A row that is damaged is an error of this read alone. */
+  /** A corrupt row fails only this read. */
   respond(open: OpenRequest, read: () => Response): void {
     let response: Response
     try {
@@ -104,8 +107,8 @@ export class TableReads {
   }
 
   /**
-   * The first page of a partition begins with the intents of transactions that hold something of what is read: the reader finds out whether
-   * they have happened.
+   * Prepends to a partition's first page the intents on the keys that were read, so that the reader can check
+   * whether their transactions have committed.
    */
   #withIntents(request: PagedRequest, page: Extract<Response, { status: 'rows' }>): Response {
     const { lockedKeys } = this.#stateMachine

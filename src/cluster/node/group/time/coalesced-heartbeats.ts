@@ -9,14 +9,17 @@ import type {
 } from '../../../wire/envelope/coalesced-heartbeat.ts'
 import type { Router } from '../../dispatcher/router.ts'
 
-/** Both in election timeouts. Waking the process is what a beat costs, so they are rarer than heartbeats. */
+/**
+ * Both are in election timeouts. The main cost is waking the process, so these heartbeats are rarer than
+ * Raft's own.
+ */
 const INTERVAL = 0.25
 const SILENCE = 0.6
 
 interface CoalescedHeartbeatsDependencies extends Pick<RaftConfig, 'electionTimeoutMs'> {
   readonly runtime: Runtime
   readonly router: Router
-  /** Asks for a turn, at whose end envelopes leave. */
+  /** Schedules an iteration, at whose end the envelopes are sent. */
   readonly wake: () => void
 }
 
@@ -24,19 +27,22 @@ interface QuiescentReplica extends QuiescentGroup {
   readonly wake: () => void
 }
 
-/** The resting partitions between this node and another one, in one direction. */
+/** The quiescent partitions between this node and another one, in one direction. */
 interface Pair<Quiescent> {
   readonly quiescent: Map<GroupId, Quiescent>
   list: number
   heardMs: number
 }
 
-/** One beat to each node, in place of the heartbeats of all partitions that rest. See `partitions/DESIGN.md`. */
+/**
+ * Sends one heartbeat to each node in place of the heartbeats of all quiescent partitions. See
+ * `partitions/DESIGN.md`.
+ */
 export class CoalescedHeartbeats {
   readonly #dependencies: CoalescedHeartbeatsDependencies
   readonly #followers = new Map<NodeId, Pair<QuiescentReplica> & { confirmed: number }>()
   readonly #leaders = new Map<NodeId, Pair<QuiescentGroup>>()
-  /** Followers here that have no timer of their own. */
+  /** The local followers that have no timer of their own. */
   readonly #waiting = new Map<GroupId, { readonly raft: Raft; readonly wake: () => void }>()
   #timer: Timer | undefined
 
@@ -44,7 +50,10 @@ export class CoalescedHeartbeats {
     this.#dependencies = dependencies
   }
 
-  /** Speaks for a leader from now on, and wakes it when a follower is silent or has restarted. False if one is silent already. */
+  /**
+   * Takes over a leader's heartbeats, and wakes it when a follower is silent or has restarted. Returns false
+   * if a follower is already silent.
+   */
   add(group: GroupId, { term, lastIndex: index, progress }: Raft, wake: () => void): boolean {
     if (progress.some(({ lastHeardMs }) => this.#isLongAgo(lastHeardMs))) return false
     for (const { id, lastHeardMs: heardMs } of progress) {
@@ -57,7 +66,10 @@ export class CoalescedHeartbeats {
     return true
   }
 
-  /** Keeps watch for a follower, and wakes it when beats no longer speak for its leader. False if they do not now. */
+  /**
+   * Takes over a follower's election timer, and wakes it when coalesced heartbeats stop covering its leader.
+   * Returns false if they do not cover it now.
+   */
   addFollower(group: GroupId, raft: Raft, wake: () => void): boolean {
     if (!this.#covers(group, raft)) return false
     this.#waiting.set(group, { raft, wake })
@@ -78,7 +90,7 @@ export class CoalescedHeartbeats {
     return heardMs
   }
 
-  /** When a beat last spoke for the leader of this follower. It never does for a follower that lacks something. */
+  /** When a coalesced heartbeat last covered this follower's leader. Undefined for a follower that is behind. */
   leaderHeardMs(group: GroupId, { leader, term, commitIndex }: Raft): number | undefined {
     const pair = leader === undefined ? undefined : this.#leaders.get(leader)
     const quiescent = pair?.quiescent.get(group)
@@ -91,7 +103,7 @@ export class CoalescedHeartbeats {
     if (envelope.type === 'coalesced-heartbeat-response') return this.#onResponse(node, list)
     if (envelope.quiescent.length > 0) {
       const quiescent = new Map(envelope.quiescent.map((one) => [one.group, one]))
-      // They take along when the old list was last heard.
+      // Wake these followers first, so that they record when the old list was last received.
       for (const [group, { raft, wake }] of this.#waiting)
         if (raft.leader === node && !quiescent.has(group)) wake()
       this.#leaders.set(node, { quiescent, list, heardMs })
@@ -109,7 +121,7 @@ export class CoalescedHeartbeats {
     if (follower === undefined) return
     follower.heardMs = this.#nowMs()
     follower.confirmed = list
-    // It has restarted, and only heartbeats tell it who leads.
+    // The follower has restarted, and only Raft heartbeats tell it which node leads.
     if (list === 0) for (const { wake } of follower.quiescent.values()) wake()
   }
 

@@ -5,7 +5,10 @@ import { Simulation } from '../../../../runtime/simulated/simulation.ts'
 import { readLogTime } from '../../../wire/command/log-time.ts'
 import { type Expiring, LeaderTime } from './leader-time.ts'
 
-/** A leader of which only the time is looked at: what it proposes is applied after `commitMs`, and removes `perEntry` dues. */
+/**
+ * A fake leader for testing time. Its proposals are applied after `commitMs`, and each removes `perEntry` due
+ * items.
+ */
 class Leader implements Expiring {
   readonly world = new Simulation({ seed: 1 })
   readonly process = this.world.spawn('leader', { promises: false })

@@ -6,20 +6,21 @@ import { encodeCommand } from '../../../wire/command/codec.ts'
 import { LogClock } from './log-clock.ts'
 
 /**
- * While something may expire the clock is read at least this often: far below its bounded step, so that none of the time
- * is lost. It is also how late an expiry may be noticed.
+ * While anything can expire, the clock is read at least this often. This is far below the clock's maximum
+ * step, so no time is lost. It also bounds how late an expiry is noticed.
  */
 const CHECK_INTERVAL_MS_MAX = 250
 
-/** What is looked at of the state machine. */
+/** The part of the state machine that `LeaderTime` reads. */
 export interface Expiring {
   readonly logTimeMs: number
   readonly nextDueMs: number | undefined
 }
 
 /**
- * Log time while this node leads: stamps what it proposes, and proposes that time passes when something is due and nobody
- * else has a command to stamp. One such proposal at a time; nothing at all where nothing ever expires.
+ * Maintains log time on the leader. It timestamps proposals, and proposes `advance-time` when an expiry is
+ * due and no other command is pending. At most one such proposal is in flight, and there are none if nothing
+ * can expire.
  */
 export class LeaderTime {
   readonly #runtime: Runtime
@@ -29,12 +30,12 @@ export class LeaderTime {
   readonly #clock = new LogClock()
   #isLeading = false
   #isDue = false
-  /** Of the proposal on its way, from when the core is asked until it is applied. */
+  /** The token and index of the proposal in flight, until it is applied. */
   #token: number | undefined
   #index: LogIndex | undefined
   #timer: Timer | undefined
 
-  /** `wake` asks for a turn, in which `isDue` is looked at. `whenAllowed` may put off an expiry. */
+  /** `wake` schedules an iteration, which checks `isDue`. `whenAllowed` may delay an expiry. */
   constructor(
     runtime: Runtime,
     stateMachine: Expiring,
@@ -47,7 +48,7 @@ export class LeaderTime {
     this.#wake = wake
   }
 
-  /** Something is due, and a command is wanted that says that time has passed. */
+  /** Whether an expiry is due and needs a command that advances log time. */
   get isDue(): boolean {
     return this.#isDue
   }
@@ -56,12 +57,12 @@ export class LeaderTime {
     return this.#clock.read(this.#runtime.clock.monotonicMs(), this.#stateMachine.logTimeMs)
   }
 
-  /** Counts the time up to `monotonicMs`; to be called often. */
+  /** Advances the clock to `monotonicMs`. Must be called frequently. */
   passed(monotonicMs: number): void {
     if (this.#isLeading) this.#clock.read(monotonicMs, this.#stateMachine.logTimeMs)
   }
 
-  /** This node leads. */
+  /** Called when this node becomes the leader. */
   start(): void {
     this.stop()
     this.#isLeading = true
@@ -69,7 +70,7 @@ export class LeaderTime {
     this.#check()
   }
 
-  /** It leads no more, or ends. */
+  /** Called when this node loses leadership or shuts down. */
   stop(): void {
     this.#isLeading = false
     this.#isDue = false
@@ -79,7 +80,7 @@ export class LeaderTime {
     this.#timer = undefined
   }
 
-  /** Other commands are about to be proposed: their log time does as well. */
+  /** Called when other commands are about to be proposed, whose timestamps also advance log time. */
   isServed(): void {
     this.#isDue = false
   }
@@ -96,7 +97,7 @@ export class LeaderTime {
     if (token === this.#token) this.#index = index
   }
 
-  /** It is tried again when the clock is read next. */
+  /** The proposal is retried when the clock is next read. */
   refused(token: number): void {
     if (token === this.#token) this.#token = undefined
   }
@@ -107,7 +108,7 @@ export class LeaderTime {
     if (this.#index !== undefined && index >= this.#index) {
       this.#token = undefined
       this.#index = undefined
-      // There may be more than one entry removes.
+      // More may be due than one entry can remove.
       this.#check()
     } else if (this.#timer === undefined) {
       this.#check()

@@ -33,7 +33,7 @@ test('whoever leads, from whenever on: log time passes no faster than time does'
   )
   fc.assert(
     fc.property(fc.array(anyTurn, { maxLength: 100 }), (scheduler) => {
-      // Each node has a monotonic clock with an origin of its own. What one stamps is applied by all, at once or late.
+      // Each node's monotonic clock has its own origin. All nodes apply each timestamp, immediately or later.
       const origins = [0, 77_000, 5]
       const clocks = origins.map((originMs) => {
         const clock = new LogClock()

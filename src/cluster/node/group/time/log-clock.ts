@@ -1,33 +1,33 @@
-/** A longer time between two readings counts as this long. */
+/** The maximum time that is counted between two readings. */
 const STEP_MS_MAX = 1_000
 
 /**
- * A leader's clock for log time: goes on from the log time that was applied, at the rate of its monotonic clock. No wall
- * clock has a part in it, so none can jump a lease to its end, and what no leader saw pass is not counted.
+ * The leader's clock for log time. It continues from the applied log time at the rate of the monotonic clock.
+ * No wall clock is involved, so a clock jump cannot expire a lease. Time without a leader is not counted.
  *
  * ```ts
  * clock.start(nowMs, stateMachine.logTimeMs)
  * const logTimeMs = clock.read(nowMs, stateMachine.logTimeMs)
  * ```
  *
- * Log time less real time never grows: a leader starts from what was applied, and adds no more than the time that passes.
- * So between the entries that start a lease and end it at least its time to live went by, whoever led meanwhile, given
+ * Log time never gains on real time: a leader starts from the applied time and adds at most the time that passes.
+ * So at least a lease's TTL passes between the entries that grant and expire it, whichever nodes lead, given
  * monotonic clocks of about one rate (compare Gray and Cheriton, _Leases_, 1989, section 5).
  *
- * A pause counts for a second at most: when the leader's machine slept, the holders of its leases perhaps did too, or
- * could not reach it, and get the chance to keep them.
+ * A pause counts as at most one second. If the leader's machine was suspended, the lease holders may have been
+ * suspended too, or unable to reach it, so they get a chance to renew.
  */
 export class LogClock {
   #logTimeMs = 0
   #readMs = 0
 
-  /** This node leads from now on. */
+  /** Called when this node becomes the leader. */
   start(nowMs: number, appliedMs: number): void {
     this.#logTimeMs = appliedMs
     this.#readMs = nowMs
   }
 
-  /** The log time of now. Entries of earlier leaders may be applied only now, so `appliedMs` can be ahead. */
+  /** The current log time. `appliedMs` can be ahead, because entries of earlier leaders may be applied late. */
   read(nowMs: number, appliedMs: number): number {
     const stepMs = nowMs - this.#readMs
     if (stepMs > 0) {

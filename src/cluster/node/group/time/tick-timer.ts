@@ -3,10 +3,13 @@ import type { Timer } from '../../../../runtime/runtime.ts'
 import { SHARED_LEASES_VERSION } from '../../../wire/protocol-version.ts'
 import type { GroupDependencies } from '../group-dependencies.ts'
 
-/** A partition rests when nothing has happened for so many election timeouts. */
+/** A partition becomes quiescent after this many idle election timeouts. */
 const IDLE_TIMEOUTS = 2
 
-/** The timer of a group's core. An idle partition has none: it rests, and the node's `CoalescedHeartbeats` speak and listen for it. */
+/**
+ * The timer of a group's core. An idle partition is quiescent and has no timer: the node's
+ * `CoalescedHeartbeats` send and receive heartbeats for it.
+ */
 export class TickTimer {
   readonly #dependencies: GroupDependencies
   readonly #step: (event: RaftEvent) => void
@@ -22,7 +25,7 @@ export class TickTimer {
     this.#isPartition = dependencies.stateMachine.ownedRange.isPartition === true
   }
 
-  /** Timers are cheap to keep and dear to replace: a later deadline waits for the earlier timer to fire. */
+  /** Replacing a timer is expensive, so for a later deadline the earlier timer is left to fire. */
   tickAt(atMs: number): void {
     if (this.#timer !== undefined && this.#timerAtMs <= atMs) return
     this.#timer?.cancel()
@@ -38,7 +41,7 @@ export class TickTimer {
     })
   }
 
-  /** Tells the core what the beats have heard, before it judges anybody's silence. */
+  /** Passes coalesced heartbeats to the core before an event on which it judges a peer's silence. */
   before(event: RaftEvent): void {
     if (!this.#isPartition) return
     const type = event.type === 'message' ? event.message.type : event.type

@@ -37,7 +37,7 @@ export class Machine {
   #table: Table
   machine: StateMachine
   index = 0
-  /** The log: what was applied, after a base up to which it was cut. */
+  /** The applied entries after the base index at which the log was truncated. */
   #log = { base: { index: logIndex(0) }, entries: [] as Entry[] }
 
   constructor(bounds?: StateMachineBounds, partition?: OwnedKeyRange) {
@@ -63,12 +63,12 @@ export class Machine {
     return this.machine.apply(data, { index: logIndex(index), term: term(1), membership })
   }
 
-  /** What the log holds at a place, once more. */
+  /** Applies the log entry at `index` again. */
   again(index: number): CommandResult {
     return this.apply(this.#log.entries[index - this.#log.base.index - 1]!.data, index)
   }
 
-  /** Further than it may be. */
+  /** Truncates the log further than is safe. */
   cutLog(index: number): void {
     const { base, entries } = this.#log
     this.#log = { base: { index: logIndex(index) }, entries: entries.slice(index - base.index) }
@@ -79,12 +79,12 @@ export class Machine {
     return value === undefined ? undefined : text(value)
   }
 
-  /** Up to where the table has applied. */
+  /** The table's applied position. */
   get position(): TablePosition {
     return this.#table.position
   }
 
-  /** And cuts the log as far as it is not needed. `logBytesMax`: see `ChangeFeed`. */
+  /** Flushes the table and truncates the unneeded log. For `logBytesMax`, see `ChangeFeed`. */
   flush(logBytesMax?: number): void {
     let isDone = false
     let neededAfter: number | undefined
@@ -96,12 +96,12 @@ export class Machine {
     this.cutLog(neededAfter ?? this.#table.position.index)
   }
 
-  /** Of the log, how many entries are kept. */
+  /** The number of retained log entries. */
   get logLength(): number {
     return this.#log.entries.length
   }
 
-  /** What was not flushed is gone. Answers the index to apply from. */
+  /** Discards the unflushed state. Returns the last applied index. */
   crash(): number {
     this.#table = this.#open()
     this.machine = new StateMachine(this.#table, this.#bounds, this.#log, undefined, this.#partition)
@@ -115,7 +115,7 @@ export class Machine {
     return [...this.#table.scan(new Uint8Array(0), undefined)].map(({ key, value }) => [hex(key), hex(value)])
   }
 
-  /** The table with these rows as well. */
+  /** Commits the rows and returns the table. */
   tableOf(changes: readonly RowChange[]): Table {
     this.#table.commit(changes, this.#table.position)
     return this.#table
@@ -129,7 +129,7 @@ export class Machine {
     this.machine = new StateMachine(this.#table, this.#bounds)
   }
 
-  /** What a watch from `after` would be told. */
+  /** The changes that a watch from `after` would receive. */
   changes(after: number = this.machine.feed.compactedIndex): string[] {
     return [...this.machine.feed.after(after)].map(
       ({ index, changes }) =>
@@ -179,7 +179,7 @@ export const source = (prefix: string, into: string): ClaimSource => ({
   from: utf8(''),
   into: utf8(into),
 })
-/** Of a value, for good unless said. */
+/** A put without a TTL or lease. */
 export const put = (key: string, value: string) => ({
   kind: 'put' as const,
   key: utf8(key),
