@@ -8,6 +8,8 @@ const ourOwn = [
   ...['Branded', 'Integer', 'Specification'],
   // What the types of `dure/crdt` look through; only they can reach it.
   'View',
+  // Only the runtime of `testDure` receives it.
+  'SpanDescriptor',
   // It stands for the type that it is given.
   'NotInferred',
   // Parts of the simulated world that do the work of those with a name.
