@@ -160,6 +160,19 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     await run.send('paid', 40)
     expect(await run.result()).toEqual(['room', 40])
   },
+  async 'writer:+saga/book worker:pages'(dure) {
+    const { dure: worker } = await node.user(['worker:pages'])
+    await using _jobs = await worker.queue<number, number>('pages').work(async (job) => {
+      if (job.data === 2) await worker.transact((tx) => tx.confirm(job))
+      return job.data * 2
+    })
+    const book = dure.saga('book', async (steps, pages?: number[]) =>
+      pages ? steps.jobs('render', dure.queue<number, number>('pages'), pages) : steps.continueAsNew([1, 2]),
+    )
+    await using _books = await book.work()
+    expect(await (await book.start(undefined, { id: 'a' })).result()).toEqual([2, 4])
+    expect(await collect(book.list())).toHaveLength(1)
+  },
   async 'reader:+saga/trip'(dure) {
     const run = dure.saga('trip', ignore).get('a')
     expect([await run.result(), (await run.state())?.id]).toEqual([['room', 40], 'a'])

@@ -10,6 +10,7 @@ import { jobControlSuite } from './job-control-suite.ts'
 import { limiterSuite } from './limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, latch, queueSuite } from './queue-suite.ts'
 import { scheduleSuite } from './schedule-suite.ts'
+import { sagaSuite } from './saga-suite.ts'
 
 // `test/engines/queue.test.ts` runs the suites on PostgreSQL and etcd.
 
@@ -27,6 +28,7 @@ describe('in a directory', PATIENT, () => {
   scheduleSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
   describe('job control', () => jobControlSuite(() => [dure, dure]))
+  sagaSuite(() => [dure, dure])
 })
 
 describe('on a cluster', PATIENT, () => {
@@ -41,6 +43,7 @@ describe('on a cluster', PATIENT, () => {
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
+  sagaSuite(() => clients)
 })
 
 test(

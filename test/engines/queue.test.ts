@@ -7,6 +7,7 @@ import { jobControlSuite } from '../blocks/job-control-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../blocks/queue-suite.ts'
 import { scheduleSuite } from '../blocks/schedule-suite.ts'
+import { sagaSuite } from '../blocks/saga-suite.ts'
 import { eventually } from '../promises/eventually.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
@@ -27,6 +28,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
+  sagaSuite(() => clients)
 
   async function inSql(end: 'commit' | 'rollback', run: (tx: pg.Client) => Promise<unknown>): Promise<void> {
     const tx = new pg.Client(server.url)
@@ -147,4 +149,5 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
+  sagaSuite(() => clients)
 })

@@ -18,6 +18,7 @@ import { type Completion, JobFailures, Snooze } from './job-failures.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
 import { dequeue, enqueue, putProgress, reschedule, withoutRepeats } from './job-moves.ts'
 import {
+  callbackRows,
   completionOperations,
   confirmation,
   type EncodedOutcome,
@@ -254,10 +255,10 @@ export class JobExecutor<Data, Result> {
     if (wasOpen) onBreakerChange()
   }
 
-  #encode({ id }: ClaimedJob, result: Result): EncodedOutcome {
+  #encode({ id, callback }: ClaimedJob, result: Result): EncodedOutcome {
     const { where, task } = this.#dependencies
     try {
-      return resultOf(task.keepMs === 0 ? undefined : result)
+      return resultOf(task.keepMs === 0 && callback === undefined ? undefined : result)
     } catch (err) {
       const message = `${where}: job ${id} is done, but its result cannot be stored: ${errorText(err)}`
       logOf(this.#context).warn({ event: 'result-lost', where, job: id, err }, message)
@@ -305,7 +306,11 @@ export class JobExecutor<Data, Result> {
           )
     await this.#completer.write({
       lease: claimed.lease,
-      operations: [resultRow(this.#outcomes, claimed, value), ...endProgress(this.#outcomes, claimed)],
+      operations: [
+        resultRow(this.#outcomes, claimed, value),
+        ...callbackRows(this.#outcomes, claimed, value),
+        ...endProgress(this.#outcomes, claimed),
+      ],
     })
   }
 }

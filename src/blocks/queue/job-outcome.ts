@@ -52,6 +52,8 @@ export interface Outcomes {
   readonly keepMs?: number | undefined
 }
 
+export const RESULT_LOST_WITH_WORKER = 'its worker stopped after tx.confirm, before the handler returned'
+
 const ENDED = utf8('{"hasEnded":true}')
 const outcomeCodec = jsonCodec<JobOutcome>()
 
@@ -96,6 +98,14 @@ export function resultRow(outcomes: Outcomes, job: CompletedJob, outcome: Encode
   return { kind: 'put', key, value: concatBytes([head, outcome.subarray(1)]), ttlMs: ttlMsOf(outcomes, job) }
 }
 
+/** Stores the outcome for the saga that waits for the job, if there is one. */
+export const callbackRows = (
+  { queue }: Outcomes,
+  { callback }: CompletedJob,
+  value: EncodedOutcome,
+): Operation[] =>
+  callback === undefined ? [] : [{ kind: 'put', key: rowKey(queue, 'callback', callback), value }]
+
 /** The operations that end a job in any way, and store its outcome. They also start the expiry of its idempotency key. */
 export function completionOperations(
   outcomes: Outcomes,
@@ -105,6 +115,7 @@ export function completionOperations(
   const { runtime, queue, keepMs } = outcomes
   const operations = dequeue(runtime, queue, job)
   if (keepMs !== 0) operations.push(resultRow(outcomes, job, value))
+  operations.push(...callbackRows(outcomes, job, value))
   if (job.isOnce)
     operations.push({
       kind: 'put',
@@ -156,7 +167,7 @@ export async function awaitResult<Result>(
     outcome = await readOutcome(context, queue, id, call)
     if (outcome?.pending === undefined) return outcome
     if (before?.token !== outcome.pending.token) return poll(call)
-    return isGone ? { lost: 'its worker stopped after tx.confirm, before the handler returned' } : undefined
+    return isGone ? { lost: RESULT_LOST_WITH_WORKER } : undefined
   }
   const { result, error, lost, details, ended } = await awaitRange(context, rangeOfRow(key), options, {
     poll,

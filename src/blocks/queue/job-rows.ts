@@ -7,6 +7,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 
 /** The key part that gives the kind of a row. `DESIGN.md` describes each kind. */
 export type RowKind =
+  | 'callback'
   | 'cancel'
   | 'checkpoint'
   | 'cron'
@@ -104,6 +105,8 @@ export interface JobMetadata {
         readonly ownsData?: boolean
       }
     | undefined
+  /** The name of the row that gets its outcome, for the saga that waits for it (`job-callback.ts`). */
+  readonly callback?: string | undefined
   /** The span that added it, as `traceparent`. */
   readonly trace?: string | undefined
   /** What the API calls the job's `key`. */
@@ -192,6 +195,7 @@ export function encodeJob(job: JobMetadata & Pick<JobContent, 'progress'>, data:
     isMoved: job.isMoved,
     hasProgress: job.hasProgress || job.progress !== undefined || undefined,
     debounce: job.debounce && { key: job.debounce.key, latestAt: job.debounce.latestAt },
+    callback: job.callback,
     trace: job.trace,
     group: job.group,
     slot: job.slot,

@@ -66,13 +66,14 @@ export interface Captured {
   readonly moment: Moment
   readonly group: string | undefined
   readonly keepMs?: number | undefined
+  readonly callback?: string | undefined
 }
 
 /** Validates the options and builds the rows of a job. */
 export function newJob(
   runtime: BlockRuntime,
   queue: string,
-  { data, moment, group, keepMs }: Captured,
+  { data, moment, group, keepMs, callback }: Captured,
   options: JobOptions,
 ): NewJob {
   const { priority = 0, idempotencyKey, expiresInMs } = options
@@ -97,6 +98,7 @@ export function newJob(
   const id = isOnce ? checkKey(idempotencyKey) : newJobId(runtime, position, group && hashOf(group))
   const stored: JobContent = {
     ...{ id, priority, dueAt, order: moment.order, addedAt, begun: 0, isOnce, group, data },
+    callback,
     trace: currentTraceParent(),
     expiresAt: expiresInMs === undefined ? undefined : dueAt + expiresInMs,
     keepMs: keepMs || undefined,

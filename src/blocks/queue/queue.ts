@@ -24,7 +24,6 @@ import { StoredSchedules } from '../stored-schedule/stored-schedules.ts'
 import { Creations } from '../transaction/creations.ts'
 import { createInSql, type JoinOptions } from '../transaction/join.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
-import type { Participant } from '../transaction/participant.ts'
 import { BatchCollector, type BatchHandler, type WorkManyOptions } from './batch-collector.ts'
 import {
   type DeadLetter,
@@ -36,6 +35,7 @@ import { addDebounced } from './debounce.ts'
 import { clearQueue, removeQueue } from './handle/clear-queue.ts'
 import { awaitUnlessExpired, JobHandle, type QueueAccess } from './handle/job-handle.ts'
 import { type ListedJob, type ListJobsOptions, listJobs } from './handle/list-jobs.ts'
+import type { JobSource } from './job-callback.ts'
 import { countJobs, type JobCounts } from './job-counts.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
 import { nextMoment } from './job-id.ts'
@@ -385,19 +385,21 @@ export class Queue<Data, Result = void> {
     return removeQueue(this.#access, options)
   }
 
-  get [internal](): Participant<Data, JobOptions | undefined> {
+  get [internal](): JobSource<Data> {
     return {
       kind: 'queue',
       name: this.name,
       store: this.#context.store,
       stage: (attempt, data, options) => attempt.writeSet(Creations).add(this.#createInTx(data, options)),
+      create: (data, options, callback) => this.#createInTx(data, options, callback),
+      cancel: (queue, id, reason) => new JobHandle({ ...this.#access, queue }, id).cancel(reason),
     }
   }
 
-  async #createInTx(data: Data, options: JobOptions = {}): Promise<NewJob> {
+  async #createInTx(data: Data, options: JobOptions = {}, callback?: string): Promise<NewJob> {
     checkOptionNames(this.#context, options, { call: 'tx.add', names: jobNames, foreign: foreignAddOptions })
     const copied = jobOptionsOf(options)
-    return this.#create(await this.#capture(data, copied), copied)
+    return this.#create({ ...(await this.#capture(data, copied)), callback }, copied)
   }
 
   /** Adds and claims the job in one commit, if a local worker has a free slot and no job is waiting. */

@@ -18,6 +18,7 @@ import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { countJobs } from '../queue/job-counts.ts'
 import { keyOf } from '../queue/keys/key-limits.ts'
+import { readState } from './storage/fan-out.ts'
 import {
   logRange,
   NEVER,
@@ -75,6 +76,8 @@ export interface StepState {
   readonly errorDetails?: ErrorDetails
   /** When the step is retried, or its wait ends. */
   readonly dueAtMs?: number
+  /** For `steps.jobs`. `ended` is set while the step waits for the jobs. */
+  readonly jobs?: { readonly queue: string; readonly count: number; readonly ended?: number }
 }
 
 export const SAGA_STATES: readonly SagaSummary['state'][] = [
@@ -230,10 +233,18 @@ export async function readSaga(
     }
   }
   steps.sort(([, left], [, right]) => left.order - right.order)
-  return {
-    ...summaryOf(saga, id, record, nowMs),
-    steps: steps.map(([name, step]) => stepStateOf(name, step, nowMs, record.endedAt !== undefined)),
+  const states: StepState[] = []
+  for (const [name, step] of steps) {
+    const state = stepStateOf(name, step, nowMs, record.endedAt !== undefined)
+    if (step.jobs === undefined) {
+      states.push(state)
+      continue
+    }
+    const { queue, count, token } = step.jobs
+    const open = state.state === 'waiting' ? await readState(store, { saga, id, token }, options) : undefined
+    states.push({ ...state, jobs: { queue, count, ...(open && { ended: open.state.collectedCount }) } })
   }
+  return { ...summaryOf(saga, id, record, nowMs), steps: states }
 }
 
 function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): SagaSummary {

@@ -1,6 +1,9 @@
+import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { Claim } from '../core/claim/claim.ts'
 import type { BackoffMs, RetryLater } from '../core/failure-policy.ts'
 import type { StandardSchema } from '../keyspace/standard-schema.ts'
+import type { JobOptions } from '../queue/new-jobs.ts'
+import type { Queue } from '../queue/queue.ts'
 
 /**
  * The argument of a step's handler and of its compensation. `signal` aborts when the attempt times out, the saga is
@@ -64,6 +67,14 @@ export interface ReceiveOptions<Message> {
   readonly sentAs?: string
 }
 
+export interface JobsOptions
+  extends Pick<JobOptions, 'delayMs' | 'expiresInMs' | 'key' | 'priority' | 'runAt'> {
+  /** Waits for all jobs even if some fail, and returns their outcomes as `Promise.allSettled` does. */
+  readonly allSettled?: boolean
+  /** The compensation. It runs after the jobs that had not ended were cancelled. */
+  readonly undo?: (step: Step) => unknown
+}
+
 /** The branch of a race that settled first, and its result. */
 export type Winner<Branches extends Readonly<Record<string, () => unknown>>> = {
   readonly [Name in keyof Branches]: {
@@ -123,6 +134,30 @@ export interface Steps {
     name: string,
     branches: Branches,
   ): Promise<Winner<Branches>>
+  /**
+   * Fans out: adds a job for each input, exactly once, and returns the results in the order of the inputs. The saga is
+   * suspended meanwhile. If the saga is compensated, the jobs that have not ended are cancelled.
+   *
+   * ```ts
+   * const pages = await steps.jobs('render', renders, chapters)
+   * ```
+   *
+   * Errors: `step-failed` as soon as one job is dead-lettered, is cancelled or expires. The other jobs are cancelled,
+   * and the `code` of the cause is `job-failed`, `job-cancelled` or `job-expired`.
+   */
+  jobs<Data, Result>(
+    name: string,
+    queue: Queue<Data, Result>,
+    inputs: readonly NotInferred<Data>[],
+    options?: JobsOptions & { readonly allSettled?: false },
+  ): Promise<Result[]>
+  /** Waits for all jobs, and returns the outcome of each. */
+  jobs<Data, Result>(
+    name: string,
+    queue: Queue<Data, Result>,
+    inputs: readonly NotInferred<Data>[],
+    options: JobsOptions & { readonly allSettled: true },
+  ): Promise<PromiseSettledResult<Result>[]>
   /**
    * Restarts the saga under the same id, with a new input and an empty journal, so that it can loop forever. Messages
    * that were not received move along. The steps so far can no longer be compensated. The promise never resolves.

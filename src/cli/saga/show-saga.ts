@@ -52,8 +52,11 @@ export async function showSaga(
 }
 
 function rowOf(step: StepState): Cell[] {
-  const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs } = step
+  const { name, state, beganAtMs, endedAtMs, failures, error, dueAtMs, jobs } = step
   const notes = [
+    jobs === undefined
+      ? ''
+      : `jobs in ${jobs.queue}: ${jobs.ended === undefined ? jobs.count : `${jobs.ended} of ${jobs.count} ended`}`,
     failures > 0 ? `failed ${failures}×: ${shortened(error)}` : shortened(error),
     dueAtMs === undefined ? '' : `${failures > 0 ? 'next try ' : ''}${formatIn(dueAtMs)}`,
   ]

@@ -129,6 +129,10 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
     }
   }
   await remove(leftovers, ['job', 'run'])
+  // Sagas still have to collect the outcomes of their jobs.
   for await (const page of pagesOfKeys(context, prefixRange(utf8(`+queue\0${queue}\0`)), options))
-    await remove(page, ['job', 'run', 'group'])
+    await remove(
+      page.filter((key) => kindOf(key) !== 'callback'),
+      ['job', 'run', 'group'],
+    )
 }

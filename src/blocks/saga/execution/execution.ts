@@ -3,11 +3,12 @@ import { callChild } from '../step/call-child.ts'
 import { checkDelay, timeOf } from '../step/check-steps.ts'
 import type { Compensation } from '../step/compensation.ts'
 import { type Continuation, continueAsNew } from '../step/continue-as-new.ts'
+import { jobsStep } from '../step/jobs-step.ts'
 import { raceStep } from '../step/race-step.ts'
 import { receiveStep } from '../step/receive-step.ts'
 import { runStep } from '../step/run-step.ts'
 import { sleepStep } from '../step/sleep-step.ts'
-import type { ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
+import type { JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } from '../steps.ts'
 import type { Journal } from '../storage/journal.ts'
 import type { Outcome } from './in-flight.ts'
 import type { ReplayFailure } from './replay-failure.ts'
@@ -125,6 +126,11 @@ export class Execution implements Steps {
     functions: Branches,
   ): Promise<Winner<Branches>> {
     return raceStep(this.#scheduler, name, functions)
+  }
+
+  // The overloads of `Steps` give the result its type.
+  jobs(name: string, queue: unknown, inputs: readonly unknown[], options: JobsOptions = {}): Promise<never> {
+    return jobsStep(this.#scheduler, { name, queue, inputs, options }) as Promise<never>
   }
 
   continueAsNew(input?: unknown): Promise<never> {

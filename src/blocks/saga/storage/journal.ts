@@ -11,6 +11,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
 import { retry } from '../../core/retry.ts'
 import { deleteRows } from './delete-rows.ts'
+import { deleteFanOuts } from './fan-out.ts'
 import {
   emptyInbox,
   type Inbox,
@@ -128,8 +129,10 @@ export class Journal {
     const { saga, id, claim } = this.claimed
     const steps = { ...logRange(saga, id), from: rowKey(saga, 'log', id, '\0') }
     const comparisons = [claim, this.#runRow()]
-    if (!(await this.withRetries(() => deleteRows(this.#context.store, steps, comparisons))))
-      throw claimLost(this.claimed)
+    const { store } = this.#context
+    const deleteAll = async () =>
+      (await deleteFanOuts(store, saga, id, comparisons)) && deleteRows(store, steps, comparisons)
+    if (!(await this.withRetries(deleteAll))) throw claimLost(this.claimed)
     await this.writeRun({ ...this.run, hasStaleSteps: undefined })
   }
 
@@ -161,11 +164,11 @@ export class Journal {
     if (stored.version > this.#inbox.version) this.#inbox = readInbox(saga, id, stored)
   }
 
-  /** Stores the record of a step. Throws `lease-lost` if another worker has claimed the saga. */
-  async write(name: string, record: StepRecord): Promise<void> {
+  /** Stores the record of a step, atomically with `more`. Throws `lease-lost` if another worker has claimed the saga. */
+  async write(name: string, record: StepRecord, more: readonly Operation[] = []): Promise<void> {
     const own = this.#stepRow(name)
     const value = encode(record)
-    const version = await this.#commit(own, [{ kind: 'put', key: own.key, value }])
+    const version = await this.#commit(own, [{ kind: 'put', key: own.key, value }, ...more])
     this.#rows.set(name, { value, version: version! })
     this.steps.set(name, record)
   }

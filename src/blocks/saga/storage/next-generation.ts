@@ -10,7 +10,7 @@ const STEPS_PER_COMMIT = 32
 
 /**
  * Continues a claimed saga as new: one commit stores the input, and releases the claim, which fences off delayed writes
- * of the old steps. A journal that is too long for that commit is deleted by the next worker (`Journal.open`).
+ * of the old steps. A journal that is too long for that commit, or has fan-outs, is deleted by the next worker (`Journal.open`).
  *
  * Returns false if the saga was cancelled first. Messages that arrive meanwhile repeat only the commit, not the replay.
  */
@@ -21,7 +21,9 @@ export async function startNextGeneration(
 ): Promise<boolean> {
   const { saga, id } = journal.claimed
   const { generation = 0, waitsFor: _, ...run } = journal.run
-  const isShort = journal.steps.size <= STEPS_PER_COMMIT
+  const isShort =
+    journal.steps.size <= STEPS_PER_COMMIT &&
+    [...journal.steps.values()].every(({ jobs }) => jobs === undefined)
   const operations: Operation[] = [{ kind: 'put', key: rowKey(saga, 'log', id, ''), value: input }]
   if (isShort)
     for (const name of journal.steps.keys())

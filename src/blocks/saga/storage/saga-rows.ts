@@ -9,8 +9,8 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import { enqueue } from '../../queue/job-moves.ts'
 import { type JobContent, NEVER } from '../../queue/job-rows.ts'
 
-/** `run`: the state of a saga; `log`: its input and its steps; `in`: its inbox; `end`: its result. */
-type Part = 'end' | 'in' | 'log' | 'run'
+/** `run`: the state of a saga; `log`: its input and its steps; `in`: its inbox; `end`: its result; `fan`: see `fan-out.ts`. */
+type Part = 'end' | 'fan' | 'in' | 'log' | 'run'
 
 /** These limits let the saga name, the id and a step name fit into one key of the store. */
 const ID_BYTES_MAX = 512
@@ -114,6 +114,20 @@ export interface StepRecord {
     | undefined
   /** The steps in losing branches whose messages this one took. */
   readonly takenFrom?: readonly string[]
+  readonly jobs?: JobsRecord
+}
+
+/** The part of a step's record that `steps.jobs` adds. */
+export interface JobsRecord {
+  readonly queue: string
+  /** Makes the ids of the jobs and the keys of the fan-out's rows unique. */
+  readonly token: string
+  readonly count: number
+  /** How many of the jobs exist. */
+  readonly added: number
+  readonly allSettled: boolean
+  /** Where the outcomes are once all jobs have ended: in the step's result, or still in the rows of the fan-out. */
+  readonly outcomes?: 'journal' | 'rows'
 }
 
 export type StepEnd = { readonly result?: unknown } | { readonly failed: Failure }

@@ -8,6 +8,7 @@ import { reportTrouble } from '../../core/monitor.ts'
 import type { OnTrouble } from '../../core/trouble.ts'
 import { withoutRepeats } from '../../queue/job-moves.ts'
 import { decodeJob, encodeJob, partRange } from '../../queue/job-rows.ts'
+import { deleteFanOuts } from '../storage/fan-out.ts'
 import { endMessage, endReference } from '../storage/inbox.ts'
 import {
   endedQueueOf,
@@ -155,10 +156,14 @@ export class EndedSagas {
   async #remove({ id, key, version }: EndedSaga): Promise<void> {
     const { store } = this.#context
     const steps: Operation[] = []
-    for await (const row of store.range(logRange(this.#saga, id)))
+    let mayHaveFanOuts = false
+    for await (const row of store.range(logRange(this.#saga, id))) {
       steps.push({ kind: 'delete', key: row.key })
+      // A search of the bytes also works for a malformed row.
+      mayHaveFanOuts ||= text(row.value).includes('"jobs":{')
+    }
     let queueRow = { key, version }
-    if (steps.length > ROWS_PER_COMMIT) {
+    if (steps.length > ROWS_PER_COMMIT || mayHaveFanOuts) {
       // Marking the row as claimed prevents a cancellation while the journal is partly deleted.
       const by = { session: '', worker: '' }
       const value = encodeJob({ id, addedAt: 0, begun: 0, by }, utf8(''))
@@ -169,6 +174,7 @@ export class EndedSagas {
       if (!marked.committed) return
       queueRow = { key, version: marked.version }
     }
+    if (mayHaveFanOuts && !(await deleteFanOuts(store, this.#saga, id, [queueRow]))) return
     while (steps.length > ROWS_PER_COMMIT) {
       await store.commit({ comparisons: [queueRow], operations: steps.splice(0, ROWS_PER_COMMIT) })
     }

@@ -36,6 +36,7 @@ import { NEVER, readRecord, rowKey } from '../storage/saga-rows.ts'
 import { EagerStart } from './eager-start.ts'
 import { EndedSagas } from './ended-sagas.ts'
 import { freeSlotIfIdle } from './free-idle-slot.ts'
+import { JobCollector } from './job-collector.ts'
 import { findNondeterminism } from './nondeterminism.ts'
 import { LOSS_CAUSES, SagaClaim } from './saga-claim.ts'
 import { SagaTask } from './saga-task.ts'
@@ -143,13 +144,21 @@ export class SagaRunner {
   #listen(): Promise<void> {
     const { signal } = this.#closing
     const task = new SagaTask(this.#context, this.#definition, 'watch for messages')
+    const collector = new JobCollector(this.#context, this.#definition, signal)
     return task.loop(signal, async () => {
       const watch = this.#context.store.watch(prefixRange(rowKey(this.#definition.name, 'in')), { signal })
       await watch.ready
       task.succeeded()
       // Messages may have arrived before the watch was ready. Sagas that are claimed later read their inbox anyway.
       for (const id of new Set([...this.#running.keys(), ...this.#eagerStarts.keys()])) this.#notify(id)
-      for await (const { key } of watch) this.#notify(idOfInbox(key))
+      const read = async (): Promise<void> => {
+        for await (const { key } of watch) {
+          const id = idOfInbox(key)
+          if (id === '') collector.addSource(key)
+          else this.#notify(id)
+        }
+      }
+      await Promise.all([read(), task.retryUntilStopped(signal, () => collector.discover())])
     })
   }
 

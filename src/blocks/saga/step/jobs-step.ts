@@ -1,0 +1,301 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import type { Names } from '../../../foundation/check-names.ts'
+import { described } from '../../../foundation/described.ts'
+import { errorFromDetails } from '../../../foundation/error-details.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
+import { checkOptionNames } from '../../core/check-option-names.ts'
+import { countThatFits } from '../../queue/commit-size.ts'
+import type { JobSource } from '../../queue/job-callback.ts'
+import { withoutRepeats } from '../../queue/job-moves.ts'
+import type { NewJob } from '../../queue/new-jobs.ts'
+import { participantOf } from '../../transaction/participant.ts'
+import type { PendingCall } from '../execution/call-frame.ts'
+import { never } from '../execution/in-flight.ts'
+import type { StepScheduler } from '../execution/step-scheduler.ts'
+import type { JobsOptions, Step } from '../steps.ts'
+import {
+  callbackOf,
+  closeFanOut,
+  type FanOutId,
+  IndexSet,
+  jobIdOf,
+  putState,
+  readOutcomes,
+  readState,
+  sourceKey,
+} from '../storage/fan-out.ts'
+import { endMessage } from '../storage/inbox.ts'
+import {
+  DATA_BYTES_MAX,
+  type JobsRecord,
+  NEVER,
+  type StepEnd,
+  type StepRecord,
+} from '../storage/saga-rows.ts'
+import { compensationOf } from './check-steps.ts'
+import { awaitMessage } from './receive-step.ts'
+import { runStep } from './run-step.ts'
+
+const JOBS_MAX = 100_000
+const CANCELLATIONS_AT_ONCE = 32
+/** The step's record, the state of the fan-out and the row that names the queue share a commit with the jobs. */
+const OWN_OPERATIONS = 3
+
+const optionNames: Names<JobsOptions> = {
+  allSettled: true,
+  undo: true,
+  key: true,
+  priority: true,
+  delayMs: true,
+  runAt: true,
+  expiresInMs: true,
+}
+const misplaced = {
+  attempts: 'set it on queue.work',
+  concurrency: 'set it on queue.work',
+  timeoutMs: 'set it on queue.work, or use steps.race for a deadline',
+  idempotencyKey: 'each job is added exactly once without it',
+  debounce: 'each input gets a job of its own',
+  tx: 'the jobs are added together with the journal of the saga',
+}
+
+/** The arguments of `steps.jobs`. */
+interface JobsCall {
+  readonly name: string
+  readonly queue: unknown
+  readonly inputs: readonly unknown[]
+  readonly options: JobsOptions
+}
+
+/** Implements `steps.jobs`: adds the jobs, and waits for the message of the `JobCollector`. */
+export function jobsStep(
+  scheduler: StepScheduler,
+  { name, queue, inputs, options }: JobsCall,
+): Promise<unknown[]> {
+  const { undo } = { ...options }
+  if (Array.isArray(inputs) && inputs.length === 0 && scheduler.journal.steps.get(name)?.jobs === undefined)
+    return runStep<unknown[]>(
+      scheduler,
+      name,
+      () => {
+        checkJobs(scheduler, { name, queue, inputs, options })
+        return []
+      },
+      { attempts: 1, ...(typeof undo === 'function' && { undo }) },
+    )
+  return scheduler.track(name, async (call) => {
+    if (!scheduler.journal.steps.has(name)) checkJobs(scheduler, { name, queue, inputs, options })
+    const source = participantOf(queue, 'queue', 'steps.jobs') as JobSource
+    const compensate = async (step: Step): Promise<void> => {
+      const { jobs } = scheduler.journal.steps.get(name)!
+      if (jobs !== undefined)
+        await cancelJobs(scheduler, source, jobs, 'its saga is being compensated', step.signal)
+      await undo?.(step)
+    }
+    const existing = scheduler.register(call, compensationOf({ undo: compensate }))
+    if (existing?.end !== undefined)
+      return resultsOf(scheduler, existing, await scheduler.result(call, existing))
+    if (scheduler.isReplayOnly) return never()
+    const record = await addJobs(scheduler, call, source, { inputs, options, existing })
+    const end = await awaitMessage(scheduler, call, record, endMessage(name), async ({ data }) => {
+      if (data !== record.jobs!.token) throw new Error('it reports the jobs of an earlier saga with this id')
+      return withStore(scheduler, () => conclude(scheduler, source, record.jobs!))
+    })
+    const ended = scheduler.journal.steps.get(name)!
+    // The run does not end before this. After a crash, the rows are deleted with the saga.
+    void withStore(scheduler, () =>
+      closeFanOut(scheduler.context.store, fanOutOf(scheduler, ended.jobs!), ended.jobs!.outcomes === 'rows'),
+    )
+    return resultsOf(scheduler, ended, await scheduler.decode(call, end))
+  })
+}
+
+function checkJobs({ context }: StepScheduler, { name, queue, inputs, options }: JobsCall): void {
+  const { store, name: queueName } = participantOf(queue, 'queue', 'steps.jobs')
+  if (store !== context.store)
+    refuseArgument(
+      `the queue ${queueName} belongs to another Dure instance`,
+      'use the one that defines the saga',
+    )
+  if (!Array.isArray(inputs))
+    refuseArgument(
+      `the inputs of the step ${name} are ${described(inputs)}`,
+      'pass an array with the data of each job',
+    )
+  if (inputs.length > JOBS_MAX)
+    refuseArgument(
+      `the step ${name} has ${inputs.length} inputs`,
+      `at most ${JOBS_MAX} are accepted: split them across steps`,
+    )
+  checkOptionNames(context, options, { call: 'steps.jobs', names: optionNames, misplaced })
+  const { allSettled = false, undo } = options
+  if (typeof allSettled !== 'boolean')
+    refuseArgument(`allSettled is ${described(allSettled)}`, 'use true or false')
+  if (undo !== undefined && typeof undo !== 'function')
+    refuseArgument(`undo of the step ${name} is ${described(undo)}`, 'pass a function')
+}
+
+const fanOutOf = ({ journal: { claimed } }: StepScheduler, { token }: JobsRecord): FanOutId => ({
+  saga: claimed.saga,
+  id: claimed.id,
+  token,
+})
+
+/** Retries transient errors. Any other error ends the run, and the function does not see it. */
+const withStore = <Value>(scheduler: StepScheduler, request: () => Promise<Value>): Promise<Value> =>
+  scheduler.inFlight.track(() => scheduler.journal.withRetries(request))
+
+/**
+ * Adds the jobs that no earlier run has added. All of them are validated before the first is written. Each commit also
+ * advances the count in the step's record, which is what adds each job exactly once.
+ */
+async function addJobs(
+  scheduler: StepScheduler,
+  call: PendingCall,
+  source: JobSource,
+  {
+    inputs,
+    options,
+    existing,
+  }: Pick<JobsCall, 'inputs' | 'options'> & { readonly existing: StepRecord | undefined },
+): Promise<StepRecord> {
+  const { journal, context } = scheduler
+  const { name } = call
+  if (existing?.jobs !== undefined && existing.jobs.added === existing.jobs.count)
+    return scheduler.begin(call, existing)
+  const { allSettled = false, key, priority, delayMs, runAt, expiresInMs } = options
+  const token = [Math.floor(scheduler.nowMs()), context.runtime.random.id()]
+    .map((part) => part.toString(36))
+    .join('')
+  let jobs: JobsRecord = existing?.jobs ?? {
+    queue: source.name,
+    token,
+    count: inputs.length,
+    added: 0,
+    allSettled,
+  }
+  if (jobs.count !== inputs.length || jobs.queue !== source.name)
+    refuseArgument(
+      `the step ${name} began with ${jobs.count} inputs for ${jobs.queue}, and has ${inputs.length} for ${source.name} on replay`,
+      'compute the inputs from the input of the saga and the results of steps',
+    )
+  const fanOut = fanOutOf(scheduler, jobs)
+  const first = jobs.added
+  const creating = Array.from(inputs.slice(first), (input, at) =>
+    source.create(
+      input,
+      { key, priority, delayMs, runAt, expiresInMs, idempotencyKey: jobIdOf(fanOut, first + at) },
+      callbackOf(fanOut, first + at),
+    ),
+  )
+  const [created] = await scheduler.write(() => Promise.allSettled([Promise.all(creating)]))
+  if (created.status === 'rejected') throw created.reason
+  const fields = { jobs, undo: 'asked' as const, untilMs: NEVER, ...(!existing && scheduler.lagOf(call)) }
+  let record = await scheduler.begin(call, existing, fields)
+  while (jobs.added < jobs.count) {
+    await scheduler.mayBegin(call)
+    const next: readonly NewJob[] = created.value.slice(
+      jobs.added - first,
+      jobs.added - first + limits.commitOperationsMax,
+    )
+    const batch = next.slice(0, countThatFits(next, OWN_OPERATIONS))
+    const operations = withoutRepeats(batch.flatMap((job) => job.operations))
+    if (jobs.added === 0) operations.push(...openFanOut(scheduler, name, jobs))
+    jobs = { ...jobs, added: jobs.added + batch.length }
+    record = { ...record, jobs }
+    await scheduler.write(() => journal.write(name, record, operations))
+  }
+  return record
+}
+
+function openFanOut(scheduler: StepScheduler, step: string, jobs: JobsRecord): Operation[] {
+  const fanOut = fanOutOf(scheduler, jobs)
+  const { queue, count, allSettled } = jobs
+  const { generation = 0 } = scheduler.journal.run
+  return [
+    putState(fanOut, { step, generation, count, allSettled, collected: '', collectedCount: 0 }),
+    { kind: 'put', key: sourceKey(fanOut.saga, queue), value: utf8('{}') },
+  ]
+}
+
+/** Returns the end of the step. After a failure it first cancels the jobs that have not ended. */
+async function conclude(
+  scheduler: StepScheduler,
+  source: JobSource,
+  jobs: JobsRecord,
+): Promise<Pick<StepRecord, 'end' | 'jobs'>> {
+  const { store } = scheduler.context
+  const fanOut = fanOutOf(scheduler, jobs)
+  const failed = (await readState(store, fanOut))?.state.failed
+  if (failed !== undefined) {
+    await cancelJobs(
+      scheduler,
+      source,
+      jobs,
+      'another job of its saga step has failed',
+      scheduler.journal.claimed.signal,
+    )
+    return { end: { failed } }
+  }
+  const ends = await readOutcomes(store, fanOut, jobs.count)
+  const fits =
+    ends.reduce((sum, end) => sum + Buffer.byteLength(JSON.stringify(end)) + 1, 0) <= DATA_BYTES_MAX
+  return fits
+    ? { end: { result: ends }, jobs: { ...jobs, outcomes: 'journal' } }
+    : { end: {}, jobs: { ...jobs, outcomes: 'rows' } }
+}
+
+/** Cancels the jobs whose outcomes were not collected. A repeated call therefore continues where the last one stopped. */
+async function cancelJobs(
+  scheduler: StepScheduler,
+  source: JobSource,
+  jobs: JobsRecord,
+  reason: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const fanOut = fanOutOf(scheduler, jobs)
+  const found = await readState(scheduler.context.store, fanOut)
+  if (found === undefined) return
+  const collected = new IndexSet(found.state)
+  const open = Array.from({ length: jobs.added }, (_, index) => index).filter(
+    (index) => !collected.has(index),
+  )
+  // The last job first: workers claim from the other end, and a cancelled running job would free a slot for the next.
+  while (open.length > 0) {
+    signal.throwIfAborted()
+    await Promise.all(
+      open
+        .splice(-CANCELLATIONS_AT_ONCE)
+        .map((index) => source.cancel(jobs.queue, jobIdOf(fanOut, index), reason)),
+    )
+  }
+}
+
+/** Converts the stored outcomes into what the function gets. A result from `run.skip` is returned as it is. */
+async function resultsOf(
+  scheduler: StepScheduler,
+  { jobs }: StepRecord,
+  stored: unknown,
+): Promise<unknown[]> {
+  if (jobs?.outcomes === undefined) return stored as unknown[]
+  const ends =
+    jobs.outcomes === 'journal'
+      ? (stored as readonly StepEnd[])
+      : await withStore(scheduler, () =>
+          readOutcomes(scheduler.context.store, fanOutOf(scheduler, jobs), jobs.count),
+        )
+  return ends.map((end): unknown => {
+    if (!('failed' in end)) return jobs.allSettled ? { status: 'fulfilled', value: end.result } : end.result
+    const { code, message, details } = end.failed
+    return {
+      status: 'rejected',
+      reason: new DureError(
+        code as DureError['code'],
+        message,
+        details && { cause: errorFromDetails(details) },
+      ),
+    }
+  })
+}

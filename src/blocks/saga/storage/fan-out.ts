@@ -1,0 +1,155 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type {
+  CallOptions,
+  Comparison,
+  KeyRange,
+  KeyValueStore,
+  Operation,
+} from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { deleteRows } from './delete-rows.ts'
+import { type Failure, readRecord, rowKey, type StepEnd } from './saga-rows.ts'
+
+// The rows of `steps.jobs`. Any worker of the saga writes them, by compare-and-set on the state, without claiming the saga.
+
+/** Identifies one call of `steps.jobs`. The token is never reused, even if the saga's id is. */
+export interface FanOutId {
+  readonly saga: string
+  readonly id: string
+  readonly token: string
+}
+
+export interface FanOutState {
+  readonly step: string
+  readonly generation: number
+  readonly count: number
+  /** Whether the step waits for all jobs even after one has failed. */
+  readonly allSettled: boolean
+  /** A bitmap, in base64, of the jobs whose outcome was collected. */
+  readonly collected: string
+  readonly collectedCount: number
+  /** The first failure, unless `allSettled`. */
+  readonly failed?: Failure | undefined
+  /** Whether the saga was sent the message that ends the step. */
+  readonly isReported?: boolean | undefined
+}
+
+/** The outcome of the job for the input at this index. */
+export type IndexedEnd = readonly [index: number, end: StepEnd]
+
+const stateKey = ({ saga, id, token }: FanOutId): Uint8Array => rowKey(saga, 'fan', id, `a${token}`)
+const outcomesKey = ({ saga, id, token }: FanOutId, first = ''): Uint8Array =>
+  rowKey(saga, 'fan', id, `b${token}\0${first}`)
+
+export const jobIdOf = ({ token }: FanOutId, index: number): string => `saga-${token}-${index}`
+
+/** The start of the callbacks of all jobs that sagas of this name have added. */
+export const callbackPrefix = (saga: string): string => `${saga}\0`
+
+export const callbackOf = ({ saga, id, token }: FanOutId, index: number): string =>
+  `${callbackPrefix(saga)}${id}\0${token}\0${index}`
+
+export function parseCallback(callback: string): FanOutId & { readonly index: number } {
+  const [saga = '', id = '', token = '', index] = callback.split('\0')
+  return { saga, id, token, index: Number(index) }
+}
+
+/**
+ * The row that makes the workers of a saga collect outcomes from a queue. It is filed as an inbox with an empty id,
+ * because they watch the inboxes anyway.
+ */
+export const sourceKey = (saga: string, queue = ''): Uint8Array => rowKey(saga, 'in', '', queue)
+
+export const putState = (fanOut: FanOutId, state: FanOutState): Operation => ({
+  kind: 'put',
+  key: stateKey(fanOut),
+  value: utf8(JSON.stringify(state)),
+})
+
+/** One row holds the outcomes that were collected together. */
+export const putOutcomes = (fanOut: FanOutId, ends: readonly IndexedEnd[]): Operation => ({
+  kind: 'put',
+  key: outcomesKey(fanOut, `${ends[0]![0]}`),
+  value: utf8(JSON.stringify({ ends })),
+})
+
+/** Returns undefined once the saga no longer waits for these jobs. */
+export async function readState(
+  store: KeyValueStore,
+  fanOut: FanOutId,
+  options?: CallOptions,
+): Promise<{ readonly state: FanOutState; readonly row: Comparison } | undefined> {
+  const key = stateKey(fanOut)
+  const stored = await store.get(key, options)
+  if (!stored.exists) return undefined
+  const state = readRecord<FanOutState>(
+    stored,
+    `the jobs of ${fanOut.saga}/${fanOut.id}`,
+    ({ collected }) => typeof collected === 'string',
+  )
+  return { state, row: { key, version: stored.version } }
+}
+
+/** Returns the outcomes of all jobs, in the order of their inputs. */
+export async function readOutcomes(
+  store: KeyValueStore,
+  fanOut: FanOutId,
+  count: number,
+): Promise<StepEnd[]> {
+  const what = `the job results of ${fanOut.saga}/${fanOut.id}`
+  const all: StepEnd[] = []
+  let found = 0
+  for await (const row of store.range(prefixRange(outcomesKey(fanOut)))) {
+    const { ends } = readRecord<{ readonly ends: readonly IndexedEnd[] }>(row, what, ({ ends }) =>
+      Array.isArray(ends),
+    )
+    for (const [index, end] of ends) all[index] = end
+    found += ends.length
+  }
+  if (found === count) return all
+  throw new DureError('corrupt', `${what} cannot be read: ${found} of ${count} are stored`)
+}
+
+/** Deletes the state, which stops the collection, and then the outcomes unless they are to be kept. */
+export async function closeFanOut(
+  store: KeyValueStore,
+  fanOut: FanOutId,
+  keepsOutcomes: boolean,
+): Promise<void> {
+  await store.delete(stateKey(fanOut))
+  if (!keepsOutcomes) await deleteRows(store, prefixRange(outcomesKey(fanOut)), [])
+}
+
+/** Deletes the rows of all fan-outs of a saga, the states first. Returns false if the comparisons no longer hold. */
+export async function deleteFanOuts(
+  store: KeyValueStore,
+  saga: string,
+  id: string,
+  comparisons: readonly Comparison[],
+): Promise<boolean> {
+  const range = (part: string): KeyRange => prefixRange(rowKey(saga, 'fan', id, part))
+  return (await deleteRows(store, range('a'), comparisons)) && deleteRows(store, range('b'), comparisons)
+}
+
+/** The set of the indexes in `FanOutState.collected`. */
+export class IndexSet {
+  readonly #bits: Buffer
+
+  constructor({ collected, count }: Pick<FanOutState, 'collected' | 'count'>) {
+    this.#bits = Buffer.alloc(Math.ceil(count / 8))
+    this.#bits.write(collected, 'base64')
+  }
+
+  has(index: number): boolean {
+    return (this.#bits[index >> 3]! & (1 << (index & 7))) !== 0
+  }
+
+  add(index: number): void {
+    this.#bits[index >> 3]! |= 1 << (index & 7)
+  }
+
+  encode(): string {
+    return this.#bits.toString('base64')
+  }
+}

@@ -1,0 +1,242 @@
+import { text } from '../../../foundation/bytes.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { logOf, reportTrouble } from '../../core/monitor.ts'
+import type { OnTrouble } from '../../core/trouble.ts'
+import { type Callback, callbackRange, readCallbacks } from '../../queue/job-callback.ts'
+import {
+  callbackPrefix,
+  type FanOutId,
+  type FanOutState,
+  type IndexedEnd,
+  IndexSet,
+  jobIdOf,
+  parseCallback,
+  putOutcomes,
+  putState,
+  readState,
+  sourceKey,
+} from '../storage/fan-out.ts'
+import { endMessage } from '../storage/inbox.ts'
+import { NEVER, type StepEnd } from '../storage/saga-rows.ts'
+import { sendMessage } from '../storage/update-saga.ts'
+import { SagaTask } from './saga-task.ts'
+
+/** No row changes when the worker of a pending result dies, so its session is polled. */
+const PENDING_POLL_MS = 1_000
+/** The longest pause after a conflict with another worker, which leaves the collection to that one. */
+const CONFLICT_PAUSE_MS_MAX = 200
+const REPORTED_MAX = 10_000
+
+interface Definition {
+  readonly name: string
+  readonly onTrouble: OnTrouble | undefined
+}
+
+const hasEnded = ({ failed, count, collectedCount }: FanOutState): boolean =>
+  failed !== undefined || collectedCount === count
+
+/**
+ * Moves the outcomes of the jobs that sagas have added from their queues to the sagas, and wakes a saga once its step can
+ * end. The worker of a job cannot do that: it ends the job without a read, and may have no access to the saga.
+ */
+export class JobCollector {
+  readonly #context: BlockContext
+  readonly #definition: Definition
+  readonly #signal: AbortSignal
+  readonly #queues = new Set<string>()
+  /** Tokens of the fan-outs whose malformed rows were reported. */
+  readonly #reported = new Set<string>()
+
+  constructor(context: BlockContext, definition: Definition, signal: AbortSignal) {
+    this.#context = context
+    this.#definition = definition
+    this.#signal = signal
+  }
+
+  /** Starts to collect from all queues that sagas of this name have used. */
+  async discover(): Promise<void> {
+    const sources = prefixRange(sourceKey(this.#definition.name))
+    for await (const { key } of this.#context.store.range(sources, { signal: this.#signal }))
+      this.addSource(key)
+  }
+
+  addSource(key: Uint8Array): void {
+    const queue = text(key.subarray(sourceKey(this.#definition.name).length))
+    if (this.#queues.size === this.#queues.add(queue).size) return
+    const task = new SagaTask(
+      this.#context,
+      this.#definition,
+      `collect the results of its jobs from the queue ${queue}`,
+    )
+    void task.loop(this.#signal, () => this.#follow(queue, task))
+  }
+
+  /** Collects whenever a job of the queue ends, until the watch ends or a request fails. */
+  async #follow(queue: string, task: SagaTask): Promise<void> {
+    const { store, runtime } = this.#context
+    const stopped = new AbortController()
+    const stop = (): void => stopped.abort()
+    const watch = store.watch(callbackRange(queue, callbackPrefix(this.#definition.name)), {
+      signal: stopped.signal,
+    })
+    let changed = new AbortController()
+    stopped.signal.addEventListener('abort', () => changed.abort())
+    this.#signal.addEventListener('abort', stop)
+    const listen = async (): Promise<void> => {
+      for await (const { kind } of watch) if (kind === 'put') changed.abort()
+    }
+    const collect = async (): Promise<void> => {
+      await watch.ready
+      while (!stopped.signal.aborted) {
+        changed = new AbortController()
+        const delayMs = await this.#collectAll(queue)
+        task.succeeded()
+        await pause(runtime, delayMs, changed.signal)
+      }
+    }
+    const results = await Promise.allSettled([listen().finally(stop), collect().finally(stop)])
+    this.#signal.removeEventListener('abort', stop)
+    for (const result of results)
+      if (result.status === 'rejected' && !hasCode(result.reason, 'aborted')) throw result.reason
+  }
+
+  /** Returns how long the next pass may wait if no job ends. */
+  async #collectAll(queue: string): Promise<number> {
+    const { store, runtime } = this.#context
+    let delayMs = NEVER
+    for await (const { callbacks, hasPending } of readCallbacks(
+      store,
+      queue,
+      callbackPrefix(this.#definition.name),
+    )) {
+      if (hasPending) delayMs = Math.min(delayMs, PENDING_POLL_MS)
+      const byToken = new Map<string, Callback[]>()
+      for (const each of callbacks) {
+        const { token } = parseCallback(each.callback)
+        byToken.set(token, [...(byToken.get(token) ?? []), each])
+      }
+      const areDone = await Promise.all(
+        [...byToken.values()].map((group) => this.#collectOrReport(queue, group)),
+      )
+      if (this.#signal.aborted) break
+      if (!areDone.includes(false)) continue
+      await pause(runtime, CONFLICT_PAUSE_MS_MAX * runtime.random.next(), this.#signal)
+      return 0
+    }
+    return delayMs
+  }
+
+  /** A saga with a malformed row must not block the others. Its outcomes stay in the queue. */
+  async #collectOrReport(queue: string, callbacks: readonly Callback[]): Promise<boolean> {
+    const fanOut = parseCallback(callbacks[0]!.callback)
+    try {
+      return await this.#collect(queue, fanOut, callbacks)
+    } catch (error) {
+      if (!hasCode(error, 'corrupt')) throw error
+      if (this.#reported.size >= REPORTED_MAX) this.#reported.clear()
+      if (this.#reported.size === this.#reported.add(fanOut.token).size) return true
+      const [where, summary] = [`saga ${fanOut.saga}/${fanOut.id}`, 'cannot receive the results of its jobs']
+      reportTrouble(this.#context, this.#definition.onTrouble, { kind: 'failed', where, error, summary })
+      return true
+    }
+  }
+
+  /** Collects outcomes of one fan-out. Returns false if another worker got in between. */
+  async #collect(queue: string, fanOut: FanOutId, callbacks: readonly Callback[]): Promise<boolean> {
+    const { store } = this.#context
+    const removals = callbacks.map(({ key }): Operation => ({ kind: 'delete', key }))
+    const found = await readState(store, fanOut)
+    if (found === undefined) return (await store.commit({ operations: removals })).committed
+    const { next, ends, lost } = withOutcomes(found.state, { queue, fanOut }, callbacks)
+    const mustReport = hasEnded(next) && !next.isReported
+    // One row stays in the queue until the saga has the message, so that another worker sends it if this one dies.
+    const last = mustReport ? removals.splice(0, 1) : []
+    const outcomes = ends.length === 0 || next.failed !== undefined ? [] : [putOutcomes(fanOut, ends)]
+    const result = await store.commit({
+      comparisons: [found.row],
+      operations: [putState(fanOut, next), ...outcomes, ...removals],
+    })
+    if (!result.committed) return false
+    const where = `saga ${fanOut.saga}/${fanOut.id}`
+    for (const [job, why] of lost)
+      logOf(this.#context).warn(
+        { event: 'result-lost', where, step: next.step, job },
+        `${where}: the job ${job} is done, but the step ${next.step} gets undefined as its result: ${why}`,
+      )
+    if (!mustReport) return true
+    const message = { name: endMessage(next.step), data: fanOut.token }
+    await sendMessage(this.#context, fanOut.saga, fanOut.id, message, {
+      key: `jobs ${fanOut.token}`,
+      generation: next.generation,
+      hasTimestamp: true,
+    })
+    const comparisons = [{ key: found.row.key, version: result.version }]
+    if (
+      (
+        await store.commit({
+          comparisons,
+          operations: [putState(fanOut, { ...next, isReported: true }), ...last],
+        })
+      ).committed
+    )
+      return true
+    // Usually the saga has closed the fan-out already.
+    return (
+      (await readState(store, fanOut)) === undefined && (await store.commit({ operations: last })).committed
+    )
+  }
+}
+
+/** Adds the outcomes that the state does not have yet. */
+function withOutcomes(
+  state: FanOutState,
+  { queue, fanOut }: { readonly queue: string; readonly fanOut: FanOutId },
+  callbacks: readonly Callback[],
+): {
+  readonly next: FanOutState
+  readonly ends: readonly IndexedEnd[]
+  readonly lost: readonly (readonly [job: string, why: string])[]
+} {
+  const collected = new IndexSet(state)
+  const ends: IndexedEnd[] = []
+  const lost: (readonly [string, string])[] = []
+  let { failed } = state
+  for (const { callback, outcome } of callbacks) {
+    const { index } = parseCallback(callback)
+    if (!(index < state.count) || collected.has(index)) continue
+    collected.add(index)
+    const job = jobIdOf(fanOut, index)
+    const { result, error, details, ended } = outcome
+    if (outcome.lost !== undefined) lost.push([job, outcome.lost])
+    let end: StepEnd = { result }
+    if (error !== undefined) {
+      const how = {
+        failed: `failed permanently: ${error}`,
+        cancelled: `was cancelled: ${error}`,
+        expired: 'expired before its first attempt',
+      }[ended ?? 'failed']
+      end = {
+        failed: {
+          message: `the job ${job} of ${queue}, for the input at index ${index}, ${how}`,
+          code: `job-${ended ?? 'failed'}`,
+          details,
+        },
+      }
+      if (!state.allSettled) failed ??= end.failed
+    }
+    ends.push([index, end])
+  }
+  return {
+    next: {
+      ...state,
+      collected: collected.encode(),
+      collectedCount: state.collectedCount + ends.length,
+      failed,
+    },
+    ends,
+    lost,
+  }
+}

@@ -1,0 +1,46 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { expect, onTestFinished, test } from 'vitest'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
+import { eventually, waitMs } from '../promises/eventually.ts'
+
+function define(dure: Dure) {
+  const queue = dure.queue<number, number>('squares')
+  const saga = dure.saga('sum', async (steps, inputs?: number[]) =>
+    inputs ? steps.jobs('square', queue, inputs) : steps.continueAsNew([1, 2, 3]),
+  )
+  return { queue, saga }
+}
+
+test('a restored backup has the collected, uncollected and waiting jobs of a saga', {
+  timeout: 60_000,
+}, async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-saga-'))
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }))
+  const [file, into] = [join(directory, 'backup'), join(directory, 'restored')]
+  {
+    await using dure = await open({ directory: join(directory, 'original') })
+    const { queue, saga } = define(dure)
+    const sagas = await saga.work()
+    const run = await saga.start(undefined, { id: 'a' })
+    await using _jobs = await queue.work(async ({ data }) => {
+      if (data === 1) return 1
+      await eventually(async () => (await run.state())?.steps[0]?.jobs).toMatchObject({ ended: 1 })
+      await sagas.close()
+      await queue.pause()
+      return 4
+    })
+    await eventually(() => queue.count()).toMatchObject({ running: 0, waiting: 1 })
+    await dure.backup(file)
+  }
+  const { code, stderr } = await runInProcess(['restore', file, '--into', into, '--embedded'])
+  expect(code, stderr).toBe(0)
+  await using dure = await open({ directory: into })
+  const { queue, saga } = define(dure)
+  await queue.resume()
+  await using _jobs = await queue.work(({ data }) => -data)
+  await using _sagas = await saga.work()
+  expect(await saga.get('a').result({ waitMs })).toEqual([1, 4, -3])
+})
