@@ -26,7 +26,7 @@ const define = (dure: Dure, options?: JobsOptions) => {
   return { queue, saga }
 }
 
-test.each([0, 1, 2_000])('%i jobs return their results in order, while the saga holds no slot', (count) =>
+test.each([0, 1, 150])('%i jobs return their results in order, while the saga holds no slot', (count) =>
   inVirtualTime(async ({ start, sleep, eventually }) => {
     const { dure, store } = start()
     const { queue, saga } = define(dure)

@@ -43,6 +43,7 @@ export const workloadNames = [
   'spanning',
   'split-watch',
   'databases',
+  'flows',
   'sagas',
   'reservations',
 ] as const

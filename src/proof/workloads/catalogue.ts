@@ -26,6 +26,7 @@ import { projections } from './projections/projections.ts'
 import { queue } from './queue/queue.ts'
 import { casRegister, register } from './register/register.ts'
 import { reservations } from './reservations/reservations.ts'
+import { flows } from './flows/flows.ts'
 import { sagas } from './sagas/sagas.ts'
 import { schedules } from './schedules/schedules.ts'
 import { session, sqlSession } from './session/session.ts'
@@ -80,6 +81,7 @@ export const workloads: readonly Workload[] = [
   spanning,
   splitWatch,
   databases,
+  flows,
   sagas,
   reservations,
 ]

@@ -70,6 +70,7 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   spanning: ['lost-update', 'torn-commit'],
   'split-watch': ['skipped-change', 'repeated-change'],
   databases: ['lost-update'],
+  flows: ['torn-commit'],
   sagas: ['stale-read', 'repeated-write'],
   reservations: ['torn-commit'],
 }
@@ -82,6 +83,7 @@ const fewCalls: Readonly<Record<string, number>> = {
   jobs: 15_000,
   schedules: 15_000,
   'job-control': 10_000,
+  flows: 15_000,
   sagas: 15_000,
   reservations: 15_000,
 }
