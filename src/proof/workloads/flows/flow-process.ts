@@ -61,9 +61,13 @@ export class FlowProcess {
     const starts = new Map<object, () => Promise<Closable>>([
       [this.#fanOut, () => this.#fanOut.work()],
       [this.#loop, () => this.#loop.work()],
-      [this.#parts, () => this.#parts.work((job) => this.#handle(job), { concurrency: 20, attempts: 1_000, onError })],
+      [
+        this.#parts,
+        () => this.#parts.work((job) => this.#handle(job), { concurrency: 20, attempts: 1_000, onError }),
+      ],
     ])
-    for (const [block, start] of starts) if (!this.#workers.has(block)) this.#workers.set(block, await start())
+    for (const [block, start] of starts)
+      if (!this.#workers.has(block)) this.#workers.set(block, await start())
   }
 
   async start(saga: number, timeoutMs: number): Promise<void> {
@@ -108,13 +112,20 @@ export class FlowProcess {
     const { waiting, delayed, running } = await this.#parts.count({ timeoutMs })
     const jobs = waiting + delayed + running
     // Each generation of the loop counts as progress.
-    if (left > 0 && !isLate(1_000_000 + left + jobs - generation)) throw new DureError('unavailable', `${left} sagas have not ended`)
+    if (left > 0 && !isLate(1_000_000 + left + jobs - generation))
+      throw new DureError('unavailable', `${left} sagas have not ended`)
     const results = new Map<string, HistoryValue>()
     for (const [id, state] of states)
-      if (state === 'done') results.set(id, await (id === 'loop' ? loop : this.#fanOut.get(id)).result({ waitMs: timeoutMs }))
+      if (state === 'done')
+        results.set(id, await (id === 'loop' ? loop : this.#fanOut.get(id)).result({ waitMs: timeoutMs }))
     const effects = new Map<string, number>()
     for await (const { key, value } of this.#effects.list({ timeoutMs })) effects.set(key, value)
-    return new Map<string, HistoryValue>([['states', states], ['results', results], ['effects', effects], ['jobs', jobs]])
+    return new Map<string, HistoryValue>([
+      ['states', states],
+      ['results', results],
+      ['effects', effects],
+      ['jobs', jobs],
+    ])
   }
 
   async #handle(job: Job<Part>): Promise<number> {
@@ -137,7 +148,8 @@ export class FlowProcess {
 async function collect(steps: Steps, numbers: readonly number[]): Promise<readonly number[]> {
   const next = await steps.receive<number>('number')
   if (next === STOP) return numbers
-  if (next % 7 === 3) await Promise.all(Array.from({ length: LONG_JOURNAL }, (_, i) => steps.step(`padding ${i}`, () => next)))
+  if (next % 7 === 3)
+    await Promise.all(Array.from({ length: LONG_JOURNAL }, (_, i) => steps.step(`padding ${i}`, () => next)))
   // A record that survived from an earlier generation would return that generation's number.
   const stored = await steps.step('store', () => next)
   // A losing branch may take the next message, which has to move along too.

@@ -26,8 +26,16 @@ export const flows: Workload = {
     const die = repeat(() => ({ f: 'die', value: null }))
     const deploy = repeat(() => ({ f: 'deploy', value: null }))
     return {
-      load: stagger(MEAN_MS, mix([...Array(4).fill(start), ...Array(6).fill(tell), cancel, die, die, deploy])),
-      finalReads: retried(limit(1, repeat(() => ({ f: 'end', value: null })))),
+      load: stagger(
+        MEAN_MS,
+        mix([...Array(4).fill(start), ...Array(6).fill(tell), cancel, die, die, deploy]),
+      ),
+      finalReads: retried(
+        limit(
+          1,
+          repeat(() => ({ f: 'end', value: null })),
+        ),
+      ),
       atLeast: { start: 3, tell: 5 },
       open(context) {
         const place = prefix.replaceAll('/', '-')
@@ -51,7 +59,11 @@ export const flows: Workload = {
                 await living.tell(value as number, timeoutMs)
                 return ok(value)
               default:
-                return ok(await living.ended(timeoutMs, (left) => stall.isReached(left, context.runtime.clock.monotonicMs())))
+                return ok(
+                  await living.ended(timeoutMs, (left) =>
+                    stall.isReached(left, context.runtime.clock.monotonicMs()),
+                  ),
+                )
             }
           },
           close: () => living.close(),
