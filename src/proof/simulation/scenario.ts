@@ -131,7 +131,7 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
       logKeepBytes: cutsAllTheTime ? 0 : small ? random.integer(0, 8_192) : 1 << 18,
       segmentBytes: small ? random.integer(4_096, 65_536) : 1 << 20,
       compareIntervalMs: new SeededRandom(seed).fork('compare').integer(500, 20_000),
-      stateMachine: drawBounds(new SeededRandom(seed).fork('bounds')),
+      stateMachine: drawBounds(new SeededRandom(seed).fork('bounds'), options),
     },
     firstProtocolVersion:
       new SeededRandom(seed).fork('upgrade').next() < 0.3 ? PROTOCOL_VERSION_MIN : undefined,
@@ -145,13 +145,16 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
 
 /** The largest entry of the workload is kept by the smallest feed: what is dropped at once cannot be looked at. */
 const FEED_BYTES_MIN = 8_192
+/** The `flows` workload fills whole commits with jobs. */
+const FLOWS_FEED_BYTES_MIN = 49_152
 
 /** Often so small that they are met: log time does not leap with a clock, and a run lasts for a minute or some. */
-function drawBounds(random: SeededRandom): StateMachineBounds {
+function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateMachineBounds {
+  const bytesMin = workload === 'flows' ? FLOWS_FEED_BYTES_MIN : FEED_BYTES_MIN
   const hasSmallFeed = random.next() < 0.7
   return {
     feed: {
-      bytesMax: hasSmallFeed ? random.integer(FEED_BYTES_MIN, 65_536) : stateMachineBounds.feed.bytesMax,
+      bytesMax: hasSmallFeed ? random.integer(bytesMin, 65_536) : stateMachineBounds.feed.bytesMax,
       entriesMax: hasSmallFeed ? random.integer(20, 1_000) : stateMachineBounds.feed.entriesMax,
       blockBytes: random.integer(256, 8_192),
     },
