@@ -9,8 +9,8 @@ import { eventually } from '../promises/eventually.ts'
 import { jobControlSuite } from './job-control-suite.ts'
 import { limiterSuite } from './limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, latch, queueSuite } from './queue-suite.ts'
-import { scheduleSuite } from './schedule-suite.ts'
 import { sagaSuite } from './saga-suite.ts'
+import { scheduleSuite } from './schedule-suite.ts'
 
 // `test/engines/queue.test.ts` runs the suites on PostgreSQL and etcd.
 

@@ -10,7 +10,7 @@ import type { SagaName } from './saga-name.ts'
 /** `dure saga retry`. */
 export const retrySaga = (context: CommandContext, name: SagaName, options: GlobalOptions): Promise<void> =>
   change(context, name, options, 'retry', (run, call) => run.retry(call), {
-    yes: 'goes on',
+    yes: 'was resumed',
     no: 'is not stuck',
   })
 
@@ -34,8 +34,8 @@ export function skipStep(
 ): Promise<void> {
   const result = options.result === undefined ? undefined : parse(options.result)
   return change(context, name, options, 'skip', (run, call) => run.skip(step, result, call), {
-    yes: `goes on without ${printable(step)}`,
-    no: `has no step ${printable(step)} of which something is left to do`,
+    yes: `continues without ${printable(step)}`,
+    no: `has no step ${printable(step)} that is waiting or needs compensation`,
   })
 }
 
@@ -53,7 +53,7 @@ async function change(
   )
   const name = printable(`${saga}/${id}`)
   if (isChanged) return say(context, `${name} ${told.yes}`)
-  say(context, `${name} ${told.no}: dure saga show ${name} tells how it is doing`)
+  say(context, `${name} ${told.no}: dure saga show ${name} shows its state`)
   context.exitCode = exitCodes.no
 }
 
@@ -61,7 +61,7 @@ function parse(json: string): unknown {
   try {
     return JSON.parse(json)
   } catch (cause) {
-    throw new DureError('invalid', `the result ${json} is no JSON: a text needs quotes, as in '"paid"'`, {
+    throw new DureError('invalid', `the result ${json} is not JSON: a string needs quotes, as in '"paid"'`, {
       cause,
     })
   }

@@ -19,7 +19,7 @@ test('sagas are listed, and shown step by step', async () => {
     await steps.sleep('departure', 3_600_000)
   })
   await using _working = await trip.work()
-  const dear = await trip.start(50, { id: 'o-1' })
+  const dear = await trip.start(50, { id: 'o-1', key: 'acme' })
   await expect(dear.result()).rejects.toThrow('no\nmoney')
   const cheap = await trip.start(30, { id: 'o-2' })
   await expect.poll(async () => (await cheap.state())?.state).toBe('waiting')
@@ -33,6 +33,12 @@ test('sagas are listed, and shown step by step', async () => {
     id: 'o-2',
     waitsFor: ['departure'],
   })
+  expect(JSON.parse((await run('saga', 'list', 'trip', '--after', 'o-1', '--json')).stdout).id).toBe('o-2')
+  expect(JSON.parse((await run('saga', 'list', '--key', 'acme', '--json')).stdout)).toMatchObject({
+    id: 'o-1',
+    key: 'acme',
+  })
+  expect((await run('saga', 'list', '--after', 'o-1')).stderr).toContain('--after needs the name')
   const shown = await run('saga', 'show', 'trip/o-1')
   expect(shown.stdout).toMatch(/^trip\/o-1 is undone \(the step pay failed: no\\nmoney\)\n/)
   expect(shown.stdout).toMatch(/\nroom +↩ undone .*\npay +✗ failed .* failed 1×: no\\nmoney\n\n/)

@@ -24,7 +24,7 @@ export async function showSaga(
   if (found === undefined) {
     say(
       context,
-      `there is no saga ${printable(`${saga}/${id}`)}: dure saga list ${saga} shows those there are`,
+      `there is no saga ${printable(`${saga}/${id}`)}: dure saga list ${saga} lists the existing ones`,
     )
     context.exitCode = exitCodes.no
     return
@@ -58,7 +58,7 @@ function rowOf(step: StepState): Cell[] {
       ? ''
       : `jobs in ${jobs.queue}: ${jobs.ended === undefined ? jobs.count : `${jobs.ended} of ${jobs.count} ended`}`,
     failures > 0 ? `failed ${failures}×: ${shortened(error)}` : shortened(error),
-    dueAtMs === undefined ? '' : `${failures > 0 ? 'next try ' : ''}${formatIn(dueAtMs)}`,
+    dueAtMs === undefined ? '' : `${failures > 0 ? 'retry ' : ''}${formatIn(dueAtMs)}`,
   ]
   return [
     { text: printable(name) },
