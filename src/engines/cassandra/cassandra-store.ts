@@ -41,7 +41,7 @@ const CLOSE_TIMEOUT_MS = 2_000
 const BLOCK_ROW = '+'.charCodeAt(0)
 const isOwnLease = (): boolean => false
 
-/** The key-value port on Cassandra, one key at a time. */
+/** Implements the key-value port on Cassandra, with single-key operations only. */
 export class CassandraStore implements KeyValueStore {
   readonly guarantees: Guarantees
   readonly #session: Session
@@ -55,7 +55,7 @@ export class CassandraStore implements KeyValueStore {
     this.guarantees = {
       engine: 'cassandra',
       read: this.#levels === undefined ? 'strong' : 'eventual',
-      // By default Cassandra answers first, and syncs its commit log every ten seconds.
+      // By default Cassandra acknowledges before syncing, and syncs its commit log every ten seconds.
       durability: 'memory',
       idempotentRetries: false,
       commit: 'key',
@@ -184,7 +184,7 @@ export class CassandraStore implements KeyValueStore {
 }
 
 function refuseExtras({ key, idempotencyKey, ttlMs }: PutOptions & { readonly key?: Uint8Array }): void {
-  // A job is one row and could be added, but no worker could ever take it.
+  // A job is one row, so it could be enqueued, but no worker could ever claim it.
   if (key?.[0] === BLOCK_ROW) refuse('blocks but keyspaces')
   if (idempotencyKey !== undefined) refuse('idempotency keys')
   if (ttlMs !== undefined) refuse('times to live')

@@ -5,16 +5,16 @@ import { type CassandraOptions, settingsOf } from './options.ts'
 import { type Driver, Session } from './session.ts'
 
 /**
- * A cluster of Cassandra as the engine of a store. It has keyspaces and no other blocks. Nothing is connected yet.
+ * An engine for a Cassandra cluster. It supports keyspaces and no other blocks. This function does not connect.
  *
  * ```ts
  * import { cassandra } from 'dure/engines/cassandra'
  * await using dure = await open({ engine: cassandra({ endpoints: ['127.0.0.1:9042'] }) })
  * ```
  *
- * Guarantee: each key is linearizable, and `ifVersion` works. With `write` or `read` the newest write stays, and nothing can be compared.
+ * Guarantee: each key is linearizable, and `ifVersion` works. With `write` or `read` the last write wins, and comparisons are unsupported.
  *
- * Errors: `invalid` for options that make no sense; when it is opened, `unsupported` without the package `cassandra-driver`.
+ * Errors: `invalid` for invalid options; on opening, `unsupported` without the package `cassandra-driver`.
  */
 export function cassandra(options: CassandraOptions): Engine {
   const settings = settingsOf(options)

@@ -4,19 +4,25 @@ import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
 export interface CassandraOptions {
-  /** Some of the nodes, as `host:port`. The others are learned from them, and must have the same port. */
+  /** Seed nodes, as `host:port`. The other nodes are discovered from them, and must use the same port. */
   readonly endpoints: readonly string[]
-  /** Whose nodes are asked; `datacenter1` by default. */
+  /** The data center whose nodes are queried (default `datacenter1`). */
   readonly dataCenter?: string
-  /** The keyspace of Cassandra that holds everything; `dure` by default. */
+  /** The Cassandra keyspace that holds all data (default `dure`). */
   readonly keyspace?: string
   /** N, the replication factor; 3 by default. */
   readonly copies?: number
-  /** W, the copies that have a write before it is acknowledged. With this or `read` the newest write stays; the other one is then a majority by default. */
+  /**
+   * W, the number of replicas that must store a write before it is acknowledged. Setting this or `read`
+   * selects last-write-wins, and the other option then defaults to a majority.
+   */
   readonly write?: number
-  /** R, the copies that a read asks. */
+  /** R, the number of replicas that a read queries. */
   readonly read?: number
-  /** The partitions that keys are spread over, fixed when the table is made: 256 by default. A list asks each of them. */
+  /**
+   * The number of partitions that keys are spread over (default 256), fixed when the table is created. A
+   * range read queries all of them.
+   */
   readonly buckets?: number
   readonly username?: string
   readonly password?: string
@@ -31,9 +37,9 @@ export interface Settings extends CassandraOptions {
   readonly keyspace: string
   readonly copies: number
   readonly buckets: number
-  /** The name of the table, ready for a statement. */
+  /** The table name, as written in a statement. */
   readonly table: string
-  /** Undefined where every write is a lightweight transaction. */
+  /** Undefined if every write is a lightweight transaction. */
   readonly levels: { readonly write: ConsistencyLevel; readonly read: ConsistencyLevel } | undefined
 }
 

@@ -14,10 +14,10 @@ interface Head {
 
 const PAGE_SIZE = 1_000
 const BUCKET_CONCURRENCY = 32
-/** The pages of a bucket double while they are smaller than this: one page of every bucket is in memory. */
+/** A bucket's page size doubles until it reaches this size. One page of every bucket is held in memory. */
 const PAGE_BYTES = 32 << 10
 
-/** Merges the rows of all buckets into one order. They are of no snapshot. */
+/** Merges the rows of all buckets in key order. The result is not a snapshot. */
 export async function* readRange(
   ask: RunQuery,
   { table, buckets }: Settings,
@@ -48,7 +48,7 @@ export async function* readRange(
     }
   }
 
-  /** The next row of each bucket; the one that comes first stands last. */
+  /** The next row of each bucket, sorted so that the row to yield next is last. */
   const heads: Head[] = []
   async function advance(rest: AsyncIterator<StoredRow>): Promise<void> {
     const next = await rest.next()

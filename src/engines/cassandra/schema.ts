@@ -2,10 +2,13 @@ import type { Client } from 'cassandra-driver'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { Settings } from './options.ts'
 
-/** Makes the keyspace and the table where they are missing, and refuses those that were made with other settings. */
+/**
+ * Creates the keyspace and the table if they are missing, and refuses ones that were created with other
+ * settings.
+ */
 export async function prepareSchema(client: Client, settings: Settings): Promise<void> {
   const { keyspace, table, dataCenter, copies, buckets, levels } = settings
-  /** Looks first, so that a user needs no right to create what is there. */
+  /** Check first, so that a user needs no CREATE permission if the object exists. */
   const findOrMake = async (select: string, create: string) => {
     const find = async () => (await client.execute(select, [keyspace])).first()
     const found = (await find()) ?? (await client.execute(create).then(find))
@@ -27,7 +30,8 @@ export async function prepareSchema(client: Client, settings: Settings): Promise
     )
   }
 
-  // A plain write beside lightweight transactions breaks them, and other buckets would hide the keys.
+  // Plain writes must not be mixed with lightweight transactions, and a different bucket count would hide
+  // existing keys.
   const layout = `dure 1: ${buckets} buckets, ${levels === undefined ? 'strong' : 'newest write stays'}`
   const { comment } = await findOrMake(
     "select comment from system_schema.tables where keyspace_name = ? and table_name = 'items'",

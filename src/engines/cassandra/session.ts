@@ -11,7 +11,7 @@ export interface Statement {
   readonly text: string
   readonly values: unknown[]
   readonly level: ConsistencyLevel
-  /** Left out for a read. Every write is made so that sending it twice does no harm. */
+  /** Omitted for a read. Every write is idempotent, so it is safe to resend. */
   readonly writes?: 'plainly' | 'conditionally'
 }
 
@@ -45,7 +45,7 @@ export class Session {
     })
   }
 
-  /** Sends a statement until it is answered or the time of the call is over. */
+  /** Retries a statement until it gets a response or the call times out. */
   async execute(call: Call, statement: Statement): Promise<readonly types.Row[]> {
     let tookMs = 0
     for (let attempt = 0; ; attempt++) {
@@ -82,13 +82,14 @@ export class Session {
     const { consistencies, responseErrorCodes: codes } = this.#driver.types
     const wasUnknown = call.isOutcomeUnknown
     if (writes !== undefined) call.isOutcomeUnknown = true
-    // Every statement has a limit of its own, so the driver's paging is off.
+    // Every statement has its own LIMIT, so the driver's paging is disabled.
     const options = { prepare: true, consistency: consistencies[level], fetchSize: 0 }
     const ended = await call.waitForShared(this.#client.execute(text, values, options))
     if (ended === undefined) return undefined
     if ('value' in ended) return ended.value.rows ?? []
     const { code } = ended.error as { readonly code?: unknown }
-    // A lightweight transaction has several rounds, and may find too few nodes only in a later one.
+    // A lightweight transaction has several rounds, and may report too few nodes after an earlier round took
+    // effect.
     const wasNotBegun =
       code === codes.unauthorized || (writes === 'plainly' && code === codes.unavailableException)
     if (wasNotBegun) call.isOutcomeUnknown = wasUnknown
@@ -96,7 +97,7 @@ export class Session {
     return undefined
   }
 
-  /** Throws where another try would end in the same way. */
+  /** Throws if a retry would fail in the same way. */
   #recordFailure(call: Call, error: unknown): void {
     if (error instanceof DureError) throw error
     const { errors, types } = this.#driver
@@ -114,7 +115,10 @@ export class Session {
   }
 }
 
-/** Waits at random, and longer after more and slower attempts: rivals in Paxos undo each other's rounds until some of them stand back. */
+/**
+ * Backs off with jitter, for longer after more and slower attempts. Competing Paxos proposers preempt each
+ * other until some of them wait.
+ */
 export function backOff(call: Call, attempt: number, tookMs = 0): Promise<undefined> {
   const firstMs = Math.max(PAUSE_MS, tookMs)
   const maxMs = Math.max(PAUSE_MS, call.remainingMs / 4)

@@ -13,10 +13,13 @@ export interface Write {
 }
 
 const WRITER_BYTES = 8
-/** A row names the calls that made its last so many versions. */
+/** A row records the ids of the calls that wrote its latest versions, up to this many. */
 const WRITERS_MAX = 64
 
-/** Writes by a lightweight transaction, at most once, if the key is at every one of `expected`. See DESIGN.md for the steps. */
+/**
+ * Writes at most once with a lightweight transaction, if the key's version equals every value in `expected`.
+ * See DESIGN.md for the steps.
+ */
 export async function writeConditionally(
   session: Session,
   call: Call,
@@ -25,7 +28,7 @@ export async function writeConditionally(
 ): Promise<CommitResult> {
   const text = `update ${session.settings.table} set value = ?, version = ?, writers = ? ${WHERE_KEY} if version = ?`
   const writer = randomBytes(WRITER_BYTES)
-  /** A quorum read shows a decided state without a round of Paxos, but perhaps not the newest one. */
+  /** A quorum read returns a decided state without a Paxos round, but possibly not the latest one. */
   const read = async (atLeast: number) => {
     const decided = await readRow(session, call, key, 'quorum')
     const { exists, version } = storedOf(decided)
@@ -47,7 +50,8 @@ export async function writeConditionally(
     const [response] = await session.execute(call, { text, values, level: 'quorum', writes: 'conditionally' })
     if (response!['[applied]'] === true) return { committed: true, version, existed: [exists] }
 
-    // That version is taken: by a rival, or by a try of this call whose answer was lost.
+    // The version was written either by a competing call, or by an attempt of this call whose response was
+    // lost.
     if (expected.length === 0) await backOff(call, attempt)
     row = await read(version)
     const since = versionOf(row) - version
@@ -68,7 +72,7 @@ export async function writeConditionally(
 /** Shared by all stores of a process, so that its writes keep their order within a millisecond. */
 let lastMicros = 0
 
-/** Writes without asking what is there. The time is the version, and a repeated try carries the same one. */
+/** Writes without reading first. The timestamp is the version, and retries reuse it. */
 export async function writeLastWins(
   session: Session,
   call: Call,

@@ -4,17 +4,17 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 const TIMEOUT_MS = 5_000
 
 /**
- * One call of a user, from its beginning to its end, over as many requests and attempts as it takes. It remembers
- * whether what it wants may have happened; then no later refusal makes it `failed`.
+ * One call of the port, across all its requests and retries. If an attempt may have taken effect, a later
+ * refusal cannot make the outcome `failed`.
  */
 export class Call {
   readonly timeoutMs: number
   readonly #deadlineMs: number
   #interrupted: DureError | undefined
   #interruptWait: ((error: DureError) => void) | undefined
-  /** What it wants may have happened. */
+  /** Whether the call may have taken effect. */
   isOutcomeUnknown = false
-  /** What the last attempt met with. */
+  /** Why the last attempt failed. */
   problem: string
 
   constructor(timeoutMs: number = TIMEOUT_MS, problem = 'there was no answer') {
@@ -27,12 +27,12 @@ export class Call {
     return this.#deadlineMs - performance.now()
   }
 
-  /** Its caller has been told, or will be in a moment. */
+  /** Whether the call was aborted or its store was closed. The caller gets that error immediately or shortly. */
   get isInterrupted(): boolean {
     return this.#interrupted !== undefined
   }
 
-  /** Ends what it waits for, now or next. */
+  /** Interrupts the current wait, or the next one. */
   interrupt(code: 'aborted' | 'closed', message: string, cause?: unknown): void {
     if (this.#interrupted !== undefined) return
     this.#interrupted = new DureError(code, message, { cause })
@@ -40,8 +40,8 @@ export class Call {
   }
 
   /**
-   * Waits for what `start` begins, at most `limitMs`; undefined when that passed. `start` answers with a function that
-   * gives up, called when the wait ends without it.
+   * Waits up to `limitMs` for the operation that `start` begins, and resolves to undefined on timeout.
+   * `start` returns a cancel function, which is called if the wait ends without a result.
    */
   wait<Value>(
     limitMs: number,
@@ -73,7 +73,7 @@ export class Call {
     })
   }
 
-  /** The result of something that others wait for too; undefined at the deadline. */
+  /** Waits for a promise that other calls also await. Resolves to undefined at the deadline. */
   waitForShared<Value>(
     shared: Promise<Value>,
   ): Promise<{ readonly value: Value } | { readonly error: unknown } | undefined> {
@@ -90,7 +90,7 @@ export class Call {
     return this.wait<undefined>(Math.min(delayMs, this.remainingMs), () => () => {})
   }
 
-  /** An error of this call: `unknown` when what it wants may have happened. */
+  /** Creates an error whose outcome is `unknown` if the call may have taken effect. */
   error(
     code: ErrorCode,
     message: string,
@@ -109,14 +109,14 @@ export class Call {
   }
 }
 
-/** The calls of one store: what closes them, and what they are told when their signal fires. */
+/** The calls in flight on one store. Interrupts them when the store closes or their signal aborts. */
 export class Calls {
   readonly #open = new Set<Call>()
   readonly #idle: (() => void)[] = []
   readonly #problem: string | undefined
   #isClosed = false
 
-  /** `problem`: what a call says that met with nothing else before its time was over. */
+  /** `problem`: the reason that a call reports if it times out without any other error. */
   constructor(problem?: string) {
     this.#problem = problem
   }
@@ -145,7 +145,7 @@ export class Calls {
     }
   }
 
-  /** Later calls are refused at once; those in progress are given `timeoutMs` to end. */
+  /** Refuses new calls, and gives the calls in flight `timeoutMs` to finish. */
   async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true
     if (this.#open.size === 0) return

@@ -2,12 +2,12 @@ import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import type { FencingToken, Lease } from '../../ports/key-value/lease.ts'
 
-/** A lease of an outside system, kept alive until it is released or lost. */
+/** A lease in an external system, renewed until it is released or lost. */
 export class HeldLease implements Lease {
-  /** Whose it is: of one store. */
+  /** Identifies the store that granted the lease. */
   readonly owner: unknown
   readonly id: string
-  /** What the outside system calls it. */
+  /** The lease's id in the external system. */
   readonly engineId: number
   readonly token: FencingToken
   readonly ttlMs: number
@@ -22,7 +22,7 @@ export class HeldLease implements Lease {
     readonly engineId: number
     readonly token: FencingToken
     readonly ttlMs: number
-    /** Calls `lose` if its time is over. */
+    /** Calls `lose` if the lease has expired. */
     readonly check: () => void
     readonly revoke: (options: CallOptions | undefined) => Promise<void>
   }) {
@@ -35,23 +35,23 @@ export class HeldLease implements Lease {
     this.#revoke = parts.revoke
   }
 
-  /** True to the clock whenever it is asked for, also right after a pause that held up the timers. */
+  /** Checks the clock on every access, so it is accurate even after a process pause has delayed the timers. */
   get signal(): AbortSignal {
     if (!this.#controller.signal.aborted) this.#check()
     return this.#controller.signal
   }
 
-  /** Tells the holder; later ones say nothing. */
+  /** Aborts the holder's signal. Further calls have no effect. */
   lose(reason: string): void {
     if (this.#controller.signal.aborted) return
     this.#controller.abort(new DureError('lease-lost', `the lease ${this.id} is lost: ${reason}`))
   }
 
   release(options?: CallOptions): Promise<void> {
-    // The holder stops before its keys go.
+    // Signal the holder before its keys are removed.
     this.lose('it was released')
     this.#release ??= this.#revoke(options).catch((error: unknown) => {
-      // Not known to be gone: another call tries again.
+      // The lease may still exist, so let the next call retry.
       this.#release = undefined
       throw error
     })

@@ -59,7 +59,7 @@ import { Slots } from './write/slots.ts'
 import { Writes } from './write/writes.ts'
 
 const CLOSE_TIMEOUT_MS = 2_000
-/** Leases and slots are given back within this; they expire by themselves as well. */
+/** The timeout for releasing leases and slots on close. They expire if that fails. */
 const CLEAN_UP_TIMEOUT_MS = 1_000
 
 const systemRuntime: ClaimRuntime = {
@@ -71,7 +71,10 @@ const systemRuntime: ClaimRuntime = {
   },
 }
 
-/** What etcd gives with its defaults; docs/engines/etcd.md says where its settings and versions take from it. */
+/**
+ * The guarantees with etcd's default settings. docs/engines/etcd.md lists the settings and versions that
+ * weaken them.
+ */
 export const etcdGuarantees: Guarantees = {
   engine: 'etcd',
   read: 'strong',
@@ -82,7 +85,7 @@ export const etcdGuarantees: Guarantees = {
   leases: true,
 }
 
-/** The key-value port on a cluster of etcd. */
+/** Implements the key-value port on an etcd cluster. */
 export class EtcdStore implements KeyValueStore {
   readonly guarantees: Guarantees = etcdGuarantees
   readonly #calls = new Calls('no member of etcd answered')
@@ -195,7 +198,7 @@ export class EtcdStore implements KeyValueStore {
     return this.close()
   }
 
-  /** Written as its own function so that the arguments are checked when the first row is asked for, as all do. */
+  /** A generator, so that the arguments are validated when the first row is requested, as in all engines. */
   async *#range(
     range: KeyRange,
     options: RangeOptions | undefined,
@@ -240,7 +243,7 @@ export class EtcdStore implements KeyValueStore {
   }
 }
 
-/** Of the answer to a request for one key. */
+/** Converts the response to a single-key request. */
 function storedOf([pair]: readonly KeyValue[]): Stored {
   if (pair === undefined) return { exists: false, value: undefined, version: absent }
   return { exists: true, value: new Uint8Array(pair.value), version: versionFromNumber(pair.modRevision) }

@@ -2,8 +2,8 @@ import type { Engine } from '../../ports/key-value/engine.ts'
 import { type EtcdOptions, readEndpoints } from './options.ts'
 
 /**
- * A cluster of etcd, 3.4 or later, as the engine of a store. Keys and values stand in it as they are, behind
- * `keyPrefix`, so that etcd's own tools see them.
+ * An engine for an etcd cluster, version 3.4 or later. Keys and values are stored unchanged after `keyPrefix`,
+ * so that etcd's own tools can read them.
  *
  * ```ts
  * import { open } from 'dure'
@@ -11,12 +11,12 @@ import { type EtcdOptions, readEndpoints } from './options.ts'
  * await using dure = await open({ engine: etcd({ endpoints: ['127.0.0.1:2379'] }) })
  * ```
  *
- * Guarantee: strong reads, writes on a majority, once however often they are retried, watches and leases. Times to live
- * are in whole seconds, rounded up, and etcd grants no less than its election timeout allows (2 s unless set).
+ * Guarantee: strong reads, writes on a majority, idempotent retries, watches and leases. TTLs are rounded up to
+ * whole seconds, and etcd enforces a minimum that depends on its election timeout (2 s by default).
  *
- * Errors: `invalid` for options that make no sense. Nothing is asked of etcd yet: an unreachable one shows at the first
- * call, as `unavailable` or `timeout`; wrong credentials as `invalid`; another cluster behind the same address as
- * `wrong-cluster`.
+ * Errors: `invalid` for invalid options. This function does not connect, so the first call reports an unreachable
+ * cluster as `unavailable` or `timeout`, wrong credentials as `invalid`, and a different cluster at the same
+ * address as `wrong-cluster`.
  */
 export function etcd(options: EtcdOptions): Engine {
   readEndpoints(options)

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest'
 import { compareBytes, concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { type EtcdRange, Keys } from './keys.ts'
 
-/** As etcd sees it: a single zero byte as the end means "to the end". */
+/** In etcd, a range end of a single zero byte means "no upper bound". */
 const holds = ({ from, end }: EtcdRange, key: Uint8Array): boolean =>
   compareBytes(key, from) >= 0 && ((end.length === 1 && end[0] === 0) || compareBytes(key, end) < 0)
 

@@ -2,21 +2,22 @@ import { concatBytes, prefixEnd, utf8 } from '../../foundation/bytes.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { toTheEnd } from './wire/key-value-messages.ts'
 
-/** A range as etcd wants it: `end` is never left out. */
+/** A range in etcd's form, where `end` is always present. */
 export interface EtcdRange {
   readonly from: Uint8Array
   readonly end: Uint8Array
 }
 
 /**
- * Where things stand in etcd. A user's key stands behind the prefix as it is, so that etcd's own tools see it. What the
- * engine keeps for itself stands behind the prefix too, so that a role which may use the prefix may use all of it:
+ * The key layout in etcd. A user key is stored unchanged after the prefix, so that etcd's own tools can read
+ * it. The engine's internal keys are also under the prefix, so that a role with access to the prefix can use
+ * them:
  *
- * - `\0dure/history`: names this history of the data, written once;
- * - `\0dure/slot/<session>/<n>`: the number of the last write that was made through this slot;
- * - `\0dure/once/<idempotency key>`: what became of that request;
+ * - `\0dure/history`: identifies the history of the data, written once;
+ * - `\0dure/slot/<session>/<n>`: the number of the last write through this slot;
+ * - `\0dure/once/<idempotency key>`: the outcome of that request;
  * - `\0dure/lease/<id>`: its create revision is the lease's fencing token;
- * - `\0dure/sequence/<key>`: the last number of what was appended to the key.
+ * - `\0dure/sequence/<key>`: the last number appended to the key.
  */
 export class Keys {
   readonly #prefix: Uint8Array
@@ -49,7 +50,7 @@ export class Keys {
     return concatBytes([this.#own('sequence/'), key])
   }
 
-  /** A user's key, where it stands in etcd. */
+  /** Converts a user key to its etcd key. */
   toEtcdKey(key: Uint8Array): Uint8Array {
     if (key[0] === 0 && this.isReserved(this.#prefixed(key))) {
       refuseArgument(
@@ -60,7 +61,7 @@ export class Keys {
     return this.#prefixed(key)
   }
 
-  /** The user's key, as bytes of its own. */
+  /** Returns a copy of the key without the prefix. */
   toUserKey(key: Uint8Array): Uint8Array {
     return new Uint8Array(key.subarray(this.#prefix.length))
   }
@@ -72,15 +73,15 @@ export class Keys {
     return true
   }
 
-  /** A user's range in etcd; the reserved keys may lie in it. Undefined when it is empty. */
+  /** Converts a user range to an etcd range, which may include reserved keys. Undefined if it is empty. */
   toEtcdRange(from: Uint8Array, to: Uint8Array | undefined): EtcdRange | undefined {
     if (to === undefined) return { from: this.#lower(from), end: this.#end }
     const range = { from: this.#lower(from), end: this.#prefixed(to) }
-    // As an end, a single zero byte means "to the end" to etcd. Before such a key there is none.
+    // etcd reads an end of a single zero byte as "no upper bound", but as a user's bound no key precedes it.
     return isToTheEnd(range.end) || isEmpty(range) ? undefined : range
   }
 
-  /** The same without the reserved keys: what lies before and what lies after them. */
+  /** The parts of the range before and after the reserved keys. */
   withoutReserved(range: EtcdRange): EtcdRange[] {
     const before = { from: range.from, end: smaller(range.end, this.#reserved) }
     const after = { from: larger(range.from, this.#reservedEnd), end: range.end }
@@ -95,7 +96,7 @@ export class Keys {
     return this.#prefix.length === 0 ? key : concatBytes([this.#prefix, key])
   }
 
-  /** etcd has no empty key, and takes an empty bound for a mistake. */
+  /** etcd has no empty key, and rejects an empty bound. */
   #lower(from: Uint8Array): Uint8Array {
     const start = this.#prefixed(from)
     return start.length === 0 ? Uint8Array.of(0) : start

@@ -3,23 +3,26 @@ import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
 export interface EtcdOptions {
-  /** `host:port` of the members, or of some; with `https://` before it TLS is used. */
+  /** Some or all of the members, as `host:port`. The prefix `https://` enables TLS. */
   readonly endpoints: readonly string[]
-  /** With etcd's authentication switched on; the password with it. */
+  /** Required, together with `password`, if etcd has authentication enabled. */
   readonly username?: string
   readonly password?: string
-  /** In PEM. Given at all, all connections use TLS; `cert` and `key` together, when etcd asks clients for one. */
+  /**
+   * PEM-encoded TLS settings. If present, all connections use TLS. Set both `cert` and `key` if etcd requires
+   * client certificates.
+   */
   readonly tls?: EtcdTls
-  /** Before every key: several programs can share an etcd, each behind its prefix. Nothing unless said. */
+  /** A prefix for every key, so that several programs can share one etcd. Empty by default. */
   readonly keyPrefix?: string
 }
 
 export interface EtcdTls {
-  /** Who may sign the servers' certificates; the system's authorities unless given. */
+  /** The certificate authorities for the servers' certificates. Defaults to the system's. */
   readonly ca?: string | Buffer
   readonly cert?: string | Buffer
   readonly key?: string | Buffer
-  /** The name that the servers' certificates are checked for, where it is not the endpoint's host. */
+  /** The name to verify in the servers' certificates, if it differs from the endpoint's host. */
   readonly servername?: string
 }
 
@@ -39,7 +42,7 @@ const names: Names<EtcdOptions> = {
   keyPrefix: true,
 }
 
-/** Refuses options that make no sense, before anything is connected. */
+/** Validates the options and parses the endpoints, without connecting. */
 export function readEndpoints(options: EtcdOptions): readonly Endpoint[] {
   checkNames('the options of etcd', options, names, { prefix: { meant: 'keyPrefix' } })
   const { endpoints, username, password, tls, keyPrefix } = options

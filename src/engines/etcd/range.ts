@@ -7,11 +7,11 @@ import { RequestRejected, type Rpc } from './rpc.ts'
 import { decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
 
 const PAGE_ROWS = 1_000
-/** The first page is small, as nothing is known yet of the values; the next ones are about this large. */
+/** The first page is small, because the value sizes are unknown. Later pages aim for `PAGE_BYTES`. */
 const FIRST_PAGE_ROWS = 128
 const PAGE_BYTES = 4 << 20
 
-/** The rows of one revision: that of the first page. */
+/** Yields the rows as of the first page's revision. */
 export async function* readRange(
   rpc: Rpc,
   calls: Calls,
@@ -27,7 +27,7 @@ export async function* readRange(
   const pageRows = options?.pageSize ?? PAGE_ROWS
   let rows = Math.min(pageRows, FIRST_PAGE_ROWS)
   let revision = 0
-  // An empty range is still a call: it has a signal, and a store that may be closed.
+  // An empty range must still fail if the signal is aborted or the store is closed.
   if (parts.length === 0) await calls.run(options, async () => {})
   for (const part of parts) {
     let rest: EtcdRange | undefined = part
@@ -37,7 +37,7 @@ export async function* readRange(
       let bytes = 0
       for (const { key, value, modRevision } of page.pairs) {
         bytes += key.length + value.length
-        // The caller may have ended its signal or the store between two rows.
+        // The signal may have aborted, or the store closed, between two rows.
         if (options?.signal?.aborted === true || calls.isClosed) await calls.run(options, async () => {})
         yield {
           key: keys.toUserKey(key),
@@ -71,7 +71,7 @@ function readPage(
 ): Promise<Page> {
   return calls.run(options, async (call) => {
     for (let isRetry = false; ; isRetry = true) {
-      // A member that lags behind does not know the revision of the first page yet.
+      // A lagging member may not have the first page's revision yet.
       const serializable = allowsStaleRead(options) && !isRetry
       const reverse = options?.reverse === true
       const keysOnly = options?.valueBytesMax === 0

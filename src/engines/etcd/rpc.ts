@@ -7,20 +7,20 @@ import { type CallResult, classifyResult } from './connection/grpc-status.ts'
 import { RequestFailed } from './connection/identity.ts'
 import { toDureError } from './connection/to-dure-error.ts'
 
-/** One attempt waits no longer than this before the next one asks elsewhere; twice as long each time. */
+/** Timeout of the first attempt, after which another member is tried. It doubles with each attempt. */
 const ATTEMPT_MS_MAX = 1_000
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 200, jitter: 'equal' }
-/** Password, then certificate: more often than that it is no matter of an old token. */
+/** If this many logins do not help, the cause is not an expired token. */
 const LOG_INS_MAX = 3
 
 export interface RequestOptions {
-  /** It does what the call wants: while it is on its way the call's outcome is unknown. */
+  /** Whether the request performs the call's write, which makes the outcome unknown while it is in flight. */
   readonly effect?: boolean
-  /** Not safe to repeat: when it may have happened the call ends. */
+  /** Whether the request is unsafe to retry. The call then ends as soon as its outcome is unknown. */
   readonly once?: boolean
 }
 
-/** Requests that are repeated, here and at other members, until an answer or the deadline of their call. */
+/** Sends requests, retrying on this and other members until there is a response or the call times out. */
 export class Rpc {
   readonly connections: Connections
 
@@ -28,7 +28,10 @@ export class Rpc {
     this.connections = connections
   }
 
-  /** The body of the answer. Throws a `DureError`; `RequestRejected` for what etcd will not do. */
+  /**
+   * Returns the response body. Throws a `DureError`, which is a `RequestRejected` if etcd refused the request
+   * permanently.
+   */
   async request(
     call: Call,
     path: string,
@@ -74,7 +77,7 @@ export class Rpc {
         continue
       }
       if (verdict === 'unknown' && options.once === true && isEffect) throw new RequestRejected(ended, call)
-      // A member that is asked too much is asked again, and no other: it is the leader that cannot keep up.
+      // After "too many requests", stay on this member: it is the leader that cannot keep up.
       if (!/too many requests/.test(ended.message)) this.connections.failOver(connection)
       await this.#pause(call, attempt, ended)
     }
@@ -98,7 +101,7 @@ export class Rpc {
     }
   }
 
-  /** What became of the login instead of success: a member may be too busy for it. */
+  /** Returns the result of a failed login, for example from an overloaded member, or undefined on success. */
   async #logIn(
     call: Call,
     connection: Connection,
@@ -118,7 +121,7 @@ export class Rpc {
   }
 }
 
-/** What etcd refused for good, with its own words for those who know a way on. */
+/** A permanent refusal from etcd. `ended` keeps etcd's original error for callers that can handle it. */
 export class RequestRejected extends DureError {
   readonly ended: CallResult
 

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { text } from '../../foundation/bytes.ts'
 import { KafkaEventLog, type KafkaPackage } from './kafka-event-log.ts'
 
-/** A broker with one event in each partition, and one more partition each time somebody asks how many there are. */
+/** A fake broker with one event per partition, which adds a partition on each request for the partition count. */
 function growing(): KafkaPackage {
   let count = 0
   const metadata = async () => {

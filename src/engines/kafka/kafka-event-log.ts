@@ -21,28 +21,29 @@ export type KafkaPackage = typeof import('@platformatic/kafka')
 const PARTITIONS = 12
 /** How long a broker waits for events when there are none. */
 const WAIT_MS = 500
-/** For so long the producer goes by the partitions that it knows. */
+/** How long the producer caches partition metadata. */
 const METADATA_MS = 5_000
 const FETCH_BYTES = 8 << 20
 const PARTITION_BYTES = 1 << 20
-/** In the protocol: the first offset that is kept, and the next one. */
+/** The protocol's special timestamps for the first retained offset and the next offset. */
 const [EARLIEST, LATEST] = [-2n, -1n]
 const READ_COMMITTED = 1
 
 /**
- * The event-log port on Kafka. A topic of Dure is one of Kafka under the same name, and what other programs publish there is read as well.
+ * Implements the event-log port on Kafka. A Dure topic is the Kafka topic of the same name, and includes the
+ * events that other programs publish there.
  *
- * Readers keep their own positions, so they join no group of Kafka and nothing is confirmed to it.
+ * Readers store their own positions, so they join no Kafka consumer group and commit no offsets.
  */
 export class KafkaEventLog implements EventLog, AsyncDisposable {
-  /** By default Kafka answers before it syncs, and one copy may be all that is in sync. */
+  /** By default Kafka acknowledges before syncing, and only one replica may be in sync. */
   readonly guarantees: LogGuarantees = { engine: 'kafka', durability: 'memory', atomic: false }
   readonly #package: KafkaPackage
   readonly #options: KafkaOptions
   readonly #base: BaseOptions
   readonly #admin: Admin
   readonly #producer: Producer
-  /** Topics that are there: nobody is asked whether they are. */
+  /** Topics that are known to exist, and are not checked again. */
   readonly #known = new Set<string>()
 
   constructor(loaded: KafkaPackage, options: KafkaOptions) {
@@ -56,7 +57,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       ...(sasl !== undefined && { sasl }),
     }
     this.#admin = new loaded.Admin(this.#base)
-    // All copies that are in sync have an event before it counts, and a send that is repeated counts once.
+    // All in-sync replicas must store an event before it is acknowledged, and retried sends are deduplicated.
     this.#producer = new loaded.Producer({
       ...this.#base,
       idempotent: true,
@@ -86,7 +87,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       ? known.partitionsCount
       : ((await this.#partitionsOf(topic)) ?? (await this.#createTopic(topic)))
     const { compatibilityPartitioner } = this.#package
-    // As Java's clients do it: events of a key are in the same partition, whoever publishes them.
+    // Partition like the Java client, so that events with the same key share a partition whichever client
+    // publishes them.
     const messages = recordsOf(topic, events, (key) => compatibilityPartitioner({ topic }, key) % partitions)
     const { offsets = [] } = await this.#producer.send({ messages }).catch((error: Error) => {
       throw toDureError(error, `publish to ${topic}`, 'unknown')
@@ -108,7 +110,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       next[partition] ??= 0
       return ends === undefined || next[partition] < (ends[partition] ?? 0)
     }
-    // Its own connection: a broker answers one request after another, and waits for events.
+    // Use a separate connection, because a broker handles a connection's requests in order and a fetch waits
+    // for events.
     const consumer = new this.#package.Consumer({ ...this.#base, groupId: 'dure' })
     const { promise: ended, resolve: end } = withResolvers<undefined>()
     const abort = (): void => end(undefined)
@@ -145,7 +148,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   async extent(topic: string): Promise<LogExtent> {
     const partitions = await this.#partitionsOf(topic, true)
-    // It is made when something is published.
+    // The topic is created on the first publish.
     if (partitions === undefined) return { start: this.#emptyPosition, end: this.#emptyPosition }
     const at = async (timestamp: bigint): Promise<LogPosition> => {
       const asked = Array.from({ length: partitions }, (_, partitionIndex) => ({ partitionIndex, timestamp }))
@@ -159,7 +162,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       return offsets
     }
     try {
-      // The admin has a count of its own, which lacks partitions that were just added.
+      // The admin client caches its own partition count, which may lack new partitions.
       const { topics } = await this.#admin.metadata({ topics: [topic] })
       if (topics.get(topic)!.partitionsCount < partitions) this.#admin.clearMetadata()
       const [start, end] = await Promise.all([at(EARLIEST), at(LATEST)])
@@ -185,17 +188,18 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     await Promise.allSettled([this.#producer.close(), this.#admin.close()])
   }
 
-  /** Of a topic that is not there. */
+  /** The position in a topic that does not exist yet. */
   get #emptyPosition(): LogPosition {
     return new Array<number>(this.#options.partitions ?? PARTITIONS).fill(0)
   }
 
-  /** Undefined for a topic that is not there. */
+  /** The partition count, or undefined if the topic does not exist. */
   async #partitionsOf(topic: string, forceUpdate = false): Promise<number | undefined> {
     try {
       if (!this.#known.has(topic) && !(await this.#admin.listTopics()).includes(topic)) return undefined
       this.#known.add(topic)
-      // The producer's own count: it would send an event for a partition that it does not know yet to another one.
+      // Use the producer's count, because it would redirect an event for a partition that it does not know
+      // yet.
       const { topics } = await this.#producer.metadata({ topics: [topic], forceUpdate })
       return topics.get(topic)!.partitionsCount
     } catch (error) {
@@ -203,7 +207,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     }
   }
 
-  /** The same, once somebody has published something. */
+  /** Returns the partition count once the topic has been created. */
   async #waitForTopic(
     topic: string,
     isAskedOnce: boolean,
@@ -221,7 +225,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     try {
       await this.#admin.createTopics({ topics: [topic], partitions, replicas })
     } catch (error) {
-      // Somebody else was faster.
+      // Another client created the topic first.
       if (!this.#hasErrorCode(error, 'TOPIC_ALREADY_EXISTS'))
         throw toDureError(error as Error, `make the topic ${topic}`)
     }
@@ -232,7 +236,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     return this.#package.findErrorBy(error as Error, 'apiId', apiId) !== null
   }
 
-  /** Up to where a reader is told to read, or where the log ends. */
+  /** Caps `to` at the end of the log. */
   async #offsetsOf(topic: string, to: LogPosition): Promise<LogPosition> {
     const { end } = await this.extent(topic)
     return end.map((last, partition) => Math.min(last, to[partition] ?? 0))

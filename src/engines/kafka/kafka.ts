@@ -4,14 +4,14 @@ import { KafkaEventLog, type KafkaPackage } from './kafka-event-log.ts'
 import { checkKafkaOptions, type KafkaOptions } from './options.ts'
 
 /**
- * Keeps topics in a Kafka that you have; everything else stays where it is. Nothing is connected yet.
+ * Stores topics in an existing Kafka cluster. All other data stays in the store. This function does not connect.
  *
  * ```ts
  * import { kafka } from 'dure/engines/kafka'
  * await using dure = await open({ directory: './data', events: kafka({ brokers: ['127.0.0.1:9092'] }) })
  * ```
  *
- * Errors: `invalid` for options that make no sense; when it is opened, `unsupported` without the package `@platformatic/kafka`.
+ * Errors: `invalid` for invalid options; on opening, `unsupported` without the package `@platformatic/kafka`.
  */
 export function kafka(options: KafkaOptions): EventEngine {
   checkKafkaOptions(options)

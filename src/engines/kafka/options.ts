@@ -4,11 +4,11 @@ import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 
 export interface KafkaOptions {
-  /** Some of the brokers: the others are learned from them. */
+  /** Seed brokers. The others are discovered from them. */
   readonly brokers: readonly string[]
-  /** Of a topic that Dure makes because it is not there yet; 12 unless said. */
+  /** The number of partitions of a topic that Dure creates (default 12). */
   readonly partitions?: number
-  /** Copies of each partition, of a topic that Dure makes; what the brokers do by default unless said. */
+  /** The replication factor of a topic that Dure creates. Defaults to the brokers' setting. */
   readonly replicas?: number
   readonly tls?: ConnectionOptions
   readonly sasl?: {

@@ -4,10 +4,10 @@ import type { LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
 
 /** A broker refuses a batch above 1,048,588 bytes by default. */
 const BATCH_BYTES_MAX = 1_000_000
-/** More than the headers and lengths of one record take. */
+/** An upper bound of one record's headers and length fields. */
 const RECORD_BYTES = 400
 
-/** Cuts events into batches that a broker takes, even if all are for one partition. */
+/** Splits events into batches that a broker accepts, even if they all go to one partition. */
 export function batchesOf(events: readonly NewEvent[]): readonly (readonly NewEvent[])[] {
   const batches: NewEvent[][] = []
   let roomBytes = 0
@@ -31,7 +31,10 @@ const ID = Buffer.from('ce_id')
 const TIME = Buffer.from('ce_time')
 const TRACE = Buffer.from('traceparent')
 
-/** As CloudEvents 1.0 in binary mode: the value is the event's data, and what is known of it stands in headers. */
+/**
+ * Encodes events as CloudEvents 1.0 in binary mode: the record value is the event's data, and its metadata is
+ * in headers.
+ */
 export function recordsOf(
   topic: string,
   events: readonly NewEvent[],
@@ -65,12 +68,15 @@ interface Aborted {
 
 export interface FetchedPartition {
   readonly partition: number
-  /** Where reading goes on, also past records that are shown to nobody. */
+  /** The next offset to read, which skips hidden records too. */
   readonly next: number
   readonly events: readonly LogEvent[]
 }
 
-/** Events from an offset on. Batches begin before it, hold marks of transactions, and events of transactions that were given up. */
+/**
+ * Extracts the events from offset `from` on. Batches may start earlier, and may hold transaction markers and
+ * events of aborted transactions.
+ */
 export function eventsOf(
   partition: number,
   from: number,
@@ -86,7 +92,7 @@ export function eventsOf(
     while (waiting[0] !== undefined && waiting[0].firstOffset <= last)
       givenUp.add(waiting.shift()!.producerId)
     if (attributes & IS_CONTROL) {
-      // The mark that ends a transaction: what its producer writes next belongs to another one.
+      // A marker ends the transaction, so the producer's next records belong to another one.
       givenUp.delete(producerId)
     } else if (!(attributes & IS_TRANSACTIONAL && givenUp.has(producerId))) {
       for (const record of records) {
@@ -100,10 +106,14 @@ export function eventsOf(
   return { partition, next, events }
 }
 
-/** Other programs write to a topic as well: what they leave out follows from the place. */
+/**
+ * Other programs also write to the topic, so missing metadata is derived from the record's position and
+ * timestamp.
+ */
 function eventOf(record: KafkaRecord, partition: number, offset: number, timeMs: number): LogEvent {
   const trace = headerOf(record, TRACE)
-  // Kafka refuses times that it takes for wrong, so the record has another one.
+  // Kafka refuses implausible timestamps, so the event's own time is in a header and may differ from the
+  // record's.
   const toldMs = Date.parse(headerOf(record, TIME) ?? '')
   return {
     partition,

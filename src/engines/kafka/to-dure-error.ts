@@ -1,6 +1,6 @@
 import { DureError, type Outcome } from '../../foundation/errors.ts'
 
-/** What the client says, in the words of this package. */
+/** Translates an error of the Kafka client to a `DureError`. */
 export function toDureError(error: Error, asked: string, outcome: Outcome = 'failed'): DureError {
   if (error instanceof DureError) return error
   const reason = innermost(error)
@@ -11,7 +11,7 @@ export function toDureError(error: Error, asked: string, outcome: Outcome = 'fai
   })
 }
 
-/** Of several tries the last, and of a chain of causes the first. */
+/** The root cause of the last attempt. */
 function innermost(error: Error): Error {
   const { errors, cause } = error as { readonly errors?: readonly Error[]; readonly cause?: unknown }
   const inner = errors?.at(-1) ?? cause

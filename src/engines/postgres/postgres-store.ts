@@ -67,7 +67,7 @@ const CLEAN_UP_MS = 1_000
 
 /** Implements the key-value port on PostgreSQL. */
 export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
-  /** `durability` follows the settings of the server from the first answer on. */
+  /** `durability` follows the server's settings after its first response. */
   readonly guarantees: Guarantees
   readonly #connections: Connections
   readonly #calls = new Calls('PostgreSQL did not answer')

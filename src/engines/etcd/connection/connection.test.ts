@@ -4,7 +4,7 @@ import { expect, test } from 'vitest'
 import { Connection } from './connection.ts'
 import type { CallResult } from './grpc-status.ts'
 
-/** A gRPC server of one method, on a free port, and one call to it. */
+/** Starts a one-method gRPC server on a free port, and calls it once. */
 async function call(
   answer: (stream: ServerHttp2Stream, body: Buffer, headers: IncomingHttpHeaders) => void,
 ): Promise<CallResult> {

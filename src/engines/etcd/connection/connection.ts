@@ -4,18 +4,21 @@ import { PREFIX_BYTES } from '../wire/message-writer.ts'
 import { FrameSplitter } from './frame-splitter.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
-/** Large enough never to be what etcd waits for; what is not read by a slow watcher is held back by its stream's. */
+/**
+ * Large enough that etcd normally never waits for them. The stream window applies backpressure for a slow
+ * watcher.
+ */
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 16 << 20
 const PING_TIMEOUT_MS = 1_000
-/** etcd ends connections that are pinged more often than this while nothing else is said. */
+/** etcd closes idle connections that are pinged more often than this. */
 const PING_INTERVAL_MS = 5_000
-/** HTTP/2 numbers its streams, up to 2^30 of one client: then a connection is at its end. A busy one gets there in a day. */
+/** HTTP/2 allows a client 2^30 streams per connection, which a busy connection can use up in a day. */
 const STREAMS_MAX = 2 ** 29
 
 const noBytes = new Uint8Array(0)
 
-/** What one call gets told at its end, once. */
+/** Called once with the result of a call. */
 export type Done = (ended: CallResult) => void
 
 export interface StreamHandlers {
@@ -23,13 +26,13 @@ export interface StreamHandlers {
   end(ended: CallResult): void
 }
 
-/** An open gRPC stream: messages both ways until one side ends it. */
+/** A bidirectional gRPC stream that stays open until one side ends it. */
 export interface OpenStream {
   send(message: Buffer): void
-  /** Holds back what arrives, and so, once the window is full, the server. */
+  /** Stops reading, which blocks the server once the window is full. */
   pause(): void
   resume(): void
-  /** Nothing more is told to the handlers. */
+  /** Closes the stream. No handler is called afterwards. */
   close(): void
 }
 
@@ -79,13 +82,13 @@ export class Connection {
       })
       session.once('connect', () => {
         clearTimeout(timer)
-        // On a busy machine the time may have ended between the connection and this.
+        // On a busy machine, the timeout may have fired between the connect and this callback.
         if (session.destroyed) return
         session.setLocalWindowSize(SESSION_WINDOW_BYTES)
         if ('setNoDelay' in session.socket) session.socket.setNoDelay(true)
         resolve(new Connection(endpoint, session, streamsMax))
       })
-      // etcd says so before it stops; calls that are open may still end.
+      // etcd sends GOAWAY before it stops. Calls in flight may still complete.
       session.on('goaway', () => session.close())
     })
   }
@@ -95,15 +98,15 @@ export class Connection {
   }
 
   /**
-   * Whether another stream that stays open may begin here. Such streams take at most half of those that the server allows at
-   * a time: it answers no call beyond that number, and the calls would wait for a watch to end.
+   * Whether another long-lived stream may be opened. Such streams use at most half of the server's concurrent
+   * stream limit, because calls beyond the limit would have to wait for a watch to end.
    */
   get hasRoomForStream(): boolean {
     const { maxConcurrentStreams = 1 } = this.#session.remoteSettings
     return this.isOpen && this.#longLivedStreams < Math.max(1, Math.floor(maxConcurrentStreams / 2))
   }
 
-  /** The connection closes with the last of its streams. */
+  /** Closes the connection when its last stream ends. */
   endWhenIdle(): void {
     this.#endsWhenIdle = true
   }
@@ -113,7 +116,7 @@ export class Connection {
     this.#session.once('close', run)
   }
 
-  /** One message there and one back. Answers with a function that gives up on it. */
+  /** Makes a unary call. Returns a function that cancels it. */
   call(path: string, message: Buffer, timeoutMs: number, token: string | undefined, done: Done): () => void {
     const chunks: Buffer[] = []
     const stream = this.#open(path, timeoutMs, token, {
@@ -132,7 +135,7 @@ export class Connection {
     return () => stream.close(constants.NGHTTP2_CANCEL)
   }
 
-  /** Messages both ways. A member that lost its leader ends it. */
+  /** Opens a bidirectional stream. A member that loses its leader ends it. */
   stream(path: string, token: string | undefined, handlers: StreamHandlers): OpenStream {
     const splitter = new FrameSplitter()
     let isClosed = false
@@ -159,7 +162,10 @@ export class Connection {
     }
   }
 
-  /** Ends the connection unless the other side answers: one that stands still keeps its connections open. */
+  /**
+   * Pings the server, and closes the connection if there is no response. A stalled server keeps its
+   * connections open.
+   */
   checkLiveness(): void {
     if (this.#isPinging || !this.isOpen || performance.now() < this.#echoedMs + PING_INTERVAL_MS) return
     this.#isPinging = true
@@ -234,7 +240,7 @@ export class Connection {
     stream.on('close', () => {
       end('the connection closed before the answer')
       this.#longLivedStreams -= lasting
-      // What was open on a connection that is used up has ended in peace.
+      // Close a connection that is exhausted or marked idle once its last stream has ended.
       if (--this.#streamsOpen === 0 && (this.#streamsLeft === 0 || this.#endsWhenIdle)) this.#session.close()
     })
     return stream

@@ -11,16 +11,16 @@ import { toDureError } from './to-dure-error.ts'
 
 const CONNECT_TIMEOUT_MS = 1_000
 /**
- * What is asked before a connection is used is waited for so long, and twice as long after each time that this was not
- * enough: a login costs a member the hash of a password, on a busy machine seconds, and given up it has to be begun anew.
+ * The handshake timeout, which doubles each time it is exceeded. A login makes the member hash a password,
+ * which can take seconds on a busy machine, and an abandoned login must start over.
  */
 const HANDSHAKE_TIMEOUT_MS = 2_000
 const HANDSHAKE_TIMEOUT_MS_MAX = 16_000
 
 /**
- * The connections of one store: one per member, one of them in use, and further ones for streams that stay open where a
- * member allows few on each. A new one is used after it was looked at: logged in, of the cluster and history that the store
- * began with.
+ * The connections of one store: one per member, of which one is in use, plus extra connections for long-lived
+ * streams if a member allows few per connection. Before a new connection is used, it logs in and verifies
+ * that the cluster and history are the ones that the store started with.
  */
 export class Connections {
   readonly #options: EtcdOptions
@@ -44,16 +44,16 @@ export class Connections {
     this.#options = options
     this.#endpoints = readEndpoints(options)
     this.#keys = keys
-    // Clients begin at different members.
+    // Spread clients over the members.
     this.#current = Math.floor(Math.random() * this.#endpoints.length)
   }
 
-  /** That of the cluster, known from the first connection on. */
+  /** The cluster's identity, known after the first connection. */
   get identity(): Identity | undefined {
     return this.#identity
   }
 
-  /** Looks at what an answer says of where it comes from: a proxy may have come to stand before another cluster. */
+  /** Verifies the cluster id of a response, because a proxy may have been pointed at another cluster. */
   checkHeader({ clusterId, revision }: Header): void {
     if (revision > this.#revision) this.#revision = revision
     if (clusterId !== this.#identity?.clusterId && this.#identity !== undefined) {
@@ -65,7 +65,7 @@ export class Connections {
     }
   }
 
-  /** The largest that any answer had. */
+  /** The highest revision seen in any response. */
   get revision(): number {
     return this.#revision
   }
@@ -74,22 +74,22 @@ export class Connections {
     return this.#token
   }
 
-  /** Why there was no connection when one was last tried. */
+  /** Why the last connection attempt failed. */
   get problem(): string | undefined {
     return this.#problem
   }
 
-  /** There is a user whose password is known. */
+  /** Whether a username and password are configured. */
   get canLogIn(): boolean {
     return this.#options.username !== undefined
   }
 
-  /** The one in use, if there is one at this moment. */
+  /** The connection in use, if it is open. */
   get inUse(): Connection | undefined {
     return this.#inUse?.isOpen === true ? this.#inUse : undefined
   }
 
-  /** Tries every member once, beginning with the current one. Rejects with a `DureError` when none will do. */
+  /** Tries every member once, starting with the current one. Rejects with a `DureError` if none is usable. */
   connect(): Promise<Connection> {
     const connection = this.inUse
     if (connection !== undefined) return Promise.resolve(connection)
@@ -98,8 +98,9 @@ export class Connections {
   }
 
   /**
-   * Runs `begin` with a connection that has room for a stream that stays open. `begin` opens the stream before it returns,
-   * so that nobody else takes the place. Rejects with a `DureError` when there is no such connection.
+   * Calls `begin` with a connection that has room for a long-lived stream. `begin` must open the stream
+   * synchronously, so that no other caller takes the slot. Rejects with a `DureError` if there is no such
+   * connection.
    */
   async withRoomForStream(begin: (connection: Connection) => void): Promise<void> {
     for (;;) {
@@ -112,7 +113,7 @@ export class Connections {
     }
   }
 
-  /** Something is wrong with this one: other members are tried first. It goes on if it is alive. */
+  /** Prefers other members after a failure on this connection. The connection stays open if it answers a ping. */
   failOver(connection: Connection): void {
     connection.checkLiveness()
     const inUse = this.#inUse
@@ -126,8 +127,8 @@ export class Connections {
   }
 
   /**
-   * The token `refused` is no good any more. All who find that out at the same time share one login: it costs etcd dear.
-   * Rejects with `RequestFailed`.
+   * Replaces the rejected token `refused`. Concurrent callers share one login, because it is expensive for
+   * etcd. Rejects with `RequestFailed`.
    */
   logIn(connection: Connection, refused: string | undefined): Promise<void> {
     const { username, password } = this.#options
@@ -148,7 +149,7 @@ export class Connections {
   async #connectToAny(): Promise<Connection> {
     let wrong: DureError | undefined
     const problems: string[] = []
-    // The same for all of them: one that is silent does not make the wait for the next one longer.
+    // Use one timeout for all members, so that a silent member does not lengthen the wait for the next one.
     const timeoutMs = this.#handshakeTimeoutMs
     for (let tries = 0; tries < this.#endpoints.length; tries++) {
       const endpoint = this.#endpoints[this.#current]!
@@ -207,7 +208,8 @@ export class Connections {
       connection.close()
       if (!(error instanceof RequestFailed)) throw error
       const verdict = classifyResult(error.ended)
-      // Who cannot log in stays outside; who just did may meet a member that has not heard of it yet.
+      // Without credentials the error is final. After a successful login, this member may simply not know the
+      // token yet.
       const isFinal = verdict === 'final' || (verdict === 'log-in' && this.#options.username === undefined)
       throw isFinal ? toDureError(error.ended) : error
     }
@@ -233,7 +235,7 @@ export class Connections {
         username === undefined
       )
         throw error
-      // Tokens of etcd's simple kind are forgotten by a member after five minutes without use, and when it starts again.
+      // A member forgets etcd's simple tokens after five idle minutes, and when it restarts.
       this.#token = undefined
       await this.#authenticate(connection, timeoutMs, username, password!)
       this.#identity = await readIdentity(send, this.#keys, known)
@@ -247,7 +249,7 @@ export class Connections {
     password: string,
   ): Promise<void> {
     const message = encodeAuthenticate(username, password)
-    // Without a token: etcd refuses a login, like anything else, that shows one it has forgotten.
+    // Send no token: etcd refuses any request with a forgotten token, even a login.
     const ended = await this.#request(
       connection,
       timeoutMs,
@@ -256,7 +258,7 @@ export class Connections {
       message,
     )
     if (ended.status === grpc.ok) this.#token = decodeToken(ended.body)
-    // Credentials for an etcd that asks for none do no harm.
+    // Credentials are harmless if etcd has authentication disabled.
     else if (!/authentication is not enabled/.test(ended.message)) throw new RequestFailed(ended)
   }
 
@@ -270,7 +272,7 @@ export class Connections {
     return new Promise<CallResult>((resolve) => {
       const cancel = connection.call(path, message, timeoutMs, token, (ended) => {
         clearTimeout(timer)
-        // It knows the deadline too, and may be the first to say that it passed.
+        // etcd also knows the deadline, and may report it before the local timer fires.
         if (ended.status === grpc.deadlineExceeded) this.#increaseHandshakeTimeout(timeoutMs)
         resolve(ended)
       })

@@ -1,16 +1,17 @@
 import { PREFIX_BYTES } from '../wire/message-writer.ts'
 
-/** Cuts what arrives on a gRPC stream into messages. */
+/** Splits the chunks of a gRPC stream into messages. */
 export class FrameSplitter {
   #pending: Buffer[] = []
   #pendingBytes = 0
 
-  /** The messages that are complete with this chunk. */
+  /** Returns the messages that this chunk completes. */
   push(chunk: Buffer): Buffer[] {
     this.#pending.push(chunk)
     this.#pendingBytes += chunk.length
     if (this.#pendingBytes < PREFIX_BYTES) return []
-    // Joined once a message is complete and not at every chunk: a message of megabytes comes in hundreds of them.
+    // Concatenate only when a message is complete, because a message of megabytes arrives in hundreds of
+    // chunks.
     if (this.#pending.length > 1 && this.#pendingBytes < this.#wantedBytes()) return []
     let rest = this.#pending.length === 1 ? this.#pending[0]! : Buffer.concat(this.#pending)
     const messages: Buffer[] = []

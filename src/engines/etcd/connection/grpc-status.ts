@@ -1,4 +1,4 @@
-/** How a call ended, by gRPC's numbers. Only those that are told apart. */
+/** The gRPC status codes that this engine distinguishes. */
 export const grpc = {
   ok: 0,
   cancelled: 1,
@@ -14,37 +14,38 @@ export const grpc = {
   unauthenticated: 16,
 } as const
 
-/** The end of one attempt. */
+/** The result of one attempt. */
 export interface CallResult {
   readonly status: number
-  /** The server's words, or what happened to the connection. */
+  /** The server's error message, or a description of the connection failure. */
   readonly message: string
   /** The response's message, without its prefix; only with status 0. */
   readonly body: Uint8Array
-  /** It did not leave this process, so it did not happen. */
+  /** Whether the request never left this process, and so had no effect. */
   readonly wasNotSent: boolean
 }
 
-/** What is to be done about it. */
+/** How to handle the result of an attempt. */
 export type RetryDecision =
   | 'ok'
-  /** It certainly did not happen; try again, here or elsewhere. */
+  /** It certainly had no effect. Retry on this or another member. */
   | 'refused'
-  /** It did not happen: log in again. */
+  /** It had no effect. Log in again. */
   | 'log-in'
-  /** It may have happened; try again elsewhere. */
+  /** It may have taken effect. Retry on another member. */
   | 'unknown'
-  /** It did not happen and will not by trying. */
+  /** It had no effect, and a retry would fail too. */
   | 'final'
 
 export function classifyResult({ status, message, wasNotSent }: CallResult): RetryDecision {
   if (status === grpc.ok) return 'ok'
   if (wasNotSent) return 'refused'
-  // Says so too when authentication was switched on, or users were changed, after we logged in.
+  // etcd also returns these errors if authentication was enabled, or users were changed, after the login.
   if (status === grpc.unauthenticated || /revision of auth store is old|user name is empty/.test(message))
     return 'log-in'
   if (status === grpc.resourceExhausted) return /too many requests/.test(message) ? 'refused' : 'final'
-  // Unavailable as the others up to 3.5, a failed precondition from 3.6 on: not here, but elsewhere or later.
+  // These are `unavailable` up to etcd 3.5 and a failed precondition from 3.6. A later attempt or another
+  // member may succeed.
   if (/not capable|not supported for learner/.test(message)) return 'refused'
   if (status === grpc.unavailable) {
     return /no leader|unhealthy cluster/.test(message) ? 'refused' : 'unknown'

@@ -12,30 +12,31 @@ import {
 } from '../wire/key-value-messages.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
-/** Which data a member of etcd has: told apart even where the cluster id is the same (a member that was wiped and set up anew). */
+/** Identifies the data of an etcd cluster, even if a member was wiped and recreated with the same cluster id. */
 export interface Identity {
   readonly clusterId: string
-  /** Written once, at the first contact of any client. Empty when this user may not write it. */
+  /** Written once, by the first client to connect. Empty if this user may not write it. */
   readonly history: string
 }
 
-/** For cursors: another history has another number. */
+/** A number that identifies the history in cursors. */
 export const historyNumber = ({ clusterId, history }: Identity): number =>
   checksum(utf8(`${clusterId}/${history}`))
 
-/** One request to the member that is being looked at. */
+/** Sends one request to the member that is being verified. */
 export type SendRequest = (path: string, message: Buffer) => Promise<CallResult>
 
 const RANGE = '/etcdserverpb.KV/Range'
 const TRANSACTION = '/etcdserverpb.KV/Txn'
 
 /**
- * Reads which data a member has. `known`: what this store met with before, and the largest revision it saw.
+ * Reads a member's identity. `known` holds the identity and the highest revision that this store has seen.
  *
- * 1. The member's own copy of the history key is read; that costs no quorum.
- * 2. If it is missing (it may lag behind) it is read through the leader, and written if nobody did yet.
- * 3. A revision below one that was seen before means that writes are gone, unless the member only lags behind: the
- *    leader is asked.
+ * - The history key is read from the member's own replica, which needs no quorum.
+ * - If it is missing, the member may be lagging, so it is read through the leader, and written if still
+ *   absent.
+ * - A revision below one seen earlier means that writes were lost, unless the member is only lagging. The
+ *   leader is asked to find out.
  */
 export async function readIdentity(
   send: SendRequest,
@@ -90,7 +91,7 @@ async function writeHistory(send: SendRequest, keys: Keys): Promise<string> {
 
 const describe = ({ clusterId, history }: Identity): string => `${clusterId} (history "${history}")`
 
-/** The member answered with something else than success. */
+/** The member responded with an error. */
 export class RequestFailed extends Error {
   readonly ended: CallResult
 

@@ -8,7 +8,7 @@ const openStore = (fake: FakeEtcd) => etcd(fake.options).open()
 
 const key = utf8('a')
 
-/** Many at once, all of which need the same login. */
+/** Makes many concurrent reads that all need the same login. */
 async function readMany(store: Awaited<ReturnType<typeof openStore>>): Promise<void> {
   const reads = Array.from({ length: 50 }, () => store.get(key, { timeoutMs: 20_000 }))
   for (const { value } of await Promise.all(reads)) expect(text(value!)).toBe('found')
@@ -39,7 +39,7 @@ test('a login that takes longer than the first attempt waits is given more time,
   fake.orders.push(...Array.from({ length: 100 }, () => ({ afterMs: 2_500 })))
   await readMany(store)
   expect(fake.logins).toBe(2)
-  // The same on a connection that lasts.
+  // The same on a connection that stays open.
   fake.forgetTokens()
   await readMany(store)
   expect(fake.logins).toBeLessThanOrEqual(4)

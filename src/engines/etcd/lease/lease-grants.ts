@@ -5,18 +5,21 @@ import { decodeLeaseResponse, encodeLeaseGrant, encodeLeaseRevoke } from '../wir
 
 export interface Grant {
   readonly id: number
-  /** As granted: at least what was asked for. */
+  /** The granted TTL, which is at least the requested one. */
   readonly ttlMs: number
-  /** It began no earlier. */
+  /** When the grant was sent. The lease started no earlier. */
   readonly sentAtMs: number
 }
 
-/** Below 2^48, so that a number holds it; 0 would let etcd choose, and a retry could not be told. */
+/**
+ * Below 2^48, so that it fits in a number. With 0, etcd would choose the id, and a retry could not be
+ * recognized.
+ */
 const randomId = (): number => randomBytes(6).readUIntBE(0, 6) || 1
 
 export const hexOf = (id: number): string => id.toString(16).padStart(12, '0')
 
-/** etcd counts in whole seconds: rounded up. */
+/** Rounds the TTL up to whole seconds, which is etcd's unit. */
 export async function grantLease(
   rpc: Rpc,
   call: Call,
@@ -33,14 +36,14 @@ export async function grantLease(
       )
       return { id, ttlMs: response.ttlSeconds * 1_000, sentAtMs }
     } catch (error) {
-      // By an attempt before, of which no answer came; or, once in a blue moon, somebody else's. Another one is as good,
-      // and this one expires by itself.
+      // The id was taken by an earlier attempt whose response was lost or, very rarely, by another client.
+      // Use a new id; an unused lease expires.
       if (!(error instanceof RequestRejected) || !/lease already exists/.test(error.message)) throw error
     }
   }
 }
 
-/** Its keys are gone when this returns. One that is gone already is fine. */
+/** Revokes a lease, and resolves once its keys are removed. A lease that is already gone is not an error. */
 export async function revokeLease(rpc: Rpc, call: Call, id: number, options?: RequestOptions): Promise<void> {
   try {
     await rpc.request(call, '/etcdserverpb.Lease/LeaseRevoke', encodeLeaseRevoke(id), options)

@@ -4,20 +4,20 @@ import { classifyResult } from '../connection/grpc-status.ts'
 import { decodeLeaseResponse, encodeKeepAlive } from '../wire/control-messages.ts'
 import type { Grant } from './lease-grants.ts'
 
-/** Keep-alives are sent this often within a time to live. */
+/** The number of keep-alives per TTL. */
 const KEEP_ALIVES_PER_TTL = 3
 const KEEP_ALIVE_MS_MAX = 30_000
-/** An answer is waited for this part of the time to live; then another member is asked. */
+/** A keep-alive times out after the TTL divided by this number. Another member is then tried. */
 const RESPONSE_TIMEOUTS_PER_TTL = 8
 const RESPONSE_TIMEOUT_MS_MAX = 2_000
 const RECONNECT_DELAY_MS = 100
 
 export interface KeptLease {
-  /** Notices at once when its time is over, where a timer would be late: after a pause of the process. */
+  /** Checks for expiry immediately, because timers fire late after a process pause. */
   check(): void
-  /** No more keep-alives. The lease itself is left as it is. */
+  /** Stops the keep-alives without revoking the lease. */
   stop(): void
-  /** One keep-alive now; false when the lease is gone, or may be. */
+  /** Sends one keep-alive now. Resolves to false if the lease is gone or may be. */
   renew(): Promise<boolean>
 }
 
@@ -26,14 +26,14 @@ interface Entry {
   readonly ttlMs: number
   readonly lost: (reason: string) => void
   readonly renewals: { readonly afterMs: number; tell(isAlive: boolean): void }[]
-  /** It lives at least until `ttlMs` after this: the sending of the last keep-alive that was answered. */
+  /** When the last acknowledged keep-alive was sent. The lease lives at least `ttlMs` from then. */
   livesFromMs: number
-  /** When the keep-alives on their way were sent; their answers come in this order. */
+  /** The send times of the keep-alives in flight. Their responses arrive in this order. */
   sentAtMs: number[]
   timer: NodeJS.Timeout | undefined
 }
 
-/** Keeps the leases of one store alive, all over one stream. */
+/** Renews all leases of one store over a single stream. */
 export class LeaseKeeper {
   readonly #connections: Connections
   readonly #entries = new Map<number, Entry>()
@@ -46,7 +46,10 @@ export class LeaseKeeper {
     this.#connections = connections
   }
 
-  /** `lost` runs once, when the lease is gone or may be: no later than etcd can end it, if clocks run alike. */
+  /**
+   * Calls `lost` once when the lease is gone or may be. That is before etcd can expire it, if the clocks run
+   * at the same rate.
+   */
   keep(grant: Grant, lost: (reason: string) => void): KeptLease {
     const { id, ttlMs, sentAtMs } = grant
     const entry: Entry = {
@@ -86,7 +89,8 @@ export class LeaseKeeper {
     let nextMs = endsMs
     if (sentAtMs !== undefined)
       nextMs = sentAtMs + Math.min(entry.ttlMs / RESPONSE_TIMEOUTS_PER_TTL, RESPONSE_TIMEOUT_MS_MAX)
-    // Without a stream there is nothing to do before there is one: it begins with what is due.
+    // While connecting there is nothing to schedule: a new stream starts by sending the keep-alives that are
+    // due.
     else if (this.#stream !== undefined || !this.#isConnecting) nextMs = dueMs(entry)
     clearTimeout(entry.timer)
     entry.timer = setTimeout(() => this.#wake(entry), Math.max(1, Math.min(nextMs, endsMs) - nowMs))
@@ -103,7 +107,7 @@ export class LeaseKeeper {
   #wake(entry: Entry): void {
     if (this.#isExpired(entry)) return
     if (entry.sentAtMs.length > 0 && this.#connection !== undefined) {
-      // No answer: this member stands still or has no leader.
+      // No response: this member is stalled or has no leader.
       this.#connections.failOver(this.#connection)
       this.#restart()
     }
@@ -158,7 +162,7 @@ export class LeaseKeeper {
       },
     })
     this.#stream = stream
-    // Those whose answers were lost with the last stream, and those that are due.
+    // Renew the leases that are due, and those whose responses were lost with the previous stream.
     const nowMs = performance.now()
     for (const entry of this.#entries.values()) {
       if (nowMs >= dueMs(entry) || entry.renewals.length > 0) this.#send(entry)

@@ -26,7 +26,7 @@ export class Leases {
     this.#keeper = keeper
   }
 
-  /** Of this store: held now, released or lost. */
+  /** Whether this store granted the lease, which may since have ended. */
   isOwn = (lease: Lease): boolean => lease instanceof HeldLease && lease.owner === this
 
   async grant(options: LeaseOptions): Promise<Lease> {
@@ -36,7 +36,7 @@ export class Leases {
       try {
         token = await this.#fence(call, grant)
       } catch (error) {
-        // Nobody will ever know of it.
+        // The caller will never receive this lease.
         this.#revokeUnseen(grant.id)
         throw error
       }
@@ -48,7 +48,7 @@ export class Leases {
     })
   }
 
-  /** Holders are told; with a `timeoutMs` the leases go from etcd as far as it answers in time. */
+  /** Signals the loss to all holders. With a `timeoutMs`, it also revokes the leases that it can in that time. */
   async close(timeoutMs: number | undefined): Promise<void> {
     const held = [...this.#held.keys()]
     for (const lease of held) {
@@ -61,7 +61,10 @@ export class Leases {
     )
   }
 
-  /** The lease's own key: etcd's revisions grow with every write, so its revision does with every grant. */
+  /**
+   * Writes the lease's key and uses its revision as the fencing token, which therefore increases with every
+   * grant.
+   */
   async #fence(call: Call, { id }: Grant): Promise<FencingToken> {
     const key = this.#keys.lease(hexOf(id))
     const message = encodeTransaction({
@@ -122,7 +125,7 @@ export class Leases {
 
   #revokeUnseen(id: number): void {
     revokeLease(this.#rpc, new Call(RELEASE_TIMEOUT_MS), id).catch(() => {
-      // It expires by itself.
+      // A lease that cannot be revoked expires.
     })
   }
 }

@@ -3,21 +3,22 @@ import type { Rpc } from '../rpc.ts'
 import { type Grant, grantLease } from './lease-grants.ts'
 import type { KeptLease, LeaseKeeper } from './lease-keeper.ts'
 
-/** Values with the same time to live share a lease when they are written within this part of it. */
+/** Values with the same TTL share a lease if they are written within this fraction of the TTL. */
 const SHARED_PART = 1 / 16
 const SHARED_MS_MIN = 250
-/** Different times to live that are remembered. */
+/** The maximum number of distinct TTLs with a cached lease. */
 const LEASES_MAX = 256
 
-/** A lease that values with a time to live are put under. */
+/** A lease that implements the TTL of values. */
 export interface TtlLease extends Grant {
-  /** A put that etcd has by then is kept for its whole time to live. */
+  /** A put that reaches etcd by this time is kept for its full TTL. */
   readonly shareUntilMs: number
 }
 
 /**
- * The leases behind `ttlMs`. A lease lives a little longer than the values need that share it, so that the last of them
- * is not gone early; a put that took longer than expected has the lease renewed before it is acknowledged.
+ * The leases that implement `ttlMs`. A shared lease lives slightly longer than the TTL, so that its last
+ * value does not expire early. If a put takes longer than expected, the lease is renewed before the put is
+ * acknowledged.
  */
 export class TtlLeases {
   readonly #rpc: Rpc
@@ -40,18 +41,21 @@ export class TtlLeases {
     }
     const granting = this.#grant(call, ttlMs)
     this.#leases.set(ttlMs, granting)
-    // Waited for below; others that share it see the same end.
+    // The error reaches every caller that awaits the shared grant.
     granting.catch(() => this.forget(ttlMs, granting))
     if (this.#leases.size > LEASES_MAX) this.#leases.delete(this.#leases.keys().next().value!)
     return granting
   }
 
-  /** The lease is gone already: the next put gets another. */
+  /** Discards a lease that is gone, so that the next put is granted a new one. */
   forget(ttlMs: number, lease?: Promise<TtlLease>): void {
     if (lease === undefined || this.#leases.get(ttlMs) === lease) this.#leases.delete(ttlMs)
   }
 
-  /** After a put under it was acknowledged. False when its values may be gone early. */
+  /**
+   * Call it after etcd has acknowledged a put with the lease. Resolves to false if its values may expire
+   * early.
+   */
   async confirm(call: Call, lease: TtlLease): Promise<boolean> {
     if (performance.now() <= lease.shareUntilMs) return true
     const renewing = this.#renewing.get(lease.id) ?? { kept: this.#keeper.keep(lease, () => {}), users: 0 }

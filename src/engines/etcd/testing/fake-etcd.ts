@@ -11,41 +11,41 @@ import { grpc } from '../connection/grpc-status.ts'
 import type { EtcdOptions } from '../options.ts'
 import { MessageWriter } from '../wire/message-writer.ts'
 
-/** As much of an etcd with authentication as it takes to log in, to read one key and to watch it, under orders of a test. */
+/** A scriptable fake etcd with authentication, which supports logging in, reading one key and watching it. */
 export class FakeEtcd implements AsyncDisposable {
   readonly #server: Http2Server
   readonly #sessions = new Set<ServerHttp2Session>()
   readonly #tokens = new Set<string>()
-  /** Logins that were begun, for each of which a real one computes a costly hash, given up or not. */
+  /** Logins started. A real etcd computes an expensive hash for each, even if the client abandons it. */
   logins = 0
-  /** Watches that were asked for, and how often for their progress. */
+  /** Counts of watch, progress and read requests. */
   watches = 0
   progressRequests = 0
   reads = 0
-  /** From which revision each watch asked to begin. */
+  /** The start revision of each watch. */
   readonly watchStarts: number[] = []
-  /** What every watch is sent, whatever it asked for: revisions and keys. Without any it is told nothing of its progress. */
+  /** The revisions and keys sent to every watch, whatever it requested. If empty, a watch gets no progress. */
   changes: readonly (readonly [revision: number, key: string])[] = [[2, 'a']]
-  /** What a read says the revision is. */
+  /** The revision that reads report. */
   revision = 1
-  /** It answers when a watch asks for its progress. */
+  /** Whether it responds to progress requests. */
   reportsProgress = false
-  /** Only users with the root role may ask for its status, as from 3.6.0 and 3.5.28 on. */
+  /** Whether status requests need the root role, as they do from etcd 3.6.0 and 3.5.28. */
   isStatusForRoot = false
-  /** It cannot reach the others: reads are refused. */
+  /** Simulates a network partition, in which reads are refused. */
   isPartitioned = false
-  /** In which words a watch is refused to a token that was forgotten. */
+  /** The message that refuses a watch with a forgotten token. */
   watchRefusal = ''
-  /** Refuses every watch so. */
+  /** Refuses every watch with that message. */
   refusesWatches = false
-  /** What becomes of the next logins, before those that succeed: after so long, with this status. */
+  /** Scripted delays and statuses for the next logins. Later logins succeed. */
   readonly orders: { readonly afterMs?: number; readonly status?: number; readonly message?: string }[] = []
 
   private constructor(settings: Settings) {
     this.#server = createServer({ settings })
   }
 
-  /** `settings` are those of HTTP/2 that it announces. */
+  /** `settings` are the HTTP/2 settings that it announces. */
   static async start(settings: Settings = {}): Promise<FakeEtcd> {
     const fake = new FakeEtcd(settings)
     fake.#server.on('session', (session) => {
@@ -76,7 +76,7 @@ export class FakeEtcd implements AsyncDisposable {
     return this.#sessions.size
   }
 
-  /** As one that started again, or that did not see a token for five minutes. */
+  /** Simulates a restart, or five minutes in which the tokens were unused. */
   forgetTokens(): void {
     this.#tokens.clear()
   }
@@ -91,7 +91,7 @@ export class FakeEtcd implements AsyncDisposable {
   }
 
   #respond(stream: ServerHttp2Stream, path: string, token: string | undefined): void {
-    // A token that is no good is refused on any request: on a login as well.
+    // An invalid token is refused on any request, including a login.
     if (token !== undefined && !this.#tokens.has(token)) {
       return refuse(stream, grpc.unauthenticated, 'etcdserver: invalid auth token')
     }
@@ -110,7 +110,7 @@ export class FakeEtcd implements AsyncDisposable {
     succeed(stream, header(response, this.revision))
   }
 
-  /** The stream goes on when it refuses: the refusal is a message. */
+  /** A refusal is a message on the stream, which stays open. */
   #watch(stream: ServerHttp2Stream, token: string): void {
     stream.respond({ ':status': 200, 'content-type': 'application/grpc' })
     stream.once('data', (request: Buffer) => {
@@ -147,7 +147,10 @@ export class FakeEtcd implements AsyncDisposable {
 const header = (response: MessageWriter, revision: number): MessageWriter =>
   response.message(1, (fields) => fields.number(3, revision).number(1, 7))
 
-/** Of a WatchRequest { create_request = 1 } with WatchCreateRequest { start_revision = 3 }, behind the prefix of its frame. */
+/**
+ * Reads the start revision from a framed WatchRequest { create_request = 1 } with WatchCreateRequest {
+ * start_revision = 3 }.
+ */
 function startOf(frame: Buffer): number {
   const request = new FieldReader(frame.subarray(5))
   request.next()

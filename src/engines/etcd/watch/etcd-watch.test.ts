@@ -11,7 +11,7 @@ import { cursorOf, positionOf } from './watch-position.ts'
 const key = utf8('a')
 const everything = { from: new Uint8Array(0) }
 
-/** Lets the time between two looks at a watch pass, as often as it takes. */
+/** Advances time by the watch's progress interval until the condition holds. */
 async function lookUntil(isSo: () => boolean): Promise<void> {
   while (!isSo()) {
     vi.advanceTimersByTime(2_000)
@@ -27,7 +27,10 @@ describe('a watch begins with a token that was forgotten', () => {
     }
   }
 
-  /** One watch has asked what there is to ask on this connection: nothing stands between the next one and its refusal. */
+  /**
+   * Opens a first watch to complete the connection's setup requests, so that the next watch goes straight to
+   * its refusal.
+   */
   async function prepare(fake: FakeEtcd, refusal: string) {
     const store = await etcd(fake.options).open()
     const from = await store.cursor()

@@ -20,19 +20,19 @@ import {
 import { cursorOf, type WatchPosition } from './watch-position.ts'
 import { rejectionOf } from './watch-rejection.ts'
 
-/** What waits for a reader; then etcd holds back, by the window of the stream. */
+/** The buffer limit for a slow consumer. Beyond it, the stream's window applies backpressure to etcd. */
 const BUFFERED_BYTES_MAX = 1 << 20
-/** etcd is asked this often where it is: whether it is there at all, and how far a quiet watch has come. */
+/** The interval of progress requests, which check that etcd is alive and advance the cursor of a quiet watch. */
 const PROGRESS_MS = 2_000
 const RESUME_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: 'equal' }
-/** Without a watch that begins: more often than that it is no matter of an old token. */
+/** If this many logins do not get a watch started, the cause is not an expired token. */
 const LOG_INS_MAX = 3
 
-/** What a watch begins with. */
+/** What a watch needs to open its stream. */
 export interface WatchStart {
   readonly connection: Connection
   readonly token: string | undefined
-  /** What etcd says of its progress includes all changes before it. */
+  /** Whether etcd's progress reports follow all earlier changes. */
   readonly isProgressExact: boolean
 }
 
@@ -44,7 +44,7 @@ export interface WatchHost {
   forget(watch: EtcdWatch): void
 }
 
-/** A watch of the port over the watches of etcd: one after the other, each from where the last one ended. */
+/** Implements the port's `Watch` as a series of etcd watches, each resuming where the previous one ended. */
 export class EtcdWatch implements Watch {
   readonly ready: Promise<Cursor>
   readonly #source: WatchHost
@@ -53,7 +53,7 @@ export class EtcdWatch implements Watch {
   readonly #buffer = new Queue<Change>()
   #bufferedBytes = 0
   #position: WatchPosition | undefined
-  /** Of what was taken from the buffer. */
+  /** The cursor of the last change taken from the buffer. */
   #taken: Cursor | undefined
   #stream: OpenStream | undefined
   #isPaused = false
@@ -62,7 +62,7 @@ export class EtcdWatch implements Watch {
   #resumeTimer: NodeJS.Timeout | undefined
   #attempts = 0
   #logIns = 0
-  /** Skips the changes of the place's revision until this key was seen. */
+  /** Changes of the position's revision are skipped up to and including this key. */
   #skipTo: Uint8Array | undefined
   #ended: { readonly error: DureError | undefined } | undefined
   #wake: (() => void) | undefined
@@ -75,7 +75,7 @@ export class EtcdWatch implements Watch {
     readonly keys: Keys
     readonly range: EtcdRange
     readonly signal: AbortSignal | undefined
-    /** Where it begins. */
+    /** The start position. */
     readonly begin: Promise<WatchPosition>
   }) {
     this.#source = parts.source
@@ -123,7 +123,6 @@ export class EtcdWatch implements Watch {
     this.#end(undefined)
   }
 
-  /** The store was closed. */
   storeClosed(): void {
     this.#end(new DureError('closed', 'the store was closed'))
   }
@@ -132,7 +131,7 @@ export class EtcdWatch implements Watch {
     return this.close()
   }
 
-  /** What came before the end is not withheld, but from one who asked for the end. */
+  /** Buffered changes are delivered before an error, unless the caller closed or aborted the watch. */
   #endsImmediately(): boolean {
     if (this.#ended === undefined) return false
     const code = this.#ended.error?.code
@@ -200,9 +199,9 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Nothing came since etcd was asked for its progress. From 3.6 on, and in late releases of 3.5, it has
-   * nothing to say as long as there is no revision that the watch waits for, or while it still reads its history: the
-   * member is asked whether it serves at all.
+   * Called when a progress request got no response. etcd 3.6 and late 3.5 releases stay silent while the
+   * watch waits for a future revision or is still reading history, so check whether the member serves
+   * requests at all.
    */
   #checkLiveness(stream: OpenStream, connection: Connection): void {
     this.#source.isServing(connection).then((isServing) => {
@@ -217,11 +216,15 @@ export class EtcdWatch implements Watch {
     })
   }
 
-  /** The stream ended, or etcd will not watch for it. A token is looked at when a watch begins, and may be forgotten by then. */
+  /**
+   * Handles a stream that ended or a watch that etcd refused. The token is checked when a watch starts, and
+   * may have been forgotten by then.
+   */
   #onRejected(ended: CallResult, connection: Connection, token: string | undefined): void {
     const { connections } = this.#source
     this.#stop()
-    // Of a forgotten token most releases of 3.4 say this, too (etcd-io/etcd#12385): one login tells the two apart.
+    // Most 3.4 releases also report a forgotten token this way (etcd-io/etcd#12385). One login distinguishes
+    // the two.
     const isToken = ended.status === grpc.permissionDenied && token !== undefined && this.#logIns === 0
     const verdict = isToken ? 'log-in' : classifyResult(ended)
     if (verdict === 'final') return this.#end(toDureError(ended))
@@ -273,7 +276,7 @@ export class EtcdWatch implements Watch {
     for (const [i, { isDelete, pair }] of events.entries()) {
       const { key, modRevision } = pair
       if (this.#wasSeen(key, modRevision)) continue
-      // The change that the cursor names is not in this range, or it is no change at all.
+      // The cursor names a change that is outside this range or does not exist.
       if (this.#skipTo !== undefined) return this.#end(foreignCursor())
       const next = events[i + 1]
       const isLast = next === undefined ? !fragment : next.pair.modRevision !== modRevision
@@ -293,8 +296,8 @@ export class EtcdWatch implements Watch {
   }
 
   /**
-   * Whether a change lies at or before the place. Each watch begins with such changes, and etcd before 3.4.38, 3.5.22 and 3.6.2
-   * may send old ones again at any time (etcd-io/etcd#20221).
+   * Whether a change is at or before the position. Each watch starts with such changes, and etcd before
+   * 3.4.38, 3.5.22 and 3.6.2 may resend old ones at any time (etcd-io/etcd#20221).
    */
   #wasSeen(key: Uint8Array, revision: number): boolean {
     const position = this.#position!
@@ -317,7 +320,7 @@ export class EtcdWatch implements Watch {
     this.#buffer.push(change)
   }
 
-  /** Nothing for the caller up to here. */
+  /** Advances the position over a span without changes for the caller. */
   #advanceTo(position: WatchPosition): void {
     this.#position = position
     if (this.#buffer.size === 0) this.#taken = cursorOf(position)
@@ -325,9 +328,10 @@ export class EtcdWatch implements Watch {
 }
 
 /**
- * The last revision of which everything was seen. A watch from the next one could lose a deletion: before 3.4.36 and 3.5.18
- * a compaction at a revision removes its deletions, and still lets watches begin there (etcd-io/etcd#18089, #19179). From one
- * revision earlier etcd says `compacted`. Revision 0 would mean "from now on".
+ * The last revision that was seen completely. Starting at the next one could lose a deletion: before 3.4.36
+ * and 3.5.18, a compaction at a revision removes its deletions but still lets watches start there
+ * (etcd-io/etcd#18089, #19179). One revision earlier, etcd reports `compacted`. Revision 0 would mean "from
+ * now on".
  */
 const startOf = ({ revision, key }: WatchPosition): number =>
   Math.max(1, key === undefined ? revision : revision - 1)

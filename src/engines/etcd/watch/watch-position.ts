@@ -1,13 +1,19 @@
 import { type Cursor, cursorFromText } from '../../../ports/key-value/cursor.ts'
 import { refuseCursor } from '../../../ports/key-value/validation.ts'
 
-/** What a cursor of this engine says. Its text: history and revision in base 36, then the key in base64url. */
+/**
+ * The contents of this engine's cursors. The string form is history and revision in base 36, then the key in
+ * base64url.
+ */
 export interface WatchPosition {
-  /** Names the data it belongs to: `historyNumber`. */
+  /** Identifies the data that the position belongs to; see `historyNumber`. */
   readonly history: number
-  /** All revisions below it lie before the place, and this one up to `key`. */
+  /** The position follows all lower revisions, and this revision up to `key`. */
   readonly revision: number
-  /** The last change of this revision before the place, as it stands in etcd; undefined when that was all of it. */
+  /**
+   * The etcd key of the last change before the position in this revision; undefined if the revision is
+   * complete.
+   */
   readonly key: Uint8Array | undefined
 }
 

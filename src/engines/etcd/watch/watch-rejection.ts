@@ -9,8 +9,8 @@ const STATUSES = [
 ] as const
 
 /**
- * A watch that etcd will not give to this user, as a call would have ended: it comes as words in a message of the
- * stream, which goes on. Undefined of every other response.
+ * Converts a watch refusal, which arrives as a message on a stream that stays open, to the result of a failed
+ * call. Returns undefined for any other response.
  */
 export function rejectionOf({ canceled, cancelReason }: WatchResponse): CallResult | undefined {
   if (!canceled) return undefined

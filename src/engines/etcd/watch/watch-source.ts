@@ -13,11 +13,11 @@ import { compacted, EtcdWatch, type WatchHost, type WatchStart } from './etcd-wa
 import { hasExactProgress } from './exact-progress.ts'
 import { positionOf, type WatchPosition } from './watch-position.ts'
 
-/** Nobody has to wait longer for the answer of a member that serves. */
+/** A healthy member responds within this time. */
 const HEALTH_CHECK_TIMEOUT_MS = 1_000
 const RANGE = '/etcdserverpb.KV/Range'
 
-/** What the watches of one store need of it. */
+/** Opens the watches of one store, and provides their connections. */
 export class WatchSource implements WatchHost {
   readonly connections: Connections
   readonly #rpc: Rpc
@@ -36,7 +36,7 @@ export class WatchSource implements WatchHost {
   watch(range: KeyRange, options: WatchOptions | undefined): EtcdWatch {
     const from = options?.from
     const position = from === undefined ? undefined : positionOf(from)
-    // etcd refuses an empty range: such a watch sees nothing, from a key that nobody has to itself.
+    // etcd refuses an empty range, so watch a reserved key instead, whose changes are never delivered.
     const outer = this.#keys.toEtcdRange(range.from, range.to) ?? {
       from: this.#keys.history,
       end: nothingAfter(this.#keys.history),
@@ -49,7 +49,7 @@ export class WatchSource implements WatchHost {
     return watch
   }
 
-  /** The place of now. */
+  /** The current position. */
   async now(call: Call): Promise<WatchPosition> {
     const message = encodeRange({ key: this.#keys.history, keysOnly: true })
     const { header } = decodeRange(await this.#rpc.request(call, RANGE, message))
@@ -58,14 +58,14 @@ export class WatchSource implements WatchHost {
   }
 
   /**
-   * Runs `begin` where one can watch after a place: it opens its stream before it returns. Rejects with `compacted` for a
-   * place of another history.
+   * Calls `begin` with a connection on which a watch can resume from `position`. `begin` must open its stream
+   * synchronously. Rejects with `compacted` if the position belongs to another history.
    */
   async connect(position: WatchPosition, begin: (start: WatchStart) => void): Promise<void> {
     const asked = await this.connections.connect()
     if (position.history !== historyNumber(this.connections.identity!)) throw compacted()
     const isExact = await this.#calls.run(undefined, async (call) => {
-      // From a revision that is not there yet, etcd would wait for it: but it may be one of a lost future.
+      // etcd would wait for a future revision, but this one may belong to writes that were lost.
       if (position.revision > this.connections.revision) {
         const now = await this.now(call)
         if (position.revision > now.revision) throw compacted()
@@ -78,13 +78,13 @@ export class WatchSource implements WatchHost {
       return isProgressExact
     })
     await this.connections.withRoomForStream((connection) => {
-      // Another member, which came into use since, may have another version.
+      // If another member has come into use since, it may run another version.
       const isProgressExact = isExact && connection.endpoint === asked.endpoint
       begin({ connection, token: this.connections.token, isProgressExact })
     })
   }
 
-  /** Whether a member answers, and with what the cluster agreed on. Asked once for all who ask at a time. */
+  /** Whether a member responds to a linearizable read. Concurrent callers share one request. */
   isServing(connection: Connection): Promise<boolean> {
     let asked = this.#serving.get(connection)
     if (asked === undefined) {
@@ -115,7 +115,7 @@ export class WatchSource implements WatchHost {
       (resolve) => connection.call(RANGE, message, HEALTH_CHECK_TIMEOUT_MS, this.connections.token, resolve),
     )
     const verdict = ended === undefined ? 'unknown' : classifyResult(ended)
-    // Whoever asks for a login, or denies this user the read, is there: that is no matter of a watch that began.
+    // A member that demands a login or denies the read is alive, and neither affects a running watch.
     return verdict !== 'unknown' && verdict !== 'refused'
   }
 
@@ -126,7 +126,8 @@ export class WatchSource implements WatchHost {
         await this.#rpc.request(call, '/etcdserverpb.Maintenance/Status', encodeStatus()),
       )
     } catch (error) {
-      // Only later versions keep their status from users without the root role: 3.6.0 and 3.5.28 were the first.
+      // Only versions from 3.6.0 and 3.5.28 require the root role for the status, and their progress is
+      // exact.
       if (error instanceof RequestRejected && error.ended.status === grpc.permissionDenied) return true
       if (error instanceof DureError && !error.retryable) return false
       throw error
@@ -135,7 +136,7 @@ export class WatchSource implements WatchHost {
   }
 }
 
-/** The end of a range that holds this key alone and, as it is one of ours, nothing for a caller. */
+/** The end of a range that holds only this key. The key is reserved, so callers see nothing in it. */
 function nothingAfter(key: Uint8Array): Uint8Array {
   const end = new Uint8Array(key.length + 1)
   end.set(key)

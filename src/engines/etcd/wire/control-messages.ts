@@ -36,7 +36,7 @@ export const encodeKeepAlive = (id: number): Buffer => new MessageWriter(0).numb
 export interface LeaseResponse {
   readonly header: Header
   readonly id: number
-  /** Of a keep-alive: 0 when there is no such lease. */
+  /** In a keep-alive response, 0 means that the lease does not exist. */
   readonly ttlSeconds: number
 }
 

@@ -4,7 +4,7 @@ import { FieldReader } from '../../../foundation/field-reader.ts'
 export interface Header {
   /** In hexadecimal, as etcd's own tools print it, padded. */
   readonly clusterId: string
-  /** Of the store when it answered; of the transaction, when that wrote. */
+  /** The store's revision at the time of the response. For a transaction that wrote, the revision of its write. */
   readonly revision: number
 }
 
@@ -19,5 +19,5 @@ export function decodeHeader(message: Uint8Array): Header {
   return { clusterId, revision }
 }
 
-/** What messages begin with when they have no header. */
+/** The default for messages without a header. */
 export const noHeader: Header = { clusterId: '', revision: 0 }

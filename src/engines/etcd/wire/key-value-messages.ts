@@ -2,7 +2,7 @@ import { FieldReader } from '../../../foundation/field-reader.ts'
 import { decodeHeader, type Header, noHeader } from './header.ts'
 import { MessageWriter } from './message-writer.ts'
 
-/** The bound "to the end" in etcd's ranges. */
+/** The range end that means "no upper bound" in etcd. */
 export const toTheEnd: Uint8Array = Uint8Array.of(0)
 
 /** A stored pair: `KeyValue { key = 1, create_revision = 2, mod_revision = 3, version = 4, value = 5, lease = 6 }`. */
@@ -14,7 +14,7 @@ export interface KeyValue {
 
 export interface RangeRequest {
   readonly key: Uint8Array
-  /** Left out: this key alone. */
+  /** If omitted, only `key` is read. */
   readonly rangeEnd?: Uint8Array | undefined
   readonly limit?: number
   /** 0 for the newest. */
@@ -34,7 +34,7 @@ export interface RangeResponse {
 /** One comparison of a transaction; a key that is not there has revision 0 and no value. */
 export type Compare =
   | { readonly target: 'mod-revision'; readonly key: Uint8Array; readonly equals: number }
-  /** Of every key in the range; true when there is none. */
+  /** Applies to every key in the range; true for an empty range. */
   | {
       readonly target: 'newest'
       readonly key: Uint8Array
@@ -52,7 +52,7 @@ export type RequestOperation =
       readonly value: Uint8Array
       /** 0 for none. */
       readonly lease: number
-      /** Answer with the pair that was there before. */
+      /** Return the previous key-value pair. */
       readonly previous?: boolean
     }
   | { readonly kind: 'delete'; readonly key: Uint8Array }
@@ -77,8 +77,8 @@ export interface TransactionResponse {
 }
 
 /**
- * `RangeRequest { key = 1, range_end = 2, limit = 3, revision = 4, sort_order = 5, serializable = 7, keys_only = 8 }`: of the orders
- * 2 is the descending one, of keys unless said.
+ * `RangeRequest { key = 1, range_end = 2, limit = 3, revision = 4, sort_order = 5, serializable = 7,
+ * keys_only = 8 }`. Sort order 2 is descending, by key by default.
  */
 export const encodeRange = (request: RangeRequest): Buffer =>
   writeRange(new MessageWriter(request.key.length), request).finish()

@@ -17,7 +17,7 @@ export class MessageWriter {
   #buffer: Buffer
   #start: number
 
-  /** `sizeBytesHint`: about how long it will be; more makes it grow. */
+  /** `sizeBytesHint`: the expected size. The buffer grows if it is exceeded. */
   constructor(sizeBytesHint: number) {
     this.#buffer = Buffer.allocUnsafe(sizeBytesHint + MESSAGE_BYTES_MIN)
     this.#start = this.#buffer.length

@@ -12,7 +12,7 @@ export interface WatchResponse {
   readonly header: Header
   readonly created: boolean
   readonly canceled: boolean
-  /** Not 0: what was asked for was compacted; this is the oldest revision that is kept. */
+  /** Nonzero if the requested revision was compacted. It is then the oldest retained revision. */
   readonly compactRevision: number
   readonly cancelReason: string
   /** More events of the same revision may follow in the next response. */

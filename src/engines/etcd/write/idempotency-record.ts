@@ -4,15 +4,15 @@ import { type Version, versionFromNumber } from '../../../ports/key-value/versio
 
 const FINGERPRINT_BYTES = 16
 const COMMITTED = 0
-/** Begins the numbers of the appends that were committed. */
+/** Marks the start of a commit's append numbers. */
 const NUMBERS = 0xfe
 const FAILED = 1
 const VERSION_BYTES = 8
 const NUMBER_BYTES = 8
-/** Begins an older refusal, where a version would begin with 0. */
+/** Marks the start of an older refusal. A version would start with 0. */
 const OLDER = 0xff
 const OLDER_HEAD_BYTES = 2
-/** Under one key; beyond it the oldest is forgotten. */
+/** The limit per idempotency key. Beyond it, the oldest failure is dropped. */
 const FAILED_REQUESTS_MAX = 64
 
 /** A request whose comparisons failed, with the versions that they found. */
@@ -22,16 +22,16 @@ export interface FailedRequest {
 }
 
 /**
- * What is kept under an idempotency key: the request that was committed, if one was, and those that were refused, the last one
- * first.
+ * The record of an idempotency key: the committed request, if any, and the refused requests, newest first.
  *
- * The bytes begin with the fingerprint of the last request, whether it was committed, and if not the versions that its comparisons
- * found, 8 bytes each. Of a commit that appended there follow 254, the number of its operations, and the number of each, 8 bytes. Each older refusal follows: 255, the number of its versions, its fingerprint and its versions. The version
- * of a commit is the record's own revision.
+ * The encoding starts with the last request's fingerprint and whether it committed. If it did not, the
+ * versions that its comparisons found follow, 8 bytes each. For a commit with appends, 254 follows, then the
+ * operation count and each operation's number, 8 bytes each. Each older refusal is 255, its version count,
+ * its fingerprint and its versions. A commit's version is the record's own revision.
  */
 export interface IdempotencyRecord {
   readonly committed: Uint8Array | undefined
-  /** Of what was committed: for each operation, the number of an append, else 0. Undefined when nothing was appended. */
+  /** For each operation of the commit, the number of an append, or 0. Undefined if nothing was appended. */
   readonly numbers?: readonly number[] | undefined
   readonly refusals: readonly FailedRequest[]
 }
@@ -102,7 +102,7 @@ const readVersions = (record: Buffer, offset: number, count: number): Version[] 
     versionFromNumber(record.readUIntBE(offset + i * VERSION_BYTES + 2, 6)),
   )
 
-/** The same for the same request, whoever sends it. */
+/** Identical requests have the same fingerprint, whichever client sends them. */
 export function fingerprintOf({ comparisons = [], ranges = [], operations }: Transaction): Uint8Array {
   const hash = createHash('sha256')
   const number = Buffer.alloc(8)

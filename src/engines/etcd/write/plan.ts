@@ -7,20 +7,23 @@ import type { Keys } from '../keys.ts'
 import type { Compare, RequestOperation, ResponseOperation } from '../wire/key-value-messages.ts'
 import { comparesOf, type Numbering, putsOf, readsOf } from './sequences.ts'
 
-/** etcd's `--max-txn-ops` unless it is set: of comparisons, of operations, and of both branches together with nested ones. */
+/**
+ * The default of etcd's `--max-txn-ops`. It limits comparisons, operations, and both branches together with
+ * nested ones.
+ */
 const OPERATIONS_MAX = 128
 
-/** A transaction of the port in etcd's terms, without what makes it happen once. */
+/** A transaction of the port in etcd's terms, without its deduplication guard. */
 export interface Plan {
   readonly transaction: Transaction
   readonly compares: readonly Compare[]
   readonly operations: readonly RequestOperation[]
-  /** In the failed branch: the compared keys, for their versions, then the sequences. */
+  /** The reads of the failure branch: the versions of the compared keys, then the sequences. */
   readonly reads: readonly RequestOperation[]
   readonly numbering: Numbering
 }
 
-/** `ttlLease`: the id of a lease for a value that lives so long. `existed`: the caller wants to know it of puts. */
+/** `ttlLease` returns the lease id for a TTL. `existed`: whether puts must report if their key existed. */
 export function planOf(
   transaction: Transaction,
   keys: Keys,
@@ -60,7 +63,7 @@ export function planOf(
   }
 }
 
-/** Each row is as it was, and nothing in the range is newer than the newest of them. */
+/** Compares that each row is unchanged, and that nothing in the range is newer than the newest row. */
 function comparesOfRange({ from, to, rows }: RangeComparison, keys: Keys): Compare[] {
   const compares = rows.map(({ key, version }): Compare => {
     return { target: 'mod-revision', key: keys.toEtcdKey(key), equals: version }
@@ -85,7 +88,7 @@ function leaseOf({ ttlMs, lease }: Expiry, ttlLease: (ttlMs: number) => number):
   return engineId
 }
 
-/** Whether comparisons and operations fit with one more of each, which makes the transaction happen once. */
+/** Whether there is room for the deduplication guard, which is one more comparison and one more operation. */
 export const fitsGuard = (plan: Plan): boolean => {
   const compares = plan.compares.length + 1
   if (compares > OPERATIONS_MAX) return false
@@ -93,7 +96,7 @@ export const fitsGuard = (plan: Plan): boolean => {
   return compares + OPERATIONS_MAX / 2 <= OPERATIONS_MAX
 }
 
-/** The operations and one more; where that would be too many, in nested transactions. */
+/** Appends the guard to the operations, nesting them in sub-transactions if there would be too many. */
 export function withGuard(plan: Plan, guard: RequestOperation): RequestOperation[] {
   const { operations } = plan
   if (operations.length < OPERATIONS_MAX) return [...operations, guard]

@@ -5,7 +5,7 @@ import type { Call } from '../../core/call.ts'
 import type { Keys } from '../keys.ts'
 import type { Compare, RequestOperation, ResponseOperation } from '../wire/key-value-messages.ts'
 
-/** Sequences whose last number is remembered. Another one takes a request more. */
+/** The number of sequences whose last number is cached. A cache miss costs one more request. */
 const CACHED_MAX = 1_000
 
 /** The last number of a sequence, and the revision that wrote it; both 0 before there is one. */
@@ -14,7 +14,7 @@ interface LastNumber {
   readonly revision: number
 }
 
-/** The numbers that the appends of a transaction get if nobody appends to their sequences before. */
+/** The numbers that a transaction's appends get, unless another commit appends to their sequences first. */
 export interface Numbering {
   /** For each operation, the last number of an append, else 0. */
   readonly numbers: readonly number[]
@@ -23,27 +23,31 @@ export interface Numbering {
 
 interface Sequence {
   readonly name: string
-  /** Where its last number stands in etcd. */
+  /** The etcd key that holds the sequence's last number. */
   readonly key: Uint8Array
   readonly seen: LastNumber
   readonly last: number
 }
 
 /**
- * Sequences of numbers: each is a key with its last number. A commit that appends has guessed the numbers, and compares the key
- * with what it was when it guessed. When somebody was faster, the answer says what is there now, and the commit is sent again with the next numbers.
+ * Implements each sequence as a key that holds its last number. A commit that appends guesses its numbers,
+ * and compares that key's revision. If another commit appended first, the response has the current number,
+ * and the commit is resent with new numbers.
  */
 export class Sequences {
   readonly #keys: Keys
   readonly #lastNumbers = new Map<string, LastNumber>()
-  /** By sequence: ends when all who came before have ended. */
+  /** For each sequence, a promise that settles when all queued commits have finished. */
   readonly #queues = new Map<string, Promise<unknown>>()
 
   constructor(keys: Keys) {
     this.#keys = keys
   }
 
-  /** One after another for each sequence: of commits that are sent together all but one would have to be sent again. */
+  /**
+   * Runs the commits of each sequence one at a time. If they were sent concurrently, all but one would have
+   * to be resent.
+   */
   async serialized<Result>(
     call: Call,
     appends: readonly Append[],
@@ -83,12 +87,15 @@ export class Sequences {
     return { numbers, sequences: [...sequences.values()] }
   }
 
-  /** The commit with this numbering was made at this revision. */
+  /** Records that a commit with this numbering succeeded at `revision`. */
   recordCommit({ sequences }: Numbering, revision: number): void {
     for (const { name, last } of sequences) this.#remember(name, { last, revision })
   }
 
-  /** Takes what a commit that was not made found, and answers whether others appended since its numbers were guessed. */
+  /**
+   * Updates the cache from a failed commit's reads, and returns whether another commit appended since its
+   * numbers were guessed.
+   */
   hasConflict({ sequences }: Numbering, found: readonly ResponseOperation[]): boolean {
     let isOutrun = false
     for (const [i, { name, seen }] of sequences.entries()) {

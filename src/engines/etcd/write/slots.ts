@@ -7,9 +7,9 @@ import type { KeptLease, LeaseKeeper } from '../lease/lease-keeper.ts'
 import type { Rpc } from '../rpc.ts'
 import { type Compare, encodeTransaction, type RequestOperation } from '../wire/key-value-messages.ts'
 
-/** How long a store may be away before etcd forgets which of its writes were made. */
+/** How long a store may be disconnected before etcd forgets which of its writes were applied. */
 const SESSION_TTL_MS = 60_000
-/** Set up at once; as many writes can be on their way. */
+/** The number of slots created at first. Each allows one write in flight. */
 const INITIAL_SLOTS = 16
 const SLOTS_ADDED = 64
 const SLOTS_MAX = 1_024
@@ -17,18 +17,18 @@ const OPEN_TIMEOUT_MS = 5_000
 const RETRY_DELAY_MS = 20
 
 /**
- * One place for one write at a time. Its key holds the number of the last write that was made through it; a write is
- * made if that is below its own number. So a write is made once however often it arrives, and one that arrives when
- * the slot has gone on, or is gone with its session, is not made at all.
+ * A deduplication slot, used by one write at a time. Its key holds the number of the last write through it,
+ * and a write applies only if its own number is higher. So a write is applied at most once, and not at all if
+ * it arrives after the slot was reused or its session expired.
  */
 export interface Slot {
   readonly session: Session
   readonly key: Uint8Array
-  /** Of the write that has the slot now: larger than all before it in this session. */
+  /** The number of the write that holds the slot, which is higher than all earlier numbers in the session. */
   number: Uint8Array
 }
 
-/** What etcd keeps under one lease for one store. */
+/** The slots of one store, which share one etcd lease. */
 interface Session {
   readonly name: string
   readonly lease: number
@@ -48,13 +48,13 @@ export const take = ({ key, number, session }: Slot): RequestOperation => ({
 })
 
 /**
- * Instead of the write, so that no attempt of it is made later. The value lies between the number and the next one: whoever
- * repeats this after a lost answer must not take it for the write.
+ * Fences off a write, so that no delayed attempt can apply it. The value sorts between the write's number and
+ * the next one, so that a retry after a lost response does not mistake it for the write.
  */
 export const fenceOff = (slot: Slot): RequestOperation =>
   take({ ...slot, number: Buffer.concat([slot.number, Buffer.of(1)]) })
 
-/** The slots of one store: opened with the first write, more of them as more writes are on their way. */
+/** The slots of one store. They are created on the first write, and more are added as concurrency grows. */
 export class Slots {
   readonly #rpc: Rpc
   readonly #keys: Keys
@@ -62,7 +62,7 @@ export class Slots {
   readonly #waiters = new Queue<(slot: Slot | DureError) => void>()
   #session: Session | undefined
   #growing: Promise<void> | undefined
-  /** The one that makes slots, or the last that did. */
+  /** The current or most recent call that creates slots. */
   #growth: Call | undefined
   #lastNumber = 0
 
@@ -117,7 +117,7 @@ export class Slots {
     else waiting(slot)
   }
 
-  /** etcd has its slots no more: what was on its way will not be made. */
+  /** Called when etcd no longer has the session's slots. Its writes in flight can no longer be applied. */
   lost(session: Session): void {
     if (session.isLost) return
     session.isLost = true
@@ -126,7 +126,7 @@ export class Slots {
     if (this.#waiters.size > 0) this.#grow()
   }
 
-  /** Leaves nothing behind in etcd, if it answers. */
+  /** Removes the slots from etcd, if it responds. */
   async close(call: Call): Promise<void> {
     const session = this.#session
     if (session === undefined) return
@@ -149,10 +149,10 @@ export class Slots {
       },
       (error: unknown) => {
         this.#growing = undefined
-        // Those in line get a slot of those that are in use.
+        // The waiting writes can use the existing slots as those are released.
         if (this.#session !== undefined && this.#session.slots > 0) return
         const told = error instanceof DureError ? error : new DureError('unavailable', String(error))
-        // None of their writes has left.
+        // None of the waiting writes has been sent.
         for (let size = this.#waiters.size; size > 0; size--) this.#waiters.shift()!(told)
       },
     )
@@ -169,14 +169,14 @@ export class Slots {
       key: this.#keys.slot(session.name, session.slots + i),
       number: new Uint8Array(8),
     }))
-    // Once: an attempt that arrives late must not set back what writes have put into them since.
+    // Create the slots only once: a delayed attempt must not reset the numbers that writes have stored since.
     const compares: Compare[] = [{ target: 'mod-revision', key: added[0]!.key, equals: 0 }]
     const message = encodeTransaction({ compares, success: added.map(take), failure: [] })
     try {
       await this.#rpc.request(call, '/etcdserverpb.KV/Txn', message)
     } catch (error) {
       if (!(error instanceof DureError) || error.code !== 'lease-lost') throw error
-      // The session ended meanwhile: those in line get slots of the next.
+      // The session has ended, so the waiting writes get slots of the next one.
       return this.lost(session)
     }
     session.slots += count

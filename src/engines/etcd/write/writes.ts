@@ -27,11 +27,11 @@ import { existedOf, fitsGuard, foundOf, type Plan, planOf, withGuard } from './p
 import { Sequences } from './sequences.ts'
 import { fenceOff, isFree, type Slot, type Slots, take } from './slots.ts'
 
-/** Idempotency keys are remembered for so long. */
+/** How long idempotency keys are retained. */
 const IDEMPOTENCY_TTL_MS = 60 * 60_000
 const TRANSACTION = '/etcdserverpb.KV/Txn'
 
-/** A key that nobody used yet. */
+/** The record of an unused idempotency key. */
 const noRecord: { readonly revision: number; readonly refusals: readonly FailedRequest[] } = {
   revision: 0,
   refusals: [],
@@ -43,14 +43,17 @@ const idempotencyKeyReused = (): DureError =>
     'this idempotency key was used for another request within the last hour: choose a new key for a new request',
   )
 
-/** `outrun`: it was not made and will not be, as others appended to its sequences first. */
+/**
+ * `outrun`: the write was not applied and never will be, because another commit appended to its sequences
+ * first.
+ */
 type Outcome = CommitResult | 'outrun'
-/** What a slot says when nothing of it is left: its session expired. */
+/** `session-gone`: the slot no longer exists, because its session expired. */
 type Attempt = Outcome | 'session-gone'
 
 /**
- * Every write of a store: a transaction of etcd that happens once, and whose outcome can be told after a lost answer.
- * See DESIGN.md, "Once".
+ * Performs each write as an etcd transaction that is applied at most once, and whose outcome can be
+ * determined after a lost response. See DESIGN.md, "At-most-once writes".
  */
 export class Writes {
   readonly #rpc: Rpc
@@ -67,7 +70,7 @@ export class Writes {
     this.#sequences = new Sequences(keys)
   }
 
-  /** `existed`: the caller wants to know it of the keys that are put. */
+  /** `existed`: whether puts must report if their key existed. */
   async commit(call: Call, transaction: Transaction, existed: boolean): Promise<CommitResult> {
     const appends = transaction.operations.filter((operation) => operation.kind === 'append')
     const commit = async (): Promise<CommitResult> => {
@@ -91,7 +94,7 @@ export class Writes {
       } catch (error) {
         if (!(error instanceof RequestRejected) || error.code !== 'lease-lost' || ttls.size === 0 || isRetry)
           throw error
-        // A lease of ours for times to live may have ended before its time was used: others are granted, once.
+        // A cached TTL lease may have ended early. Retry once with new leases.
         for (const ttlMs of ttls.keys()) this.#ttlLeases.forget(ttlMs)
       }
     }
@@ -100,7 +103,7 @@ export class Writes {
   #execute(call: Call, plan: Plan, onceLease: TtlLease | undefined): Promise<Outcome> {
     const { operations, idempotencyKey } = plan.transaction
     if (idempotencyKey !== undefined) return this.#commitIdempotently(call, plan, idempotencyKey, onceLease!)
-    // It changes nothing, so it may happen twice.
+    // A transaction without operations changes nothing, so it needs no deduplication.
     if (operations.length === 0) return this.#compare(call, plan)
     return fitsGuard(plan) ? this.#commitGuarded(call, plan) : this.#commitUnguarded(call, plan)
   }
@@ -144,7 +147,8 @@ export class Writes {
     const failed = this.#failed(call, plan, answer.responses.slice(1))
     if (failed === 'outrun' || !call.isOutcomeUnknown) return failed
 
-    // An attempt before may be on its way still, and the comparisons may hold when it arrives: it is shut out first.
+    // An earlier attempt may still be in flight, and the comparisons may hold when it arrives. Fence it off
+    // first.
     const shut = await this.#send(
       call,
       { compares: [isFree(slot)], success: [fenceOff(slot)], failure: [readSlot] },
@@ -158,7 +162,7 @@ export class Writes {
     return madeSince === 'gone' ? 'session-gone' : this.#committedBefore(call, plan, madeSince)
   }
 
-  /** Too large to carry what would make it happen once: it is sent once. */
+  /** Sends a transaction that is too large for the deduplication guard, without retries. */
   async #commitUnguarded(call: Call, plan: Plan): Promise<Outcome> {
     const { compares, operations, reads } = plan
     const message = encodeTransaction({ compares, success: operations, failure: reads })
@@ -168,7 +172,10 @@ export class Writes {
     return this.#failed(call, plan, answer.responses)
   }
 
-  /** The record of the key decides, for all who send the same request within its time. */
+  /**
+   * The idempotency key's record determines the outcome for every client that sends the same request before
+   * it expires.
+   */
   async #commitIdempotently(
     call: Call,
     plan: Plan,
@@ -190,7 +197,7 @@ export class Writes {
     const read: RequestOperation = { kind: 'range', key }
     let { revision, refusals } = noRecord
     for (;;) {
-      // As long as the record is the one that was looked at: an attempt that arrives after a later request finds another one.
+      // Require the record to be unchanged, so that an attempt that arrives after a later request fails.
       const isUnchanged: Compare = { target: 'mod-revision', key, equals: revision }
       const answer = await this.#send(
         call,
@@ -204,7 +211,7 @@ export class Writes {
       if (answer.succeeded) return this.#committed(answer, plan)
       let there = pairOf(answer.responses[0])
       if ((there?.modRevision ?? 0) === revision) {
-        // The comparisons failed. That is written down before it is said: no later attempt may find that they hold.
+        // Record the failed comparisons before reporting them, so that no later attempt can succeed.
         const failed = this.#failed(call, plan, answer.responses.slice(1))
         if (failed === 'outrun' || failed.committed) return failed
         const { found } = failed
@@ -226,7 +233,8 @@ export class Writes {
       if (record.committed !== undefined && equalBytes(record.committed, fingerprint)) {
         return this.#committedBefore(call, plan, there.modRevision, record.numbers)
       }
-      // No earlier attempt was made, nor will be: the record would be its own, or the one that it looked for.
+      // No earlier attempt was applied or can be: the record would then be its own, or the one that it
+      // expected.
       call.isOutcomeUnknown = false
       const refusal = record.refusals.find((request) => equalBytes(request.fingerprint, fingerprint))
       if (refusal !== undefined) return { committed: false, found: refusal.found }
@@ -236,7 +244,10 @@ export class Writes {
     }
   }
 
-  /** It happened in an attempt whose answer was lost: which keys were there before, etcd's history tells. */
+  /**
+   * Reconstructs the result of an attempt whose response was lost, reading from etcd's history which keys
+   * existed.
+   */
   async #committedBefore(
     call: Call,
     plan: Plan,
@@ -284,7 +295,7 @@ export class Writes {
     return leases
   }
 
-  /** A put that took long is not acknowledged before its time to live is certain to count from now. */
+  /** After a slow put, renews the TTL leases before acknowledging it, so that the full TTL counts from now. */
   async #confirm(
     call: Call,
     { operations }: Transaction,
@@ -312,7 +323,7 @@ export class Writes {
     return { committed: true, version: versionFromNumber(revision), existed, ...(numbers && { numbers }) }
   }
 
-  /** It was not made. `found`: what the reads of the plan gave. */
+  /** The outcome of a transaction that was not applied. `found` holds the results of the plan's reads. */
   #failed(call: Call, plan: Plan, found: readonly ResponseOperation[]): Outcome {
     const { comparisons = [] } = plan.transaction
     const versions = foundOf(found.slice(0, comparisons.length))
@@ -320,7 +331,7 @@ export class Writes {
     if (!isOutrun || comparisons.some(({ version }, i) => version !== versions[i])) {
       return { committed: false, found: versions }
     }
-    // A sequence never has an earlier revision again, so no attempt that is on its way will be made either.
+    // A sequence's revision never decreases, so no attempt in flight can be applied either.
     call.isOutcomeUnknown = false
     return 'outrun'
   }
@@ -340,7 +351,7 @@ export class Writes {
 const numbersOf = ({ numbering }: Plan): readonly number[] | undefined =>
   numbering.sequences.length > 0 ? numbering.numbers : undefined
 
-/** The revision at which the write of this slot was made, or that it was not, or that the slot is gone. */
+/** The revision at which the slot's write was applied, `not` if it was not, or `gone` if the slot has expired. */
 function outcomeFromSlot(slot: Slot, response: ResponseOperation | undefined): number | 'not' | 'gone' {
   const pair = pairOf(response)
   if (pair === undefined) return 'gone'
