@@ -49,7 +49,12 @@ const programSuites: readonly Suite[] = [
   },
   {
     name: 'processes',
-    paths: ['test/processes', 'test/examples/shop.test.ts', 'test/examples/travel.test.ts'],
+    paths: [
+      'test/processes',
+      'test/examples/saas.test.ts',
+      'test/examples/shop.test.ts',
+      'test/examples/travel.test.ts',
+    ],
     env: { DURE_KILL_ROUNDS: '4', DURE_SHOP_CHAOS: '30' },
   },
   {
@@ -66,6 +71,7 @@ const programSuites: readonly Suite[] = [
       'test/conformance/remote-engine.test.ts',
       'test/launch',
       'test/pages/api-page.test.ts',
+      'test/pages/getting-started.test.ts',
       'test/pages/hidden-types.test.ts',
       'test/promises',
       'test/proof/operations-page.test.ts',

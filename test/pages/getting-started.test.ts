@@ -1,0 +1,35 @@
+import { execFile } from 'node:child_process'
+import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import { expect, test } from 'vitest'
+import { testPostgres } from '../../src/entries/testing.ts'
+import { codeBlocks, readPage } from './page.ts'
+
+const importSources = new URL('../promises/programs/import-sources.ts', import.meta.url).href
+
+test('the programs of the quick start print what the page shows', async () => {
+  const page = await readPage('docs/getting-started.md')
+  const programs = codeBlocks(page).filter(({ language }) => language === 'js')
+  const names = [...page.matchAll(/Save this as `(.+?)`/g)].map(([, name]) => name!)
+  await using cleanup = new AsyncDisposableStack()
+  const cwd = await mkdtemp(join(tmpdir(), 'dure-page-'))
+  cleanup.defer(() => rm(cwd, { recursive: true, force: true }))
+  await symlink(join(import.meta.dirname, '../../node_modules'), join(cwd, 'node_modules'))
+  for (const [index, name] of names.entries()) await writeFile(join(cwd, name), programs[index]!.code)
+  const env = { ...process.env, DATABASE_URL: cleanup.use(await testPostgres()).urls[0] }
+  const node = (...args: string[]) =>
+    promisify(execFile)(process.execPath, ['--import', importSources, ...args], { cwd, env })
+
+  const command = '$ node signup.mjs alice@example.com\n'
+  const first = await node('signup.mjs', 'alice@example.com')
+  const second = await node('signup.mjs', 'alice@example.com')
+  expect(page).toContain(`${command}${first.stdout}${command}${second.stdout}$ `)
+
+  const worker = node('worker.mjs')
+  worker.child.stdout!.once('data', () => worker.child.kill('SIGINT'))
+  const { stdout, stderr } = await worker
+  expect(codeBlocks(page)).toContainEqual({ language: 'text', code: stdout })
+  expect(stderr).toContain('the mail server is busy')
+})
