@@ -17,20 +17,20 @@ export interface CheckHistoryOptions extends CheckRequest {
 }
 
 /**
- * Any check by its name, as `dure check` does it.
+ * Runs any check by name, as `dure check` does.
  *
  * ```ts
  * const { verdict, summary, anomalies } = checkHistory(readHistory('bank.edn'), { model: 'bank' })
  * ```
  *
- * The functions of the single checks say more of what they found in their types. Errors: `invalid` for a model, a level or
- * an option that is not known.
+ * The functions of the individual checks return more specific result types. Throws `invalid` for an unknown
+ * model, level or option.
  */
 export function checkHistory(history: RecordedHistory, options: CheckHistoryOptions = {}): CheckResult {
   return runNamedCheck(history, nameCheck(options, history), options.budget)
 }
 
-/** The same for a check that is named already. */
+/** Like `checkHistory`, for a check that is already resolved. */
 export function runNamedCheck(history: RecordedHistory, check: NamedCheck, budget: Budget = {}): CheckResult {
   switch (check.family) {
     case 'linearizability':
@@ -53,8 +53,8 @@ export function runNamedCheck(history: RecordedHistory, check: NamedCheck, budge
 }
 
 /**
- * Without a claim the strongest level is asked for, and the answer tells the weakest that is broken. Where a level is not
- * decided, or none was claimed, it also tells which one holds.
+ * Without a claimed level, checks the strongest one and reports the weakest that is violated. If no level was
+ * claimed or the result is undecided, it also reports a level that holds.
  */
 export function checkLevel(
   history: RecordedHistory | IsolationHistory,

@@ -1,19 +1,19 @@
-/** What kind of question a check asks: the order of single operations, that of transactions, or one thing alone. */
+/** What a check examines: the order of single operations, the order of transactions, or one specific property. */
 export type CheckFamily = 'linearizability' | 'transactions' | 'isolation' | 'single'
 
-/** An option of one check alone: what may be said, and what it means. */
+/** An option that is specific to one check: its accepted values and its meaning. */
 export interface CheckSetting {
   readonly type: 'number' | 'boolean' | readonly string[]
   readonly about: string
 }
 
 export interface CheckDescription {
-  /** One line for a list: the functions of the history, and what is asked of them. */
+  /** A one-line description: the history's functions, and the property that is checked. */
   readonly about: string
   readonly family: CheckFamily
-  /** Which of the options that several checks share mean something here. */
+  /** The shared options that apply to this check. */
   readonly takes: readonly SharedOption[]
-  /** What the initial value has to be, where not any will do. */
+  /** The required type of the initial value, if there is one. */
   readonly initial?: 'number'
   readonly settings?: Readonly<Record<string, CheckSetting>>
 }
@@ -22,7 +22,7 @@ export type SharedOption = 'consistency' | 'initial' | 'nilRead'
 
 const initialAndNil = ['initial', 'nilRead'] as const
 
-/** Of all checks that a history of many objects can be split for. */
+/** The setting of every check that can split a multi-object history by key. */
 export const keyed = {
   keyed: {
     type: 'boolean',
@@ -31,8 +31,8 @@ export const keyed = {
 } as const satisfies Readonly<Record<string, CheckSetting>>
 
 /**
- * Every check by its name, as `checkHistory` and `dure check --model` know it. Without the checkers themselves, so that a
- * list of them costs nothing.
+ * Every check, by the name that `checkHistory` and `dure check --model` use. It does not import the checkers,
+ * so listing them is cheap.
  */
 export const checks = {
   register: {

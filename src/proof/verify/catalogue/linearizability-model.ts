@@ -7,14 +7,14 @@ import { type AnyLibraryModel, modelNamed, modelNames } from '../linearizability
 import { type CheckName, describeCheck } from './checks.ts'
 import type { NamedCheck } from './named-check.ts'
 
-/** Models whose names the simpler checks have. */
+/** Models whose own names are taken by simpler checks. */
 const otherNames: Readonly<Partial<Record<CheckName, string>>> = {
   'linearizable-queue': 'queue',
   'linearizable-set': 'set',
   'linearizable-counter': 'counter',
 }
 
-/** The model of a check of linearizability, with the options that it was given; undefined for other checks. */
+/** The model of a linearizability check, with its options applied. Undefined for other checks. */
 export function linearizabilityModel({
   name,
   family,
@@ -28,7 +28,7 @@ export function linearizabilityModel({
     if (model === undefined) throw new RangeError(`${name} is none of ${modelNames.join(', ')}`)
     return model
   } catch (error) {
-    // What a model says of an initial value of another type.
+    // A model throws a TypeError for an initial value of the wrong type.
     if (error instanceof TypeError)
       throw new DureError('invalid', `${name}: ${error.message}`, { cause: error })
     throw error
@@ -36,10 +36,10 @@ export function linearizabilityModel({
 }
 
 /**
- * Whether the values of a history are taken as Jepsen's tests of many objects write them: `[key, value]` of every event.
- * The setting `keyed` says it; else it is told by all values being pairs. Of checks whose own values may be pairs (the
- * arguments of a compare-and-set are) it is told by all calls being pairs, and reads among them that ask for `[key, nil]`:
- * an answer without its key is then a mistake of who recorded it.
+ * Whether each event's value is a `[key, value]` pair, as in Jepsen's multi-object tests. The setting `keyed`
+ * decides; without it, all values must be pairs. For checks whose own values may be pairs, such as
+ * compare-and-set, all calls must be pairs and some reads must ask for `[key, nil]`. A response without its
+ * key is then a recording error.
  */
 export function hasKeysInValues(history: RecordedHistory, { name, family, settings }: NamedCheck): boolean {
   if (describeCheck(name).settings?.keyed === undefined) return false
@@ -51,7 +51,7 @@ export function hasKeysInValues(history: RecordedHistory, { name, family, settin
   return calls.some(asksForKey) && isIndependent({ ...history, events: calls })
 }
 
-/** Such a history with the keys where models look for them. Others stay as they are. */
+/** Moves the keys of such a history to the events' `key` field. Other histories are returned unchanged. */
 export function withKeysApart(history: RecordedHistory, check: NamedCheck): RecordedHistory {
   if (!hasKeysInValues(history, check)) return history
   return { ...history, events: history.events.map((event) => withKeyApart(event, history)) }
@@ -64,7 +64,7 @@ function withKeyApart(event: HistoryEvent, history: RecordedHistory): HistoryEve
   if (event.process === 'nemesis') return event
   const pair = pairIn(event.value)
   if (pair !== undefined) return { ...event, key: pair[0], value: pair[1] }
-  // What ends without an answer may have lost its key too: the call has it.
+  // An event without a response may lack its key, which is then taken from the call.
   if (event.type === 'info' || event.type === 'fail') return event
   throw wrongShape(history, event.index, event.value, {
     expected: 'a pair of a key and a value',

@@ -19,27 +19,30 @@ import {
 } from './checks.ts'
 import { suggest } from './suggest.ts'
 
-/** What is asked of a history, in words. */
+/** Names a check and its options. */
 export interface CheckRequest {
-  /** A name of the catalogue; what the origin of the history implies unless said. */
+  /** A name from the catalogue. Defaults to the check that the history's origin implies. */
   readonly model?: CheckName | (string & {})
-  /** What transactions claim; `serializable` unless said. */
+  /** The claimed consistency model of transactions (default `serializable`). */
   readonly consistency?: ConsistencyModel | IsolationLevel | (string & {})
-  /** What was there before the first event; as the tool that recorded it means it unless said. */
+  /** The state before the first event. Defaults to the convention of the tool that recorded the history. */
   readonly initial?: HistoryValue
-  /** What a read that returned nil says: that there was nothing, or nothing at all. By the tool unless said. */
+  /**
+   * Whether a read of nil means that the value was absent, or carries no information. The default depends on
+   * the tool.
+   */
   readonly nilRead?: 'absent' | 'any'
   /** Options of the check itself, by name: `{ total: 100 }` for `bank`. */
   readonly settings?: Readonly<Record<string, unknown>>
 }
 
-/** A request that was understood: the check is known and takes all that it was told. */
+/** A validated request: the check exists and accepts all the given options. */
 export interface NamedCheck extends CheckRequest {
   readonly name: CheckName
   readonly family: CheckFamily
 }
 
-/** What a file is of when its form leaves no choice. */
+/** The check for origins whose files allow only one. */
 const impliedBy: Readonly<Partial<Record<HistoryOrigin, CheckName>>> = {
   isolation: 'isolation',
   porcupine: 'key-value',
@@ -47,8 +50,8 @@ const impliedBy: Readonly<Partial<Record<HistoryOrigin, CheckName>>> = {
 }
 
 /**
- * Finds the check that a request means. Errors: `invalid`, naming what is known, for an unknown model or level, and for an
- * option that this check does not take.
+ * Resolves a request to a check. Throws `invalid`, listing the known values, for an unknown model or level,
+ * or for an option that the check does not take.
  */
 export function nameCheck(request: CheckRequest, { origin }: Pick<RecordedHistory, 'origin'>): NamedCheck {
   const name = nameOf(request.model, origin)
@@ -83,13 +86,13 @@ function nameOf(model: string | undefined, origin: HistoryOrigin): CheckName {
 
 const isCheckName = (name: string): name is CheckName => Object.hasOwn(checks, name)
 
-/** On a line each, for messages and help. */
+/** Lists the checks, one per line, for error messages and help. */
 export function listChecks(): string {
   const width = Math.max(...checkNames.map(({ length }) => length))
   return checkNames.map((name) => `\n  ${name.padEnd(width)}  ${checks[name].about}`).join('')
 }
 
-/** The options that single checks have, on a line each, for help. */
+/** Lists the check-specific options, one per line, for help. */
 export function listSettings(): string {
   const lines = checkNames.flatMap((name) =>
     Object.entries(describeCheck(name).settings ?? {})

@@ -19,7 +19,7 @@ import type { CheckName, checks } from './checks.ts'
 import { hasKeysInValues, withKeysApart } from './linearizability-model.ts'
 import type { NamedCheck } from './named-check.ts'
 
-/** The checks of one thing alone. */
+/** The checks of one specific property. */
 type SingleName = {
   [Name in CheckName]: (typeof checks)[Name]['family'] extends 'single' ? Name : never
 }[CheckName]
@@ -44,7 +44,7 @@ const byName: Readonly<Record<SingleName, SingleCheck>> = {
   log: checkLog,
 }
 
-/** Runs one of them; key by key where the history is of many objects that are independent of each other. */
+/** Runs one such check, per key if the history has many independent objects. */
 export function runSingleCheck(history: RecordedHistory, named: NamedCheck): CheckResult {
   const { name, initial, nilRead, settings } = named
   const check = byName[name as SingleName]
@@ -53,7 +53,7 @@ export function runSingleCheck(history: RecordedHistory, named: NamedCheck): Che
     ...(initial !== undefined && { initial }),
     ...(nilRead !== undefined && { nilRead }),
   }
-  // Sessions reach over all objects.
+  // Sessions span all objects.
   if (name === 'session-guarantees') return check(withKeysApart(history, named), options)
   return hasKeysInValues(history, named) ? checkIndependent(history, check, options) : check(history, options)
 }

@@ -1,8 +1,8 @@
-/** Words further away than this are other words, not mistyped ones. */
+/** A word with a larger edit distance is not considered a typo. */
 const EDITS_MAX = 3
 
 /**
- * The known word that someone most likely meant; undefined when none is near.
+ * The known word that the user most likely meant, or undefined if none is close.
  *
  * ```ts
  * suggest('list-apend', ['list-append', 'bank']) // 'list-append'
@@ -14,7 +14,7 @@ export function suggest(word: string, known: readonly string[]): string | undefi
   let bestEdits = EDITS_MAX + 1
   for (const candidate of known) {
     const edits = editsBetween(wanted, candidate.toLowerCase())
-    // Half of a word changed makes another word.
+    // If half of the characters differ, it is a different word.
     if (edits < bestEdits && edits * 2 < Math.max(wanted.length, candidate.length)) {
       best = candidate
       bestEdits = edits
@@ -23,13 +23,16 @@ export function suggest(word: string, known: readonly string[]): string | undefi
   return best ?? known.find((candidate) => wanted.length >= 3 && candidate.toLowerCase().startsWith(wanted))
 }
 
-/** ` (did you mean list-append?)`, to be set behind the word in an error; empty when nothing is near. */
+/** ` (did you mean list-append?)`, to append to the word in an error message. Empty if no word is close. */
 export function didYouMean(word: string, known: readonly string[]): string {
   const meant = suggest(word, known)
   return meant === undefined ? '' : ` (did you mean ${meant}?)`
 }
 
-/** Characters to insert, remove, replace or swap with their neighbour (Damerau 1964, each place changed once). */
+/**
+ * The edit distance with insertions, deletions, substitutions and adjacent swaps (Damerau 1964, editing each
+ * position once).
+ */
 function editsBetween(left: string, right: string): number {
   const rows = [Array.from({ length: right.length + 1 }, (_, j) => j)]
   for (let i = 1; i <= left.length; i++) {

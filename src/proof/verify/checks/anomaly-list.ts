@@ -2,8 +2,8 @@ import type { Anomaly, CheckResult, Spent } from '../verdict/verdict.ts'
 import type { CheckOptions } from './check-options.ts'
 
 /**
- * The anomalies that a check finds: all counted, the first of each name told in full, so that a history that is wrong
- * everywhere costs no more than one that is wrong once.
+ * The anomalies that a check finds. All are counted, but only the first few of each kind are explained, so a
+ * history with many errors costs no more than one with a single error.
  */
 export class AnomalyList<Name extends string> {
   readonly #max: number
@@ -11,7 +11,7 @@ export class AnomalyList<Name extends string> {
   readonly #told: Record<Name, Anomaly[]>
   readonly #names: readonly Name[]
 
-  /** Names in the order in which they are told: the most telling first. */
+  /** `names` is in reporting order, most informative first. */
   constructor(names: readonly Name[], options: CheckOptions) {
     this.#names = names
     this.#max = options.anomaliesMax ?? 32
@@ -19,7 +19,7 @@ export class AnomalyList<Name extends string> {
     this.#told = Object.fromEntries(names.map((name) => [name, [] as Anomaly[]])) as Record<Name, Anomaly[]>
   }
 
-  /** `tell` is called only when this one will be told. */
+  /** `tell` is called only if this anomaly will be reported. */
   add(name: Name, tell: () => Omit<Anomaly, 'name'>): void {
     this.#counts[name]++
     if (this.#told[name].length < this.#max) this.#told[name].push({ name, ...tell() })
@@ -46,7 +46,7 @@ export class AnomalyList<Name extends string> {
   }
 }
 
-/** Of names whose noun is not their last word: how many of them are called. */
+/** The plurals of names whose noun is not their last word. */
 const plurals: Readonly<Record<string, string>> = {
   'stale-token-accepted': 'stale tokens accepted',
   'token-not-growing': 'tokens not growing',
@@ -69,13 +69,13 @@ export function inWords(parts: readonly string[]): string {
   return parts.length < 2 ? parts.join('') : `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}`
 }
 
-/** The verdict that follows: invalid by any anomaly, unknown for a reason, else valid. */
+/** The verdict: invalid if there is any anomaly, unknown if a reason is given, and otherwise valid. */
 export function conclude(
   anomalies: AnomalyList<string>,
   parts: {
     /** What was checked: `The set`. */
     readonly subject: string
-    /** Why nothing can be said, as a sentence; undefined when something can. */
+    /** A sentence that explains why the result is unknown; undefined if it is not. */
     readonly unknown: string | undefined
     /** What holds, as a sentence. */
     readonly valid: string

@@ -1,5 +1,5 @@
-/** What every check of this folder takes. */
+/** The options of every check in this folder. */
 export interface CheckOptions {
-  /** How many anomalies of one name are told in full, 32 unless told. All of them are counted. */
+  /** How many anomalies of each kind are explained in full (default 32). All of them are counted. */
   readonly anomaliesMax?: number
 }

@@ -12,7 +12,7 @@ export function operationsOf(history: RecordedHistory, functions: readonly strin
   return pairEvents(history).filter(({ f }) => functions.includes(f))
 }
 
-/** An event holds something that the check has no meaning for. */
+/** The error for an event whose value the check cannot interpret. */
 export function wrongShape(
   history: RecordedHistory,
   index: number,
@@ -29,23 +29,26 @@ export function wrongShape(
   })
 }
 
-/** As `valueKey`, but small integers stand for themselves: no text is made for the keys that most histories have. */
+/** Like `valueKey`, but small integers are their own key, so most histories need no strings. */
 export type ElementKey = string | number
 
 export function elementKey(value: HistoryValue): ElementKey {
   return typeof value === 'number' && Number.isSafeInteger(value) ? value + 0 : valueKey(value)
 }
 
-/** Whether it came to an end that changed nothing. */
+/** Whether the operation certainly had no effect. */
 export function didNotHappen(operation: RecordedOperation): boolean {
   return operation.outcome === 'failed'
 }
 
-/** What a linear check spends: a step for each event and each value in it; `held` is how many things it remembered. */
+/**
+ * The cost of a linear check: one step per event and per value in it. `held` is the number of items that it
+ * kept in memory.
+ */
 export function spentOn(steps: number, held: number): Spent {
   const bytesOfOne = 100
   return { steps, memoryBytes: held * bytesOfOne }
 }
 
-/** Greater than every index: when what has not returned by the end of the history returns. */
+/** Greater than every index. It is the return time of operations that never returned. */
 export const never = Number.POSITIVE_INFINITY

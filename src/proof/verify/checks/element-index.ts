@@ -2,8 +2,8 @@ import type { HistoryValue } from '../history/event.ts'
 import { type ElementKey, elementKey } from './client-operations.ts'
 
 /**
- * Numbers elements as they come, for reads that list them over and over: a look at one that is a small number, as most
- * are, is a look into an array and not into a map.
+ * Numbers elements in order of first appearance, for reads that list them repeatedly. Small integers, the
+ * common case, are looked up in an array instead of a map.
  *
  * ```ts
  * const index = new ElementIndex()
@@ -14,12 +14,12 @@ import { type ElementKey, elementKey } from './client-operations.ts'
 export class ElementIndex {
   size = 0
   readonly #others = new Map<ElementKey, number>()
-  /** By the number that is the element: its place, plus one. */
+  /** Indexed by the integer element: its index plus one. */
   #small = new Int32Array(1024)
 
   static readonly #smallMax = 1 << 24
 
-  /** The place of an element, a new one if it is new. */
+  /** Returns the element's index, adding it if it is new. */
   add(value: HistoryValue): number {
     const known = this.indexOf(value)
     if (known >= 0) return known

@@ -3,7 +3,7 @@ import type { HistoryValue } from '../history/event.ts'
 /** An exact integer: a number while it is safe, else a bigint, so that equal ones are `===`. */
 export type Integer = number | bigint
 
-/** Undefined when it is no integer. */
+/** Undefined if the value is not an integer. */
 export function integerFrom(value: HistoryValue | undefined): Integer | undefined {
   if (typeof value === 'number') {
     if (Number.isSafeInteger(value)) return value

@@ -20,7 +20,7 @@ type Below = (count: number) => number
 
 interface Mutated {
   readonly check: (history: RecordedHistory) => CheckResult
-  /** A history of a correct object, one operation after another, each process in its turn. */
+  /** A sequential history of a correct object, in which the processes take turns. */
   readonly turns: (below: Below) => readonly Turn[]
   /** Which answers are changed, and into what. */
   readonly f: string

@@ -1,4 +1,4 @@
-/** Values at 0 (the least), a half, 95 and 99 hundredths, and 1 (the greatest) of what was measured. */
+/** The minimum, median, 95th and 99th percentiles, and maximum of a measurement. */
 export interface Quantiles {
   readonly least: number
   readonly median: number
@@ -7,7 +7,7 @@ export interface Quantiles {
   readonly greatest: number
 }
 
-/** Undefined of nothing. */
+/** Undefined for an empty list. */
 export function quantilesOf(values: readonly number[]): Quantiles | undefined {
   if (values.length === 0) return undefined
   const sorted = Float64Array.from(values).sort()

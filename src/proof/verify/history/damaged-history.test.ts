@@ -7,7 +7,7 @@ import { parseHistory } from './parse-history.ts'
 import { externalHistories } from './testing/external-histories.ts'
 import { writeHistory } from './write-history.ts'
 
-/** Beginnings of histories in every form, as they really are. */
+/** Real prefixes of histories in every format. */
 function samples(): readonly string[] {
   const history = parseHistory(
     '[{:index 3, :type :invoke, :process 0, :f :txn, :value [[:append 1 2.5] [:r "ä" #{1 {2 nil}}]], :time 17}\n' +
@@ -27,7 +27,7 @@ function samples(): readonly string[] {
   return [...own, ...others, ...beginnings]
 }
 
-/** Cut off, with a part gone, doubled or overwritten. */
+/** Truncates the text, or deletes, duplicates or overwrites a part of it. */
 function damaged(text: string, damages: readonly Damage[]): string {
   for (const { kind, place, length, insert } of damages) {
     const at = Math.floor(place * text.length)

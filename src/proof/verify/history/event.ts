@@ -1,6 +1,6 @@
 /**
- * One line of a history: a process calls (`invoke`), and later learns that it was done (`ok`), that it was not and never
- * will be (`fail`), or nothing (`info`).
+ * One event of a history. A process makes a call (`invoke`), and later learns that it succeeded (`ok`), that
+ * it had and will have no effect (`fail`), or nothing (`info`).
  *
  * ```ts
  * const events: HistoryEvent[] = [
@@ -9,21 +9,21 @@
  * ]
  * ```
  *
- * The shape is Jepsen's, so that what its users know holds here too.
+ * The shape is the same as in Jepsen.
  */
 export interface HistoryEvent {
-  /** Place in the order of all events: 0 for the first, each later one greater. */
+  /** The position in the order of all events, increasing from 0. */
   readonly index: number
-  /** Who: a number, or a name such as `nemesis` for what is not a client. */
+  /** The client's number, or a name such as `nemesis` for a process that is not a client. */
   readonly process: number | string
   readonly type: EventType
   /** The function that is called: `read`, `write`, `cas`, `txn` … */
   readonly f: string
-  /** Of a call what is asked, of a return what was answered. Transactions are lists of `['append', key, value]`. */
+  /** The argument of a call, or the result of a return. Transactions are lists of `['append', key, value]`. */
   readonly value: HistoryValue
   /** Nanoseconds since the run began, where the file says. */
   readonly timeNs?: number
-  /** The object that the call is about, where the file names it apart from the value. */
+  /** The object that the call addresses, if the file names it separately from the value. */
   readonly key?: HistoryValue
   /** Why it failed, where the file says. */
   readonly error?: HistoryValue

@@ -1,16 +1,16 @@
 import { DureError } from '../../../foundation/errors.ts'
 
-/** Where in a file: both count from 1; a column counts UTF-16 units, as editors do. */
+/** A position in a file. Both count from 1, and a column counts UTF-16 units, as editors do. */
 export interface FilePosition {
   readonly line: number
   readonly column: number
 }
 
-/** What `HistoryError` is told; its message is made of these parts. */
+/** The parts of a `HistoryError`'s message. */
 export interface HistoryProblem {
-  /** What stands there: `the end of the text`, `"reed"`. */
+  /** What was found: `the end of the text`, `"reed"`. */
   readonly found: string
-  /** What could have stood there: `a value`, `one of invoke, ok, fail, info`. */
+  /** What was expected: `a value`, `one of invoke, ok, fail, info`. */
   readonly expected: string
   /** What to do about it, as a sentence. */
   readonly advice: string
@@ -49,7 +49,7 @@ export class HistoryError extends DureError {
     this.#problem = problem
   }
 
-  /** The same error at the place in the whole file of what was read apart. */
+  /** The same error, with its position in the whole file instead of in a separately parsed fragment. */
   at(line: number, column: number): HistoryError {
     return new HistoryError({ ...this.#problem, line, column })
   }

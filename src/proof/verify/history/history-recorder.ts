@@ -2,7 +2,8 @@ import { assert } from '../../../foundation/assert.ts'
 import type { History, Operation, OperationOutcome } from './operation.ts'
 
 /**
- * Writes down what clients did. Keeps no time, only the order in which it was told, so it works under any clock.
+ * Records the operations of clients. It stores only the order of events, not times, so it works under any
+ * clock.
  *
  * ```ts
  * const recorder = new HistoryRecorder<KeyValueInput, KeyValueOutput>()
@@ -11,7 +12,8 @@ import type { History, Operation, OperationOutcome } from './operation.ts'
  * checkLinearizable(recorder.history(), keyValueModel)
  * ```
  *
- * Call `start` before the request leaves and the end after the answer came, or the order claims too much.
+ * Call `start` before sending the request, and end the operation after the response arrives. Otherwise the
+ * recorded order is stricter than the real one.
  */
 export class HistoryRecorder<Input, Output> {
   readonly #operations: RecordedOperation<Input, Output>[] = []
@@ -45,7 +47,7 @@ export class HistoryRecorder<Input, Output> {
   }
 }
 
-/** Ends once, by one of three. */
+/** Exactly one of the three methods must be called, once. */
 export interface OpenOperation<Output> {
   complete(output: Output): void
   /** It certainly did not and will not happen. */

@@ -5,14 +5,14 @@
  */
 export type OperationOutcome = 'ok' | 'failed' | 'unknown'
 
-/** One call of a client: what was asked, what came back, and when, in the order of all events of the history. */
+/** One call of a client, with its input, its output, and its positions in the order of all events. */
 export interface Operation<Input, Output> {
   /** Which client made the call. */
   readonly process: number | string
   readonly input: Input
-  /** Place of the call in the total order of events. */
+  /** The call's position in the total order of events. */
   readonly call: number
-  /** Place of the return; undefined while open. Says nothing of when an `unknown` operation takes effect. */
+  /** The return's position; undefined while open. It does not bound when an `unknown` operation takes effect. */
   readonly return: number | undefined
   /** An open operation is `unknown`. */
   readonly outcome: OperationOutcome

@@ -5,14 +5,14 @@ import { lineOfEvent, type RecordedHistory } from './recorded-history.ts'
 import type { RecordedOperation } from './recorded-operation.ts'
 
 /**
- * The operations of a history: each call with what became of it, in the order of the calls.
+ * Pairs each call of a history with its outcome, in call order.
  *
  * ```ts
  * for (const { f, value, outcome, answer } of pairEvents(history)) console.log(f, value, outcome, answer)
  * ```
  *
- * A process has one call open at a time. An `info` ends it as unknown; a call without an end is unknown too. Events of
- * `nemesis`, and `info` of other named processes without a call of theirs, are no operations and left out.
+ * A process has one open call at a time. A call that ends with `info`, or never ends, is unknown. Events of
+ * `nemesis`, and `info` events of other named processes without a call, are not operations and are omitted.
  */
 export function pairEvents(history: RecordedHistory): RecordedOperation[] {
   const { events } = history
@@ -41,7 +41,7 @@ export function pairEvents(history: RecordedHistory): RecordedOperation[] {
   return operations
 }
 
-/** One shape for all, whatever is known, which keeps the checkers' loops fast. */
+/** All operations have the same object shape, which keeps the checkers' loops fast. */
 interface OpenOperation extends RecordedOperation {
   key: HistoryValue | undefined
   answer: HistoryValue | undefined

@@ -21,30 +21,30 @@ import { decodeChunks, type HistoryChunks } from './text/decode-chunks.ts'
 import { TextSource } from './text/text-source.ts'
 
 export interface ParseOptions {
-  /** How the text is written; told by its beginning and the file's name when it is left out. */
+  /** The format. By default it is detected from the start of the text and the file name. */
   readonly format?: HistoryFormat
-  /** The name of the file, for messages and for telling the format. */
+  /** The file name, for error messages and format detection. */
   readonly fileName?: string
 }
 
-/** A history while it is read. */
+/** A history that is being read. */
 export interface HistoryStream {
   readonly format: HistoryFormat
   readonly origin: HistoryOrigin
-  /** Reads on as it is walked through, once. */
+  /** Reads lazily, and can be iterated once. */
   readonly events: Iterable<HistoryEvent>
-  /** The line on which the event that was given last begins. */
+  /** The line on which the last returned event begins. */
   readonly line: number
 }
 
 /**
- * A whole history from its text, or from chunks of it.
+ * Parses a whole history from its text, or from chunks of it.
  *
  * ```ts
  * parseHistory('{:type :invoke, :f :write, :value 3, :process 0}').events[0]?.value // 3
  * ```
  *
- * Throws a `HistoryError` with line and column where the text is no history.
+ * Throws a `HistoryError` with line and column if the text is not a valid history.
  */
 export function parseHistory(
   text: string | Uint8Array | HistoryChunks,
@@ -53,7 +53,7 @@ export function parseHistory(
   return collectHistory(streamHistory(text, options))
 }
 
-/** All that is left of a stream. */
+/** Reads the rest of a stream into a history. */
 export function collectHistory(stream: HistoryStream): RecordedHistory {
   const events: HistoryEvent[] = []
   const lines: number[] = []
@@ -92,7 +92,7 @@ export function streamHistory(
   }
 }
 
-/** Names the file in errors, and lets go of it at the end, wherever that is. */
+/** Adds the file name to errors, and closes the source however the iteration ends. */
 function* closing(
   source: TextSource,
   events: Iterable<HistoryEvent>,
@@ -153,7 +153,7 @@ function openStream(source: TextSource, options: ParseOptions): HistoryStream {
   }
 }
 
-/** The line that our writer of EDN begins with: EDN has no other place to say whose defaults hold. */
+/** Reads the origin from the comment that Dure's EDN writer emits first. EDN has no other place for it. */
 function originInComment(source: TextSource): HistoryOrigin | undefined {
   source.ensure(80)
   const origin = /^; dure-history 1, origin ([\w-]+)\r?\n/.exec(

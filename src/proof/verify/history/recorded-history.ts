@@ -11,25 +11,25 @@ export interface RecordedHistory {
   readonly origin: HistoryOrigin
   /** In the order of `index`. */
   readonly events: readonly HistoryEvent[]
-  /** On which line of its file each event begins, where it was read from one: so that errors and witnesses can say it. */
+  /** The line on which each event begins, if the history came from a file. Errors and witnesses use it. */
   readonly lines?: ArrayLike<number>
 }
 
-/** The line of the event at a place of `events` (not its `index`); undefined when it is not known. */
+/** The line of the event at a position in `events` (not its `index`); undefined if unknown. */
 export function lineOfEvent(history: RecordedHistory, position: number): number | undefined {
   return history.lines?.[position]
 }
 
 /**
- * The tool that wrote a history, because tools differ in what they leave unsaid:
+ * The tool that wrote a history, which determines the implicit defaults:
  *
- * - `dure`: our JSON lines. Nothing is left unsaid: a register starts absent, and a read of null found it absent.
- * - `jepsen`: EDN or JSON of Jepsen, Knossos and Elle. A register starts at 0, a read of `nil` may be of any value, and
- *   what failed did not happen.
- * - `jepsen-log`: lines of Jepsen's log, as the etcd histories of Porcupine are. A register starts absent, `nil` is
- *   absent, and a compare-and-set that failed did run and found another value.
- * - `porcupine`: Porcupine's key-value form: get, put and append on strings that start empty.
- * - `isolation`: sessions of transactions of reads and writes as AWDIT and its peers write them: without times, so
- *   that only the order within a session is known.
+ * - `dure`: Dure's JSON lines. A register starts absent, and a read of null found it absent.
+ * - `jepsen`: EDN or JSON of Jepsen, Knossos and Elle. A register starts at 0, a read of `nil` matches any
+ *   value, and a failed operation did not happen.
+ * - `jepsen-log`: lines of Jepsen's log, such as Porcupine's etcd histories. A register starts absent, `nil`
+ *   means absent, and a failed compare-and-set did run and found another value.
+ * - `porcupine`: Porcupine's key-value format: get, put and append on strings that start empty.
+ * - `isolation`: sessions of read-write transactions, as AWDIT and similar tools write them. There are no
+ *   times, so only the order within a session is known.
  */
 export type HistoryOrigin = 'dure' | 'jepsen' | 'jepsen-log' | 'porcupine' | 'isolation'

@@ -1,7 +1,7 @@
 import type { HistoryValue } from './event.ts'
 import type { OperationOutcome } from './operation.ts'
 
-/** A call of a recorded history together with what became of it: what `pairEvents` makes of events. */
+/** A call of a recorded history together with its outcome, as `pairEvents` returns it. */
 export interface RecordedOperation {
   readonly process: number | string
   readonly f: string

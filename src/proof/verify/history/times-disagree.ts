@@ -1,11 +1,14 @@
 import type { RecordedHistory } from './recorded-history.ts'
 
-/** Clients that write down their own times are some microseconds apart: so many of the calls mean more than that. */
+/**
+ * Clients that record their own times differ by microseconds. This share of disagreeing calls indicates a
+ * larger problem.
+ */
 const DISAGREEING_SHARE = 0.1
 
 /**
- * Whether many calls come after an answer in the history, and before it by the times that both have: as when each client's
- * events stand together. Checkers go by the order of the events.
+ * Whether many calls follow a response in event order but precede it by timestamp, as when events are grouped
+ * by client. Checkers use the event order.
  */
 export function timesDisagree({ events }: RecordedHistory): boolean {
   let latestAnswerNs = Number.NEGATIVE_INFINITY

@@ -2,18 +2,18 @@ import type { HistoryEvent, HistoryValue } from './event.ts'
 import type { History, Operation } from './operation.ts'
 import type { RecordedHistory } from './recorded-history.ts'
 
-/** How an operation is told in a file. */
+/** How an operation is represented in a file. */
 export interface DescribedOperation {
   readonly f: string
   /** What was asked. */
   readonly value: HistoryValue
-  /** What was answered, of an `ok` one; what was asked, where it is left out. */
+  /** The result of an `ok` operation. Defaults to `value`. */
   readonly answer?: HistoryValue
   readonly key?: HistoryValue
 }
 
 /**
- * What a `HistoryRecorder` wrote down, as events: to keep it in a file, or to show it to another tool.
+ * Converts the operations of a `HistoryRecorder` to events, for a file or another tool.
  *
  * ```ts
  * const history = toEvents(recorder.history(), ({ input, output }) => ({ f: 'read', value: null, answer: output ?? null }))

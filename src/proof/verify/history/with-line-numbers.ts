@@ -1,7 +1,7 @@
 import { HistoryError } from './history-error.ts'
 import { lineOfEvent, type RecordedHistory } from './recorded-history.ts'
 
-/** What `check` returns; a `HistoryError` that it throws about an event names the event's line too, where that is known. */
+/** Runs `check`, and adds the event's line number, if known, to a `HistoryError` that it throws. */
 export function withLineNumbers<T>(history: RecordedHistory, check: () => T): T {
   try {
     return check()

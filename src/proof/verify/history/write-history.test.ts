@@ -12,7 +12,7 @@ import { writeHistory } from './write-history.ts'
 
 const formats: readonly HistoryFormat[] = ['dure', 'edn']
 
-/** Where an event stood in its file is not part of what it says. */
+/** An event's line number is not part of its content. */
 function content({ origin, events }: RecordedHistory): RecordedHistory {
   return { origin, events }
 }

@@ -12,8 +12,8 @@ import type { HistoryOrigin } from './recorded-history.ts'
 
 export interface WriteOptions {
   /**
-   * `dure`, our JSON lines, unless told. It and `edn` hold every history; the others what their tools can say, and
-   * histories of those tools alone, because a reader goes by the form to tell whose defaults hold.
+   * The format (default `dure`, Dure's JSON lines). `dure` and `edn` can hold any history. The others hold
+   * only histories of their own tools, because a reader infers the origin from the format.
    */
   readonly format?: HistoryFormat
 }
@@ -27,14 +27,14 @@ export interface WrittenHistory {
 const chunkCharacters = 1 << 16
 
 /**
- * A history as text, in chunks, holding no more than one.
+ * Writes a history as text, holding one chunk in memory at a time.
  *
  * ```ts
  * for (const chunk of writeHistory(history, { format: 'edn' })) stream.write(chunk)
  * ```
  *
- * What `readHistory` makes of it is the same history, its origin included; what cannot be said in the form is refused with
- * a `HistoryError` that names the event.
+ * `readHistory` reads it back as the same history, including its origin. An event that the format cannot
+ * express throws a `HistoryError` that names it.
  */
 export function* writeHistory(history: WrittenHistory, options: WriteOptions = {}): Generator<string> {
   const { header, line, end } = writerOf(options.format ?? 'dure', history.origin)
@@ -68,7 +68,7 @@ function writerOf(format: HistoryFormat, origin: HistoryOrigin): Writer {
   }
 }
 
-/** Forms that say by themselves whose defaults hold. */
+/** The formats that imply their origin. */
 function bareWriterOf(format: Exclude<HistoryFormat, 'dure' | 'edn'>): Writer {
   switch (format) {
     case 'json':

@@ -3,7 +3,8 @@ import type { Explained, Inferences } from './graph/explain-cycle.ts'
 import { OVERWRITTEN, READ_BEFORE, WRITE_CONFLICT } from './graph/inferred-edges.ts'
 
 /**
- * What the field calls a cycle: by the level whose rule it needs, with `-process` where it needs the order of a session.
+ * The standard name of a cycle: that of the level whose rule it needs, with `-process` if it depends on
+ * session order.
  */
 export function anomalyName({ history, level, edges }: Inferences, explained: Explained): string {
   const process = explained.usesSessions ? '-process' : ''
@@ -32,7 +33,7 @@ export function anomalyName({ history, level, edges }: Inferences, explained: Ex
   }
 }
 
-/** Two that read one version of a key and both wrote it. */
+/** Whether two of the transactions read the same version of a key and both wrote it. */
 function losesAnUpdate(history: Inferences['history'], transactions: readonly number[]): boolean {
   const { readStart, readKey, readWriter } = history.arrays
   const versions = new Set<string>()

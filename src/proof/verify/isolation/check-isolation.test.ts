@@ -59,7 +59,7 @@ describe('isolation of tiny histories', () => {
         seen[`${consistency} ${verdict}`] = (seen[`${consistency} ${verdict}`] ?? 0) + 1
       }
     }
-    // Of each level there were enough of both, and each level told apart from the next.
+    // Each level had enough valid and invalid histories, and was distinguished from the next level.
     for (const level of isolationLevels) expect(seen[`${level} invalid`]).toBeGreaterThan(HISTORIES / 25)
     for (let at = 1; at < isolationLevels.length; at++) {
       expect(seen[`${isolationLevels[at]} invalid`]).toBeGreaterThan(

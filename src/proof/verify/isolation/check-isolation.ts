@@ -33,29 +33,30 @@ import { readCommittedConstraints } from './weak/read-committed.ts'
 export interface IsolationOptions {
   /** An `IsolationLevel`, or its name in the lattice of consistency models. */
   readonly consistency: IsolationLevel | (string & {})
-  /** Without one, memory is bounded by a gibibyte, and a search by a thousand million steps: some minutes. */
+  /** Defaults to one gibibyte of memory and a billion search steps, which take some minutes. */
   readonly budget?: Budget
 }
 
 const MEMORY_BYTES_MAX = 2 ** 30
 const STEPS_MAX = 1_000_000_000
-/** What may be spent on an order without saturation, for each node, and for each node and session. */
+/** The budget for finding an order without saturation: steps per node, and per node and session. */
 const AT_ONCE_STEPS = 100
 const AT_ONCE_STEPS_A_SESSION = 4
-/** Of the budget for snapshot isolation, what may go into finding an order that is even serial. */
+/** The share of the snapshot isolation budget that may be spent looking for a serial order. */
 const SERIAL_SHARE = 0.2
 
 /**
- * Whether reads and writes of sessions of transactions keep to a level of isolation, where each value is written to a
- * key by one transaction, so that it is known who read from whom.
+ * Checks whether sessions of read-write transactions satisfy an isolation level. Each value must be written
+ * to a key by only one transaction, so that the writer of every read is known.
  *
  * ```ts
  * const history = readIsolationHistory([bytes]) // or what readHistory('txns.edn') gives
  * const { verdict, anomalies } = checkIsolation(history, { consistency: 'causal' })
  * ```
  *
- * Read committed and read atomic cost n^(3/2) at most for n operations, causal consistency n·k for k sessions. Prefix
- * consistency, snapshot isolation and serializability are searched for, within the budget: `unknown` when it ends.
+ * Read committed and read atomic cost at most n^(3/2) for n operations, and causal consistency n·k for k
+ * sessions. Prefix consistency, snapshot isolation and serializability need a search, which returns `unknown`
+ * if it exhausts the budget.
  */
 export function checkIsolation(
   history: IsolationHistory | RecordedHistory | readonly Transaction[],
@@ -102,7 +103,7 @@ class Check {
       case 'causal':
         return this.#causal()
       default: {
-        // A search needs what causal consistency gives, and what that finds is the simpler explanation.
+        // The search requires causal consistency, and a causal violation is the simpler explanation.
         const causal = this.#causal()
         if (causal.verdict !== 'valid') return causal
         const result = this.#schedule()
@@ -214,8 +215,8 @@ class Check {
   }
 
   /**
-   * Most histories of good stores have an order that a search comes upon with hardly a wrong choice, and without the edges
-   * that saturation infers, which is most of the work. Undefined if a few steps for each node do not find one.
+   * Tries a search without saturation, which is most of the work. For most histories of correct stores it
+   * finds an order with little backtracking. Returns undefined after a few steps per node.
    */
   #orderAtOnce(nodes: Nodes, slots: ReadSlots, forbidsWriteConflicts: boolean): CommitOrder | undefined {
     const history = this.#history
@@ -240,8 +241,8 @@ class Check {
   }
 
   /**
-   * What is serializable is snapshot isolated, each snapshot having all commits before its own: half the nodes, and no
-   * locks to wait for. Undefined if no such order is found with a part of the budget.
+   * Looks for a serial order, which also satisfies snapshot isolation and needs half the nodes and no locks.
+   * Returns undefined if a share of the budget finds none.
    */
   #serialOrder(slots: ReadSlots, byKey: WritersByKey): CommitOrder | undefined {
     const history = this.#history

@@ -27,12 +27,15 @@ const models = {
   serializable: 'strong-session-serializable',
 } as const satisfies Record<IsolationLevel, ConsistencyModel>
 
-/** The level's place in the lattice of consistency models. */
+/** The level's name in the lattice of consistency models. */
 export function consistencyModelOf(level: IsolationLevel): ConsistencyModel {
   return models[level]
 }
 
-/** With sessions said: elsewhere the same words ask nothing of their order. Causality has it in its own definition. */
+/**
+ * The titles mention session order, because elsewhere these names do not require it. Causal consistency
+ * includes it by definition.
+ */
 const titles: Record<IsolationLevel, string> = {
   'read-committed': 'read committed (each session in its order)',
   'read-atomic': 'read atomic (each session in its order)',
@@ -42,7 +45,7 @@ const titles: Record<IsolationLevel, string> = {
   serializable: 'serializable (each session in its order)',
 }
 
-/** `serializable (each session in its order)`, as a history is. */
+/** A description of a history at this level, such as `serializable (each session in its order)`. */
 export function levelTitle(level: IsolationLevel): string {
   return titles[level]
 }

@@ -2,16 +2,19 @@ import type { ConsistencyModel } from '../transactions/consistency/consistency-m
 import type { CheckResult } from '../verdict/verdict.ts'
 import type { IsolationLevel } from './isolation-level.ts'
 
-/** What `checkIsolation` answers. A step of `spent` is an operation, or a pair of them, that was looked at. */
+/**
+ * The result of `checkIsolation`. A step in `spent` is one operation, or pair of operations, that was
+ * examined.
+ */
 export interface IsolationResult extends CheckResult {
   readonly level: IsolationLevel
-  /** The level's place in the lattice of consistency models. */
+  /** The level's name in the lattice of consistency models. */
   readonly model: ConsistencyModel
-  /** Of a circle of transactions: how many of its steps rest on a version that was overwritten. */
+  /** For a cycle of transactions: how many of its edges depend on an overwritten version. */
   readonly inferred?: number
   /** Where this level was not decided: a weaker one that certainly holds. */
   readonly holds?: IsolationLevel
-  /** Of a valid history: an order of commits that explains every read. */
+  /** For a valid history: a commit order that explains every read. */
   readonly order?: CommitOrder
 }
 

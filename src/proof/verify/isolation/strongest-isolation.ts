@@ -15,13 +15,14 @@ export interface StrongestIsolation {
 }
 
 /**
- * The strongest level of isolation that a history keeps to.
+ * Finds the strongest isolation level that a history satisfies.
  *
  * ```ts
  * strongestIsolation(history).strongest // 'snapshot-isolation'
  * ```
  *
- * The budget is for each level. Where the last result is `unknown`, that level and those above it may hold as well.
+ * The budget applies to each level. If the last result is `unknown`, that level and stronger ones may hold
+ * too.
  */
 export function strongestIsolation(
   history: IsolationHistory | RecordedHistory | readonly Transaction[],

@@ -10,29 +10,32 @@ import { type Part, partsOf } from './split-history.ts'
 import { describeWitness } from './witness/describe-witness.ts'
 
 export interface CheckOptions {
-  /** 20,000,000 steps, some seconds, and 512 MB unless told. */
+  /** Defaults to 20,000,000 steps (some seconds) and 512 MB. */
   readonly budget?: Budget
-  /** True: goes on to the other keys after one that is wrong. */
+  /** Whether to continue with the other keys after finding a violation. */
   readonly findAll?: boolean
 }
 
-/** What a history can be held against: the checker's own models, a user's, or one with a search of its own. */
+/**
+ * What a history can be checked against: a built-in model, a user's model, or a specification with its own
+ * search.
+ */
 export type AnyModel<Input, Output> =
   // biome-ignore lint/suspicious/noExplicitAny: the states of a model concern the model alone.
   Model<any, Input, Output> | Specification<Input, Output>
 
 /**
- * Whether a history could have come from one copy of the object that does one operation at a time, each between its
- * call and its return (Herlihy and Wing 1990). Operations of unknown outcome take effect at any time after their call,
- * or never; failed ones never.
+ * Checks whether a history could have come from a single copy of the object that executes one operation at a
+ * time, each between its call and its return (Herlihy and Wing 1990). An operation with an unknown outcome
+ * takes effect at any time after its call, or never. A failed one never does.
  *
  * ```ts
  * const result = checkLinearizable(readHistory('etcd_007.log'), models.casRegister())
  * if (result.verdict === 'invalid') console.error(result.witness.drawing)
  * ```
  *
- * Takes a history that was read from a file, with one of `models`, or one of a `HistoryRecorder`, with those or a model
- * of your own. `invalid` is certain for what was recorded; `valid` likewise, but for what the model leaves out.
+ * A history from a file needs one of `models`. A history from a `HistoryRecorder` may also use your own
+ * model. `invalid` is certain for what was recorded, and so is `valid`, except for what the model omits.
  */
 export function checkLinearizable(
   history: RecordedHistory,
@@ -53,10 +56,10 @@ export function checkLinearizable<Input, Output>(
   return combineParts(takeTurns(split.parts, specificationOf(split.model), budget, findAll))
 }
 
-/** A history by key, and the model that holds for it: each part can be checked by itself, in another thread if need be. */
+/** A history split by key, with its model. Each part can be checked independently, even in another thread. */
 export interface SplitHistory<Input, Output, Of> {
   readonly parts: readonly Part<Input, Output>[]
-  /** Of the library's models: with what the origin of the history decides. */
+  /** For a library model: the model with the defaults of the history's origin applied. */
   readonly model: Of
 }
 
@@ -86,7 +89,7 @@ export function splitHistory<Input, Output>(
   return { parts: partsOf(resolved.decode(history), specificationOf(resolved)), model: resolved }
 }
 
-/** Checks one part by itself. */
+/** Checks one part independently. */
 export function checkPart<Input, Output>(
   part: Part<Input, Output>,
   model: AnyModel<Input, Output>,
@@ -97,15 +100,15 @@ export function checkPart<Input, Output>(
 
 const STEPS = 20_000_000
 const MEMORY_BYTES = 512 * 2 ** 20
-/** Of the first turn; a part gets that much more each time it comes round again. */
+/** The steps of a part's first turn. Each further turn is `TURN_GROWTH` times longer. */
 const TURN_STEPS = 2_000
 const TURN_GROWTH = 4
-/** How often the budget is looked at. */
+/** The number of steps between budget checks. */
 const SLICE_STEPS = 4_096
 
 /**
- * The parts in turn, each for a while, so that one that is hard and right does not hide one that is easy and wrong. A
- * part that takes too much memory is given up and the others go on.
+ * Checks the parts round-robin, so that a hard valid part does not hide an easy invalid one. A part that
+ * needs too much memory is abandoned, and the others continue.
  */
 function takeTurns<Input, Output>(
   parts: readonly Part<Input, Output>[],
@@ -187,7 +190,7 @@ class OpenPart<Input, Output> {
 
   invalid(): PartResult {
     const base = this.#base()
-    // Its memory is needed for the witness.
+    // Free the search, because the witness needs its memory.
     this.#search = undefined
     return { verdict: 'invalid', witness: describeWitness(this.#part, this.#model), ...base }
   }

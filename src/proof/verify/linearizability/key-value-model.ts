@@ -9,8 +9,8 @@ import { VersionedSearch } from './versioned/search.ts'
 import { type Span, type ValueSpan, zonesContradict } from './zones.ts'
 
 /**
- * Registers with versions: a version belongs to one write and grows along the writes of a key. A write that did not
- * tell its version has one that is learned when somebody reads it.
+ * Versioned registers. A version belongs to one write, and increases along the writes of a key. If a write
+ * did not report its version, the version is learned from a read.
  */
 export const keyValueModel: Specification<KeyValueInput, KeyValueOutput> = {
   keysOf(input) {
@@ -19,7 +19,8 @@ export const keyValueModel: Specification<KeyValueInput, KeyValueOutput> = {
   },
   observes: (input) => input.kind === 'get',
   prepare: (operations, keys) => ({
-    // What is known of versions and values depends on which operations there are: each choice is compiled anew.
+    // The known versions and values depend on which operations are included, so each selection is compiled
+    // again.
     search(chosen) {
       const some = Array.from(chosen, (place) => operations[place]!)
       const intervals = some.map(({ call, outcome, return: returned }) => ({
@@ -33,7 +34,7 @@ export const keyValueModel: Specification<KeyValueInput, KeyValueOutput> = {
     `${describeInput(input)}${output === undefined ? '' : ` → ${describeOutput(output)}`}`,
 }
 
-/** Prepares the operations of one part; afterwards they are known by their place in the list. */
+/** Compiles the operations of one part. Afterwards they are identified by their index. */
 export function compileKeyValue(
   operations: readonly Operation<KeyValueInput, KeyValueOutput>[],
   keys: readonly string[],
@@ -41,10 +42,10 @@ export function compileKeyValue(
   return new KeyValuePartition(operations, keys) as CompiledModel<unknown>
 }
 
-/** A key's state. `value` is a number that stands for the text. */
+/** A key's state. `value` is the id of the interned string. */
 interface Register {
   readonly value: number
-  /** `UNTOLD` when no one has seen it yet. */
+  /** `UNTOLD` if the version has not been observed yet. */
   readonly version: number
   /** The newest version that this key is known to have had. */
   readonly newest: number
@@ -53,7 +54,10 @@ interface Register {
 type State = readonly Register[]
 
 const ABSENT = 0
-/** Values that no read returned cannot be told apart, so they are not: writes of them can stand for each other. */
+/**
+ * Values that no read returned are indistinguishable, so they share one id and their writes are
+ * interchangeable.
+ */
 const UNREAD = 1
 const UNTOLD = -1
 
@@ -61,7 +65,7 @@ interface Step {
   readonly kind: 'read' | 'written' | 'comparison-failed' | 'unknown'
   readonly comparisons: readonly { readonly key: number; readonly version: number }[]
   readonly writes: readonly { readonly key: number; readonly value: number }[]
-  /** What a read saw, or the version that a write was given; undefined when not told. */
+  /** The version that a read saw or a write was given; undefined if it was not reported. */
   readonly version: number | undefined
   readonly existed: readonly boolean[] | undefined
   readonly found: readonly number[] | undefined
@@ -241,7 +245,10 @@ class KeyValuePartition implements CompiledModel<State> {
       .join(', ')
   }
 
-  /** The state in which the key has this version, having learned it if it was not told; undefined if it cannot have. */
+  /**
+   * The state in which the key has this version, learning it if it was unknown; undefined if that is
+   * impossible.
+   */
   #holds(state: State, key: number, version: number): State | undefined {
     const register = state[key]!
     if (version === ABSENT) return register.value === ABSENT ? state : undefined
@@ -262,7 +269,7 @@ class KeyValuePartition implements CompiledModel<State> {
       }
       return differs ? learned : undefined
     }
-    // A version that was not told may be another one: taken as such, which can only excuse too much.
+    // An unknown version is assumed to differ, which can only accept too much.
     for (const { key, version } of comparisons) {
       const register = state[key]!
       const current = register.value === ABSENT ? ABSENT : register.version
@@ -346,7 +353,7 @@ interface VersionedWrite {
   readonly version: number
 }
 
-/** For each key, the acknowledged puts that told their version, by version. */
+/** For each key, the acknowledged puts that reported their version, sorted by version. */
 function writesByVersion(steps: readonly Step[], keys: number): VersionedWrite[][] {
   const writes: VersionedWrite[][] = Array.from({ length: keys }, () => [])
   for (const [operation, step] of steps.entries()) {

@@ -16,15 +16,18 @@ export type KeyValueInput =
       readonly operations: readonly { readonly key: string; readonly value: string | undefined }[]
     }
 
-/** What it saw. Whatever is left out is not checked. */
+/** What the client observed. Omitted fields are not checked. */
 export type KeyValueOutput =
-  /** Of a get: `value` undefined when absent. */
+  /** The result of a get. `value` is undefined if the key is absent. */
   | { readonly kind: 'value'; readonly value: string | undefined; readonly version?: number | undefined }
-  /** Of a write that happened. `existed`: for each written key, whether it was there before. */
+  /** The result of a successful write. `existed`: for each written key, whether it existed before. */
   | {
       readonly kind: 'written'
       readonly version?: number | undefined
       readonly existed?: readonly boolean[] | undefined
     }
-  /** Of a write whose comparison did not hold: an answer, so record it as `ok`. `found`: for each compared key. */
+  /**
+   * The result of a write whose comparison failed. It is a response, so record it as `ok`. `found`: the
+   * version of each compared key.
+   */
   | { readonly kind: 'comparison-failed'; readonly found?: readonly number[] | undefined }

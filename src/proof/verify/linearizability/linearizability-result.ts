@@ -2,8 +2,8 @@ import type { CheckResult, Spent } from '../verdict/verdict.ts'
 import type { Witness } from './witness/witness.ts'
 
 /**
- * What `checkLinearizable` answers. `key` names the part that decided, `''` where there is one object. A step is one
- * operation that was tried in one place.
+ * The result of `checkLinearizable`. `key` names the deciding part, or is `''` for a single object. A step is
+ * one operation tried at one position.
  */
 export type LinearizabilityResult = Linearizable | NotLinearizable | Undecided
 
@@ -14,9 +14,9 @@ export interface Linearizable extends CheckResult {
 export interface NotLinearizable extends CheckResult {
   readonly verdict: 'invalid'
   readonly key: string
-  /** Why, of the first part that was found to be wrong. */
+  /** The explanation for the first invalid part. */
   readonly witness: Witness
-  /** Of all that were: more than one when `findAll` was asked for. */
+  /** The explanations for all invalid parts. There are several only with `findAll`. */
   readonly witnesses: readonly Witness[]
 }
 
@@ -25,13 +25,13 @@ export interface Undecided extends CheckResult {
   readonly key: string
 }
 
-/** What came of one part; plain data, so that a worker thread can hand it back. */
+/** The result of one part, as plain data that a worker thread can return. */
 export type PartResult =
   | { readonly verdict: 'valid'; readonly key: string; readonly spent: Spent }
   | { readonly verdict: 'invalid'; readonly key: string; readonly spent: Spent; readonly witness: Witness }
   | { readonly verdict: 'unknown'; readonly key: string; readonly spent: Spent; readonly reason: string }
 
-/** One answer from those of the parts; parts that nobody looked at once one was wrong may be missing. */
+/** Combines the results of the parts. Parts that were skipped after a violation may be missing. */
 export function combineParts(results: readonly PartResult[]): LinearizabilityResult {
   const spent: Spent = {
     steps: results.reduce((sum, result) => sum + result.spent.steps, 0),

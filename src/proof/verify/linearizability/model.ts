@@ -1,5 +1,5 @@
 /**
- * What an object does when one operation comes after the other: what a history is held against. A register, in full:
+ * The sequential specification of an object, against which a history is checked. A complete register model:
  *
  * ```ts
  * const register: Model<number, { write: number } | 'read', number | undefined> = {
@@ -10,29 +10,30 @@
  * checkLinearizable(recorder.history(), register)
  * ```
  *
- * `step` is a pure function and never changes a state in place.
+ * `step` must be pure, and must not modify a state in place.
  */
 export interface Model<State, Input, Output> {
   /** The state that each part of the history begins with. */
   readonly initial: State
   /**
-   * The state after the operation; `refused` when this state cannot give this answer. `output` is undefined when the
-   * outcome is unknown: then the state after the call if it happens now, whatever it would have answered.
+   * Returns the state after the operation, or `refused` if this state cannot produce this output. If the
+   * outcome is unknown, `output` is undefined: return the state as if the call took effect now, with any
+   * result.
    */
   step(state: State, input: Input, output: Output | undefined): State | typeof refused
   /**
-   * The names of the objects that a call is about. Calls that share none, not even through others, are checked apart,
-   * which makes a history of many keys easy. Left out, there is one object.
+   * The names of the objects that a call addresses. Calls that share no object, even transitively, are
+   * checked separately, which makes histories with many keys cheap. By default there is one object.
    */
   keysOf?(input: Input): readonly string[]
   /**
-   * True for a call that never changes the state when it is answered like this (undefined: whatever it answers): reads,
-   * and comparisons that failed. Left out, every call may change it: still right, and slower.
+   * Whether a call with this output (undefined: any output) never changes the state, such as a read or a
+   * failed comparison. If omitted, every call may change the state, which is correct but slower.
    */
   observes?(input: Input, output: Output | undefined): boolean
   /**
-   * A value for each state, so that the same states have the same one. Left out, states are compared by what they hold:
-   * arrays, plain objects, Maps and Sets by their content.
+   * A key that is equal for equal states. By default arrays, plain objects, Maps and Sets are compared by
+   * content.
    */
   stateKey?(state: State): string | number
   /** One line for a person: `read → 3`. */
@@ -40,5 +41,5 @@ export interface Model<State, Input, Output> {
   describeState?(state: State): string
 }
 
-/** What `step` returns when the state cannot give that answer. */
+/** What `step` returns if the state cannot produce the output. */
 export const refused: unique symbol = Symbol('refused')

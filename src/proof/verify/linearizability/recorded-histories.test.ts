@@ -10,7 +10,7 @@ import { modelNamed, modelNames, models } from './models/models.ts'
 
 const linearizableEtcdLogs = ['002', '005', '007', '018', '025', '031', '038', '045', '048', '049']
 
-/** What each history is of, and whether it is right: said by those who recorded it. */
+/** The model and expected verdict of each history, according to the project that recorded it. */
 const recorded = [
   {
     folder: 'etcd-register',

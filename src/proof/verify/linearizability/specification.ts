@@ -6,14 +6,14 @@ import { Times } from './search/schedule.ts'
 import { Search } from './search/search.ts'
 import { structuralKey } from './search/structural-key.ts'
 
-/** What the checker asks of a model, whichever search decides its parts. */
+/** The interface that the checker needs from a model, whichever search decides its parts. */
 export interface Specification<Input, Output> {
   keysOf(input: Input): readonly string[]
-  /** True for what changes nothing, however it was answered: when its outcome is unknown it tells nothing and is left out. */
+  /** Whether an operation is read-only. With an unknown outcome it carries no information, and is omitted. */
   observes(input: Input, output: Output | undefined): boolean
   /**
-   * `skippable`: for each operation of unknown outcome whether it happened by its return, if at all. A specification may
-   * take it as one that may happen later too.
+   * `skippable`: for each operation with an unknown outcome, whether it can only have happened by its return.
+   * A specification may also let it happen later.
    */
   prepare(
     operations: readonly Operation<Input, Output>[],
@@ -23,20 +23,23 @@ export interface Specification<Input, Output> {
   describe(input: Input, output: Output | undefined): string
 }
 
-/** A part whose operations are known by their places, in any order. */
+/** A part whose operations are identified by index. */
 export interface PreparedPart {
-  /** A search of some of them, given by call. */
+  /** Starts a search over a subset of the operations, given in call order. */
   search(chosen: Int32Array): PartSearch
 }
 
 /** The search of one part: it can be paused, so that parts take turns. */
 export interface PartSearch {
-  /** Goes on for that many steps; undefined when there is more to do. */
+  /** Runs for at most `stepsMax` steps. Returns undefined if the search is unfinished. */
   run(stepsMax: number): 'valid' | 'invalid' | undefined
   readonly steps: number
   /** What its structures hold, as an estimate. */
   readonly memoryBytes: number
-  /** Once `run` said `valid`: places of operations, without those of unknown outcome that nobody noticed. */
+  /**
+   * After `run` returns `valid`: the operation indexes in order, without unknown operations that had no
+   * visible effect.
+   */
   order(): ArrayLike<number>
   /** The states that the last of these led to. */
   lastStates(count: number): string[]
@@ -50,7 +53,7 @@ export interface HintedModel<State, Input, Output> extends Model<State, Input, O
   ): PruningFor
 }
 
-/** What decides for a model: itself, where it has a search of its own, or the common one. */
+/** Returns the model itself if it has its own search, and otherwise wraps it with the generic search. */
 export function specificationOf<State, Input, Output>(
   model: Model<State, Input, Output> | HintedModel<State, Input, Output> | Specification<Input, Output>,
 ): Specification<Input, Output> {

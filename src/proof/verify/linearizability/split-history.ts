@@ -4,7 +4,7 @@ import type { Specification } from './specification.ts'
 /** Operations that share no object with those of another part. Plain data: it can be handed to a worker thread. */
 export interface Part<Input, Output> {
   readonly keys: readonly string[]
-  /** By call; without what cannot matter. */
+  /** In call order, without irrelevant operations. */
   readonly operations: readonly Operation<Input, Output>[]
 }
 
@@ -51,7 +51,7 @@ export function partsOf<Input, Output>(
   return [...parts.values()].map((part) => ({ keys: [...part.keys].sort(), operations: part.operations }))
 }
 
-/** By call: what happened, and what may have happened and would have changed something. */
+/** The operations that happened, and those that may have happened and would change the state, in call order. */
 function relevant<Input, Output>(
   history: History<Input, Output>,
   model: Pick<Specification<Input, Output>, 'observes'>,

@@ -5,7 +5,7 @@ import type { LinearizabilityResult, NotLinearizable } from './linearizability-r
 import { type Model, refused } from './model.ts'
 import { models } from './models/models.ts'
 
-/** A model of one's own: an account that is paid into, and out of while there is enough. */
+/** A user-defined model: an account that takes deposits, and withdrawals up to its balance. */
 type AccountInput = { readonly pay: number; readonly account: string } | { readonly account: string }
 
 const account: Model<number, AccountInput, number | 'not enough' | 'paid'> = {
@@ -13,7 +13,7 @@ const account: Model<number, AccountInput, number | 'not enough' | 'paid'> = {
   step(balance, input, output) {
     if (!('pay' in input)) return output === balance ? balance : refused
     const isEnough = balance + input.pay >= 0
-    // Of unknown outcome: what it does if it happens.
+    // With an unknown outcome, return the effect that it has if it happens.
     if (output === undefined) return isEnough ? balance + input.pay : balance
     if (isEnough !== (output === 'paid')) return refused
     return isEnough ? balance + input.pay : balance

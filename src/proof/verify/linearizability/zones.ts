@@ -1,6 +1,6 @@
 /** One value of one key that a single operation writes, and everything that is known to have happened while it was there. */
 export interface ValueSpan {
-  /** Of the write; `returned` is infinite when its outcome is unknown. */
+  /** The write's span. `returned` is infinite if its outcome is unknown. */
   readonly write: Span
   readonly reads: readonly Span[]
 }
@@ -17,16 +17,15 @@ interface Zone {
 }
 
 /**
- * Whether the values of one key contradict each other whatever the order, seen without a search (the zones of Gibbons
- * and Korach 1997). A value is there for one stretch of time. What returned first saw it by then, and what was called
- * last saw it after that: when the first comes before the second, the value was there all the while, and during such a
- * forward zone there is no room
+ * Detects without a search that the values of one key cannot be ordered (the zones of Gibbons and Korach
+ * 1997). A value exists for one interval. If the first return among its operations precedes their last call,
+ * the value existed for all the time in between. Such a forward zone cannot:
  *
- * - for another forward zone,
- * - for the operations of another value that all overlap each other, within the zone,
- * - for a write of anything else, within the zone.
+ * - overlap another forward zone;
+ * - contain the common overlap of another value's operations;
+ * - contain a write of any other value.
  *
- * Only a hint: when it finds nothing the search decides.
+ * This is only a hint. If it finds nothing, the search decides.
  */
 export function zonesContradict(values: readonly ValueSpan[], writes: readonly Span[]): boolean {
   const forward: Zone[] = []

@@ -3,21 +3,20 @@ import { equalValues } from '../history/value/equal-values.ts'
 import type { MicroOperation, Transaction } from '../transactions/transaction.ts'
 
 /**
- * For tests: what definitions of consistency models that try everything there is have in common. Values of keys are lists
- * of what was written, one after the other; the value of a register is the last element.
+ * Shared by the brute-force definitions of consistency models in tests. A key's value is the list of its
+ * writes, and a register's value is the last element.
  */
 
 export type Order = 'none' | 'process' | 'realtime'
 export type Keys = ReadonlyMap<string, readonly HistoryValue[]>
 
-/** Whether all that was written, in some order, is one to be considered. */
+/** Whether an order of all writes is admissible. */
 export type Accepts = (written: Keys) => boolean
 
 /**
- * Accepts what the options of registers take for granted of the versions of each key: with `writesFollowReads` that what a
- * transaction writes is newer than what it read before; with `sequentialKeys` (`process`) or `linearizableKeys`
- * (`realtime`) that who comes after another by that order never reads an older version than the other read or left, and
- * writes a newer one.
+ * Accepts the version orders that the register options assume. With `writesFollowReads`, a transaction writes
+ * a newer version than it read. With `sequentialKeys` (`process`) or `linearizableKeys` (`realtime`), a later
+ * transaction never reads an older version than an earlier one read or wrote, and writes a newer one.
  */
 export function keepsKeys(
   transactions: readonly Transaction[],
@@ -45,7 +44,7 @@ export function keepsKeys(
         })
       )
     })
-  // The same is asked again and again.
+  // Memoized, because the same orders recur.
   const known = new Map<string, boolean>()
   return (written) => {
     const text = canonicalString(written)
@@ -55,7 +54,7 @@ export function keepsKeys(
   }
 }
 
-/** Of the reads of others' writes by a commit, how many writes each had seen. */
+/** For each of a committed transaction's reads of other writes, how many writes it saw. */
 function placesRead(
   { operations, outcome }: Transaction,
   key: string,
@@ -69,7 +68,7 @@ function placesRead(
     .map(({ value }) => values.findIndex((each) => equalValues(each, value!)) + 1)
 }
 
-/** Where the last of its own writes stands, if it was done. */
+/** The position of the transaction's last write, if it was applied. */
 function placesWritten(transaction: Transaction, key: string, values: readonly HistoryValue[]): number[] {
   const last = writesOf(transaction).get(key)?.at(-1)
   const place = last === undefined ? -1 : values.findIndex((each) => equalValues(each, last))

@@ -11,8 +11,8 @@ import {
 import { readsSome } from './transaction-orders.ts'
 
 /**
- * For tests: consistency models of transactions whose steps each see more than those before, by trying every order of
- * commits and all that each step may see.
+ * Brute-force definitions of the models in which each step of a transaction sees at least as much as the
+ * previous one.
  */
 
 type Sees = 'snapshots' | 'transactions'

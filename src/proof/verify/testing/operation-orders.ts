@@ -50,7 +50,7 @@ export function hasPipelinedOrders(transactions: readonly Transaction[], accepts
   })
 }
 
-/** Tries all that those of unknown outcome may have come to. */
+/** Tries every combination of outcomes of the unknown transactions. */
 function someOutcome(
   transactions: readonly Transaction[],
   holds: (committed: readonly Transaction[]) => boolean,

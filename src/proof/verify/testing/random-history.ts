@@ -17,13 +17,13 @@ export interface RandomHistoryOptions {
   readonly operations: number
   readonly clients: number
   readonly keys: number
-  /** Of the writes: how many end unknown, half of which happen, some long after. */
+  /** The fraction of writes that end as unknown. Half of them take effect, some much later. */
   readonly unknownRate: number
-  /** Of the writes: how many are commits over two keys. */
+  /** The fraction of writes that are commits over two keys. */
   readonly commitRate: number
-  /** How many answers tell versions. */
+  /** The fraction of responses that report versions. */
   readonly versionRate: number
-  /** How many of the values are the same few; else each is written once. */
+  /** The fraction of values that are drawn from a small set. The others are unique. */
   readonly sameValueRate: number
 }
 

@@ -17,14 +17,14 @@ export interface RandomTransactionsOptions {
   readonly clients: number
   /** How many keys are in use at a time. */
   readonly keys: number
-  /** After so many writes a key is left and a new one taken. */
+  /** After this many writes, a key is replaced with a new one. */
   readonly writesPerKey: number
   readonly stepsMax: number
-  /** How many transactions their client gives up. */
+  /** The fraction of transactions that their client aborts. */
   readonly abortRate?: number
-  /** How many end without an answer; half of those commit. */
+  /** The fraction of transactions that get no response. Half of those commit. */
   readonly unknownRate?: number
-  /** How many transactions only read: none but by chance unless said. */
+  /** The fraction of read-only transactions. By default they occur only by chance. */
   readonly readOnlyRate?: number
 }
 
@@ -38,7 +38,7 @@ interface Client {
   plan: { readonly key: number; readonly value: number | undefined }[]
 }
 
-/** For tests and benchmarks: what clients of a store see that call it at random. The same for the same seed. */
+/** Generates the history of random clients of a store, deterministically for a seed. For tests and benchmarks. */
 export function randomTransactions(options: RandomTransactionsOptions): RecordedHistory {
   const { workload, isolation, fault, abortRate = 0, unknownRate = 0, readOnlyRate = 0 } = options
   const random = seededRandom(options.seed)

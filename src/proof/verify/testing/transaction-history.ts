@@ -37,15 +37,15 @@ export const recordedHistory = (...events: readonly Unnumbered[]): RecordedHisto
 })
 
 /**
- * For tests: transactions by clients of their own, all called before the first returns, so that only what they read and
- * wrote tells of their order. `failed` and `unknown` ones do not know what they read.
+ * A history of transactions by separate clients, all called before the first returns, so that only their
+ * reads and writes order them. The reads of `failed` and `unknown` transactions have no results.
  */
 export function concurrentHistory(...transactions: readonly SketchedTransaction[]): RecordedHistory {
   const calls = transactions.map((each, at) => invoke(each.process ?? at, each))
   return recordedHistory(...calls, ...transactions.map((each, at) => end(each.process ?? at, each)))
 }
 
-/** For tests: the same one after the other, by one client unless they say. */
+/** A history of sequential transactions, by one client unless they name a process. */
 export function serialHistory(...transactions: readonly SketchedTransaction[]): RecordedHistory {
   return recordedHistory(
     ...transactions.flatMap((each) => [invoke(each.process ?? 0, each), end(each.process ?? 0, each)]),

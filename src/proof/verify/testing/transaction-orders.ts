@@ -20,8 +20,8 @@ import {
 } from './exhaustive-search.ts'
 
 /**
- * For tests: consistency models by definitions that are obviously right and try everything there is, for histories of
- * a few transactions. Each takes what the orders of the writes have to keep to besides.
+ * Brute-force definitions of consistency models, which are obviously correct and suit histories of a few
+ * transactions. Each also takes additional constraints on the order of writes.
  */
 
 /** Whether some order of the transactions, done one after the other, gives what was read. */

@@ -1,6 +1,9 @@
 import type { HistoryValue } from '../history/event.ts'
 
-/** What a store keeps to. `serializable` is strict: a commit takes effect between its call and its return. */
+/**
+ * The isolation that a store provides. `serializable` is strict: a commit takes effect between its call and
+ * its return.
+ */
 export type StoreIsolation =
   | 'serializable'
   | 'snapshot-isolation'
@@ -120,7 +123,7 @@ export class StoreTransaction {
   readonly #reads = new Set<number>()
   readonly #writes: { readonly key: number; readonly value: HistoryValue }[] = []
   #written = 0
-  /** It came upon a lock: it will abort. */
+  /** It ran into a lock, and will abort. */
   #isRefused = false
 
   constructor(store: TransactionStore, site: 0 | 1, snapshot: [number, number]) {
@@ -154,7 +157,7 @@ export class StoreTransaction {
     return this.#writes.filter((write) => write.key === key).map(({ value }) => value)
   }
 
-  /** Whether it committed; undefined while it is at it. */
+  /** Whether it committed; undefined while the commit is in progress. */
   commit(): boolean | undefined {
     const store = this.#store
     if (store.fault === 'dirty-write') return this.#end(true)

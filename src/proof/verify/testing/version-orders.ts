@@ -143,7 +143,7 @@ function dependenciesAt(
           : [],
       )
       if (found.length === 0) return undefined
-      // Of a register its own value says nothing of others.
+      // Reading its own value of a register reveals nothing about other writes.
       if (found.length > 1) continue
       const version = found[0]!
       if (version > 0) add(writers[version - 1]!, lastWrite(writers[version - 1]!), reader, step, 'wr')
@@ -184,7 +184,7 @@ export function hasWriteOrder(
   order: Order,
   accepts?: Accepts,
 ): boolean {
-  // Where something is taken for granted of versions, it is of those too that were read and undone.
+  // Assumptions about versions also cover those that were read and then rolled back.
   const all = accepts === undefined ? possible(transactions) : transactions
   return subsets(all.filter(({ outcome }) => outcome === 'unknown')).some((aborted) =>
     permutations(all.filter((each) => !aborted.includes(each))).some((committed) => {

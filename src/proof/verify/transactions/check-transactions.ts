@@ -37,10 +37,10 @@ import { hasAnswersAlone, readAnswers, readTransactions, type Transaction } from
 export interface TransactionsOptions extends RegisterOptions {
   /** `list-append`: elements are appended to lists and lists are read. `rw-register`: values are written and read. */
   readonly workload: TransactionsWorkload
-  /** What the store claims, by name or alias: `serializable` unless said. */
+  /** The claimed consistency model, by name or alias (default `serializable`). */
   readonly consistency?: ConsistencyModel | (string & {})
   readonly budget?: Budget
-  /** How many anomalies of one name to explain: 8 unless said. */
+  /** How many anomalies of each kind to explain (default 8). */
   readonly examplesMax?: number
   /** Anti-dependencies by predicates that the caller knows of, between transactions by index. */
   readonly predicateReads?: readonly { readonly reader: number; readonly writer: number }[]
@@ -52,11 +52,14 @@ export interface TransactionsResult extends CheckResult {
   /** The model that was asked for. */
   readonly consistency: ConsistencyModel
   readonly anomalies: readonly TransactionAnomaly[]
-  /** What is odd, but allowed by the model that was asked for. */
+  /** Anomalies that the requested model allows. */
   readonly notes: readonly TransactionAnomaly[]
-  /** Of each name, how often it was seen; of cycles, how many are shown. */
+  /** The number of occurrences of each anomaly. For cycles, the number that are shown. */
   readonly counts: ReadonlyMap<AnomalyName, number>
-  /** Where the history stands. `strongestPossible` holds what was examined and is not contradicted. */
+  /**
+   * The history's position in the lattice of models. `strongestPossible` holds those that were examined and
+   * not contradicted.
+   */
   readonly models: ModelStanding
   /** Every cycle that was found, as data. */
   readonly cycles: readonly Cycle[]
@@ -73,16 +76,17 @@ export interface TransactionAnomaly extends Anomaly {
 }
 
 /**
- * Whether a history of transactions can come from a store with the consistency that it claims, by what the values tell
- * of the order of the transactions (Kingsbury and Alvaro, "Elle", VLDB 2020).
+ * Checks whether a history of transactions is possible under the claimed consistency model, by inferring the
+ * order of transactions from their values (Kingsbury and Alvaro, "Elle", VLDB 2020).
  *
  * ```ts
  * const result = checkTransactions(history, { workload: 'list-append', consistency: 'snapshot-isolation' })
  * if (result.verdict === 'invalid') console.error(result.summary, result.anomalies[0]?.explanation)
  * ```
  *
- * `invalid` is a proof. `valid` says that nothing recorded contradicts the model. Linear in the history, but for the
- * search for short cycles where there are some. A step of the budget is an edge, node or read value looked at.
+ * `invalid` is a proof. `valid` means that nothing recorded contradicts the model. The cost is linear in the
+ * history, except for the search for short cycles if there are any. A budget step is one edge, node or read
+ * value examined.
  */
 export function checkTransactions(
   history: RecordedHistory,
@@ -113,7 +117,10 @@ export function checkTransactions(
   })
 }
 
-/** What may be spent on an order that is supposed: so many steps, and a multiple of what was spent without it. */
+/**
+ * The budget for testing an assumed version order: a fixed number of steps, plus a multiple of those already
+ * spent.
+ */
 const SUPPOSED_STEPS = 100_000
 const SUPPOSED_SHARE = 4
 
@@ -152,7 +159,7 @@ class Check {
     return this.#result(found, this.#decide(found))
   }
 
-  /** What is wrong by the dependencies that are known, and by those that an order adds which is supposed. */
+  /** Finds the anomalies in the known dependencies, plus those that an assumed version order adds. */
   #find(effort: Effort, supposed: SupposedOrder = {}): Found {
     const inference = this.#infer(effort, supposed)
     if (inference === undefined) return { findings: [], cycles: [] }
@@ -164,7 +171,7 @@ class Check {
       builder.add(reader, writer, RW_PREDICATE)
     if (process) addProcessOrder(builder, this.#transactions)
     if (realTime) addRealTimeOrder(builder, this.#transactions)
-    // Rows beside what was collected, and of each node what the search for components keeps.
+    // The memory of the compressed rows, the collected edges, and the per-node state of the component search.
     if (!effort.hold(builder.memoryBytes * 2 + builder.nodes * 24))
       return { findings: findings.kept, cycles: [], inference }
     const cycles = findCycles(
@@ -185,15 +192,19 @@ class Check {
     return { findings: findings.kept, cycles, inference }
   }
 
-  /** What the history satisfies, where the known dependencies may refute and not confirm; undefined where they do both. */
+  /**
+   * Decides which models hold, if the known dependencies can only refute them. Undefined if they can also
+   * confirm.
+   */
   #decide(found: Found): Decided | undefined {
     if (this.#effort.isOver || found.inference === undefined) return undefined
     return this.#options.workload === 'rw-register' ? this.#decideRegisters(found) : this.#decideLists(found)
   }
 
   /**
-   * Without a cycle the transactions have an order. With one, a weaker model holds if some order of what was appended and
-   * never read makes no cycle that it forbids. Read uncommitted has its own doubts: what is read may have been undone.
+   * Without a cycle, the transactions have an order. With one, a weaker model holds if some order of the
+   * unread appends creates no cycle that it forbids. Read uncommitted is a special case, because what was
+   * read may have been rolled back.
    */
   #decideLists(found: Found): Decided | undefined {
     const { cycles, inference } = found
@@ -210,7 +221,7 @@ class Check {
     }
   }
 
-  /** An order of all transactions is looked for: nobody reads in which order a register was written. */
+  /** Searches for an order of all transactions, because reads do not reveal a register's version order. */
   #decideRegisters(found: Found): Decided {
     const { initial = null, initialState = true, predicateReads = [] } = this.#options
     return decideRegisters(
@@ -228,7 +239,10 @@ class Check {
     )
   }
 
-  /** The strongest models that hold if the versions of each key came as their transactions returned: then all is known. */
+  /**
+   * The strongest models that hold if each key's versions are in the return order of their transactions,
+   * which fixes all dependencies.
+   */
   #heldByReturns(): readonly ConsistencyModel[] {
     const effort = new Effort(this.#effort.rest(SUPPOSED_STEPS + SUPPOSED_SHARE * this.#effort.spent.steps))
     const ruledOut = ruledOutBy(this.#find(effort, { supposesReturnOrder: true }))
@@ -241,7 +255,7 @@ class Check {
     return modelStanding(ruledOut, (model) => this.#isExamined(model, undefined)).strongestPossible
   }
 
-  /** With the edges that matter only where there are cycles, which few histories have. */
+  /** Adds the edges that matter only inside cycles, which few histories have. */
   #complete({ graph: builder, linkMissed }: Inference, graph: Graph, effort: Effort): Graph {
     if (linkMissed === undefined) return graph
     const components = findComponents(graph, 255, effort)
@@ -304,7 +318,7 @@ class Check {
     }
   }
 
-  /** What a check of so much budget and such orders can speak for. */
+  /** Whether this check, given its budget and the known orders, can confirm the model. */
   #isExamined(model: ConsistencyModel, decided: Decided | undefined): boolean {
     if (this.#effort.isOver) return false
     if (decided === undefined ? isRefutedOnly(model) : !decided.satisfied.has(model)) return false
@@ -321,7 +335,7 @@ class Check {
     }
   }
 
-  /** Where only some of what a model forbids is looked for, what implies it has to stand. */
+  /** A model that is only partly checked is confirmed only through a stronger model that holds. */
   #isPossible({ strongestPossible }: ModelStanding): boolean {
     return strongestPossible.some((model) => model === this.#model || impliedModels(model).has(this.#model))
   }
@@ -369,7 +383,10 @@ class Check {
     }
   }
 
-  /** That no order of all transactions explains the reads: a circle, or every order was tried. */
+  /**
+   * The anomaly that no order of all transactions explains the reads, shown by a cycle or by exhaustive
+   * search.
+   */
   #orderless({ models, name, explanation, drawing, events }: Refutation): TransactionAnomaly {
     return {
       name,
@@ -408,7 +425,7 @@ function calledBy(transactions: readonly Transaction[], event: number): number {
   return transactions.findIndex(({ call }) => call === event)
 }
 
-/** The fewer models are left, the worse. */
+/** An anomaly is more severe if it rules out more models. */
 function severity(name: AnomalyName): number {
   return -modelStanding(modelsRuledOutBy(name)).violated.length
 }

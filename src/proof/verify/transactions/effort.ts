@@ -5,7 +5,7 @@ const STEPS = 2_000_000_000
 const MEMORY_BYTES = 2 ** 31
 const ASKED_EVERY = 65_536
 
-/** What a check has spent of its budget. A step is an edge, a node or a read value that was looked at. */
+/** Tracks a check's use of its budget. A step is one edge, node or read value examined. */
 export class Effort {
   readonly #budget: Budget
   #steps = 0
@@ -25,7 +25,7 @@ export class Effort {
     return { steps: this.#steps, memoryBytes: this.#memoryBytes }
   }
 
-  /** False when the budget is spent: the caller gives up. */
+  /** Returns false when the budget is spent, and the caller must stop. */
   spend(steps: number): boolean {
     this.#steps += steps
     if (this.#steps < this.#nextQuestion && !this.#isOver) return true
@@ -36,12 +36,12 @@ export class Effort {
     return !this.#isOver
   }
 
-  /** Whether the caller said when to end. */
+  /** Whether the caller set a limit. */
   get isBounded(): boolean {
     return this.#budget.steps !== undefined || this.#budget.isOver !== undefined
   }
 
-  /** The part of the budget that is left, for a check that counts by itself; `note` says what it spent. */
+  /** The remaining budget, for a check that does its own counting. Report its use with `note`. */
   rest(stepsMax: number): Budget {
     const { steps = STEPS, memoryBytes = MEMORY_BYTES, isOver } = this.#budget
     return {
@@ -57,7 +57,7 @@ export class Effort {
     this.#memoryBytes = Math.max(this.#memoryBytes, memoryBytes)
   }
 
-  /** Notes what is held at one time; false when it is more than the budget allows. */
+  /** Records the current memory use. Returns false if it exceeds the budget. */
   hold(memoryBytes: number): boolean {
     this.#memoryBytes = Math.max(this.#memoryBytes, memoryBytes)
     if (memoryBytes > (this.#budget.memoryBytes ?? MEMORY_BYTES)) this.#isOver = true

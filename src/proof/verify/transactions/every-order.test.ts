@@ -19,9 +19,10 @@ import type { RegisterOptions } from './inference/register.ts'
 import { readTransactions, type Transaction } from './transaction.ts'
 
 /**
- * The checker against definitions that try every order there is, on small random histories. `invalid` has to be right
- * always. What is called satisfied has to be, where no transaction contradicts itself; and where the order of all writes
- * of lists was read, and of registers, nothing may be left open. The bases of the seeds are fixed; more histories: `DURE_TRANSACTION_HISTORIES=100000`.
+ * Compares the checker with brute-force definitions on small random histories. `invalid` must always be
+ * right. A satisfied model must be right if no transaction contradicts itself. For registers, and for lists
+ * whose full write order was read, nothing may stay undecided. The seeds are fixed; for more histories set
+ * `DURE_TRANSACTION_HISTORIES=100000`.
  */
 type Definition = readonly [
   ConsistencyModel,
@@ -63,7 +64,7 @@ const costly: readonly Definition[] = [
     'strong-session-consistent-view',
     (all, accepts) => hasVersionOrder(all, consistentView, 'process', accepts),
   ],
-  // By itself it says when transactions began, which nobody recorded.
+  // This model depends on when transactions began, which histories do not record.
   ['forward-consistent-view', (all, accepts) => hasVersionOrder(all, consistentView, 'none', accepts)],
 ]
 
@@ -77,7 +78,7 @@ const uncommitted: readonly Definition[] = [
   ['strong-read-uncommitted', (all, accepts) => hasWriteOrder(all, 'realtime', accepts)],
 ]
 
-/** Of these only some of what they forbid is looked for: what is said to violate them has to. */
+/** These models are only partly checked, so only reported violations are verified. */
 const inPart: readonly Definition[] = [
   ['update-serializable', hasUpdateOrder],
   ['update-atomic', (all, accepts) => hasVisibility(all, 'update-atomic', accepts)],
@@ -98,7 +99,7 @@ interface Family {
   readonly readAllAtEnd: boolean
   readonly base: number
   readonly options?: RegisterOptions
-  /** How much of all histories are looked at: all unless said. */
+  /** The fraction of histories to check (default all). */
   readonly share?: number
 }
 
@@ -129,7 +130,7 @@ const families: readonly Family[] = [
   },
 ]
 
-/** Of each family. */
+/** Histories per family. */
 const histories = Number(process.env.DURE_TRANSACTION_HISTORIES ?? 200)
 const costlyEvery = process.env.DURE_TRANSACTION_HISTORIES === undefined ? 5 : 3
 
@@ -174,7 +175,7 @@ describe.each(families)(
         const transactions = readTransactions(history)
         const accepts = workload === 'rw-register' ? takenForGranted(options, transactions) : undefined
         const isWhole = readAllAtEnd && !counts.has('internal')
-        // What the options take for granted of keys need not hold, and is not looked at by the search.
+        // The options' assumptions about keys need not hold, and the search does not check them.
         const isTold = !counts.has('internal') && family.options === undefined
         const isSearched = workload === 'rw-register' && family.options === undefined
         const satisfied = new Set(

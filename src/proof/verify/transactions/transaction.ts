@@ -19,7 +19,7 @@ export interface Transaction {
   /** Place among the transactions of the history, by call: 0 for the first. */
   readonly index: number
   readonly process: number | string
-  /** `ok`: committed. `failed`: aborted, and nobody may ever see its writes. `unknown`: either. */
+  /** `ok`: committed. `failed`: aborted, so its writes must never be visible. `unknown`: either. */
   readonly outcome: OperationOutcome
   readonly operations: readonly MicroOperation[]
   /** `index` of the event that called it. */
@@ -34,7 +34,10 @@ export type MicroOperation = ReadOperation | WriteOperation
 export interface ReadOperation {
   readonly kind: 'read'
   readonly key: HistoryValue
-  /** What it found; null for an absent value. Undefined when nobody learned it: the transaction did not commit. */
+  /**
+   * The value that was read; null if absent. Undefined if the transaction did not commit, so the value is
+   * unknown.
+   */
   readonly value: HistoryValue | undefined
 }
 
@@ -46,9 +49,9 @@ export interface WriteOperation {
 }
 
 /**
- * The transactions of a history whose values are lists of steps: `['append', key, element]`, `['w', key, value]`,
- * `['r', key, found]`. What is not such a list by a client whose process is no number (a nemesis) is passed over; by a
- * client it is a `HistoryError`.
+ * Reads the transactions of a history whose values are lists of steps: `['append', key, element]`, `['w',
+ * key, value]`, `['r', key, found]`. Other values are skipped for a named process such as a nemesis, and
+ * throw a `HistoryError` for a client.
  */
 export function readTransactions(history: RecordedHistory): Transaction[] {
   const transactions: Transaction[] = []
@@ -59,7 +62,7 @@ export function readTransactions(history: RecordedHistory): Transaction[] {
   return transactions
 }
 
-/** Whether a history has what was committed and no calls, as Elle's first examples do: nothing says what came before what. */
+/** Whether a history has only commits and no calls, like Elle's first examples, and so no timing information. */
 export function hasAnswersAlone({ events }: RecordedHistory): boolean {
   return (
     events.some(({ type }) => type === 'ok') && events.every(({ type }) => type === 'ok' || type === 'info')
@@ -78,7 +81,7 @@ export function readAnswers({ events }: RecordedHistory): Transaction[] {
 
 function readTransaction(operation: RecordedOperation, index: number): Transaction {
   const committed = operation.outcome === 'ok'
-  // What a client asked stands in the call; what it learned, in the return of a commit.
+  // The call holds what the client requested, and the return of a commit holds what it read.
   const isAnswered = committed && operation.answer != null
   const steps = isAnswered ? operation.answer : operation.value
   const event = isAnswered ? operation.return! : operation.call
@@ -103,7 +106,7 @@ function readTransaction(operation: RecordedOperation, index: number): Transacti
   }
 }
 
-/** A read of nil would be judged as one that found nothing there, but nobody wrote down what it found. */
+/** A nil here would be judged as an absent value, although the read's result was simply not recorded. */
 function requireNoOpenRead(operation: RecordedOperation, operations: readonly MicroOperation[]): void {
   const open = operations.findIndex(({ kind, value }) => kind === 'read' && value === null)
   if (open < 0) return
@@ -116,7 +119,10 @@ function requireNoOpenRead(operation: RecordedOperation, operations: readonly Mi
   })
 }
 
-/** A step that is only in the request, or only in the answer, would be judged as if the client had asked for something else. */
+/**
+ * Request and response must have the same steps, or the check would judge a request that the client never
+ * made.
+ */
 function requireSameSteps(
   operation: RecordedOperation,
   request: readonly HistoryValue[],

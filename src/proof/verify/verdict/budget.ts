@@ -1,16 +1,15 @@
 /**
- * How much a checker may spend before it answers `unknown`.
+ * How much a checker may spend before it returns `unknown`.
  *
  * ```ts
  * checkLinearizable(history, models.casRegister(), { budget: { steps: 1_000_000 } })
  * ```
  *
- * Steps and bytes end a check at the same place every time. Checkers have no clock: who wants to end by time passes
- * `isOver`.
+ * The step and memory limits are deterministic. Checkers have no clock, so pass `isOver` for a time limit.
  */
 export interface Budget {
   readonly steps?: number
   readonly memoryBytes?: number
-  /** Asked every few thousand steps; true ends the check. */
+  /** Called every few thousand steps. Returning true ends the check. */
   readonly isOver?: () => boolean
 }

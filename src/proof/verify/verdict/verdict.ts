@@ -7,19 +7,19 @@
  */
 export type Verdict = 'valid' | 'invalid' | 'unknown'
 
-/** The base of every checker's answer; each adds its own. */
+/** The fields that every checker's result has. */
 export interface CheckResult {
   readonly verdict: Verdict
   /** One sentence for a person: `The register's history is not linearizable: 2 operations cannot be ordered.` */
   readonly summary: string
-  /** What is wrong, the most telling first; empty unless `invalid`. */
+  /** The anomalies, most informative first. Empty unless `invalid`. */
   readonly anomalies: readonly Anomaly[]
   readonly spent: Spent
 }
 
 /** One thing that a correct system would not have done. */
 export interface Anomaly {
-  /** Its name in the field, in kebab case: `lost-update`, `G-single`, `stale-read`. */
+  /** The anomaly's standard name, in kebab case: `lost-update`, `G-single`, `stale-read`. */
   readonly name: string
   /** Why it is one, in sentences, naming operations by their index. */
   readonly explanation: string
@@ -30,7 +30,7 @@ export interface Anomaly {
 }
 
 export interface Spent {
-  /** Units of work, each bounded in time; what one is, the checker says. */
+  /** Units of work, each of bounded duration. Each checker defines its own unit. */
   readonly steps: number
   /** The most memory that the checker's own structures held, as it estimates it. */
   readonly memoryBytes: number

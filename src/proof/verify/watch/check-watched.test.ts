@@ -148,7 +148,7 @@ describe('watches', () => {
   })
 })
 
-/** Writes, some at once, and two watchers that are shown them as they come, mostly right; each may have to begin anew. */
+/** Partly concurrent writes, and two watchers that mostly receive them correctly and may have to restart. */
 function anyWatches(seed: number): HistoryEvent[] {
   const random = seededRandom(seed)
   const below = (count: number): number => Math.floor(random() * count)

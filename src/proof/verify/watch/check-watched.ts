@@ -12,23 +12,26 @@ export interface WatchedResult extends CheckResult {
 
 export interface WatchedStatistics {
   readonly watchers: number
-  /** Changes that watchers were shown, all of them together. */
+  /** The total number of changes that watchers received. */
   readonly shown: number
   /** Writes that were acknowledged. */
   readonly acknowledged: number
 }
 
-/** `[name, value, version]`, as the store told it. */
+/** A change as the store reported it: `[name, value, version]`. */
 interface Shown {
-  /** The same for the same change. */
+  /** Identifies the change. */
   readonly change: string
-  /** The same for the write that made it. */
+  /** Identifies the write that made it. */
   readonly written: string
   /** The call of the watch that showed it. */
   readonly by: number
 }
 
-/** What a watcher was shown without a break: by one watch after the other, each from where the last one ended. */
+/**
+ * The changes that a watcher received without a break, over consecutive watches that each resume the previous
+ * one.
+ */
 interface Run {
   readonly watcher: string
   /** Everything that was called after this event must be in it: -1 for a run from the start, where all watchers began. */
@@ -37,7 +40,7 @@ interface Run {
 }
 
 /**
- * Whether watches showed every change, in one order, each once.
+ * Checks that watches delivered every change exactly once, in one order.
  *
  * ```ts
  * checkWatched(history)
@@ -46,10 +49,10 @@ interface Run {
  * // { f: 'last', value: ['z', 0] } is a write after all others; again, when a watcher began after it
  * ```
  *
- * All watchers begin at one place, and each watch goes on where the last one of its watcher ended; after one that failed as
- * `compacted` its watcher begins anew, from a place it took in that call. Whatever one watcher saw follow a change, every
- * other saw follow it; and who was shown a last write was shown all that had been acknowledged before it, of what was
- * called since its watcher began. Values are written once.
+ * All watchers start at the same position, and each watch resumes where its watcher's last one ended. After a
+ * watch fails as `compacted`, its watcher restarts from a position taken during that call. All watchers must
+ * agree on which change follows which. A watcher that received a last write must have received every earlier
+ * acknowledged write that was called after it started. Each value is written once.
  */
 export function checkWatched(history: RecordedHistory): WatchedResult {
   const operations = pairEvents(history)
@@ -108,7 +111,7 @@ function runsOf(operations: readonly RecordedOperation[]): Run[] {
   for (const { f, key, outcome, answer, error, call, return: returned } of operations) {
     if (f !== 'watch') continue
     const watcher = formatValue(key ?? null)
-    // What a watch that broke has shown is not known, and its watcher goes on from the place before it.
+    // The changes of a failed watch are unknown, and its watcher resumes from the position before it.
     if (outcome === 'failed' && error === 'compacted') begin(watcher, returned!)
     if (outcome !== 'ok') continue
     const run = current.get(watcher) ?? begin(watcher, -1)
@@ -136,7 +139,10 @@ function repetitions({ watcher, shown }: Run): Anomaly[] {
   return anomalies
 }
 
-/** What follows a change is the same for all who were shown it; or one of them has a gap, or another order. */
+/**
+ * All watchers that received a change must agree on the next one. Otherwise one has a gap or a different
+ * order.
+ */
 function disagreements(runs: readonly Run[]): Anomaly[] {
   const next = new Map<string, Shown & { readonly watcher: string }>()
   const anomalies: Anomaly[] = []
@@ -151,7 +157,7 @@ function disagreements(runs: readonly Run[]): Anomaly[] {
           explanation: `After ${before} operation ${other.by} showed ${other.change} to watcher ${other.watcher}, and operation ${found.by} showed ${found.change} to watcher ${watcher}.`,
           events: [other.by, found.by],
         })
-        // All that follows is off too.
+        // Everything after this point would differ too.
         break
       }
       before = found.change

@@ -18,8 +18,8 @@ export interface WatchPosition {
 }
 
 /**
- * Holds what one watch shows against what was committed: exactly the changes of its range after its place, in order,
- * each once. What was committed may grow meanwhile.
+ * Checks that one watch delivers exactly the committed changes of its range after its position, in order and
+ * once each. The list of committed changes may grow during the check.
  *
  * ```ts
  * const checker = new WatchChecker(committed, { from, to }, place)
@@ -45,7 +45,7 @@ export class WatchChecker {
     this.#next = firstAfter(committed, place)
   }
 
-  /** What is wrong with it; undefined when it is what comes next. */
+  /** Returns the problem with a delivered change, or undefined if it is the expected one. */
   shown(change: WatchedChange): string | undefined {
     const expected = this.#expected()
     const isSame =
@@ -59,7 +59,7 @@ export class WatchChecker {
     return undefined
   }
 
-  /** It says that everything of its range up to there was shown. */
+  /** Checks the watch's claim that it has delivered everything up to this position. */
   reached(place: WatchPosition): string | undefined {
     const expected = this.#expected()
     if (expected === undefined || isAfter(expected, place)) return undefined

@@ -10,11 +10,14 @@ import { operationsOf, spentOn, wrongShape } from '../client-operations.ts'
 import { type Integer, integerFrom, sum } from '../integer.ts'
 
 export interface BankOptions extends CheckOptions {
-  /** What all accounts hold together. Unless told, the total that most reads found: it must be the same in all. */
+  /**
+   * The sum of all accounts, which must be the same in every read. Defaults to the total that most reads
+   * found.
+   */
   readonly total?: number
-  /** The accounts there are. Unless told, no account is unexpected. */
+  /** The expected accounts. By default any account is accepted. */
   readonly accounts?: readonly (number | string)[]
-  /** Whether an account may be overdrawn; false unless told. */
+  /** Whether an account may be overdrawn (default false). */
   readonly negativeBalances?: boolean
 }
 
@@ -28,13 +31,13 @@ export interface BankStatistics {
   readonly transfers: number
   /** Reads that are wrong in some way. */
   readonly wrongReads: number
-  /** The total that was held to be right; undefined when no read could be added up. */
+  /** The expected total; undefined if no read could be summed. */
   readonly total: Integer | undefined
   readonly lowestTotal: Integer | undefined
   readonly highestTotal: Integer | undefined
 }
 
-/** What nearly every read has nothing of: one list for all of them. */
+/** A shared empty list, because nearly every read has no problems. */
 const none: readonly string[] = []
 
 interface Balances {
@@ -47,14 +50,14 @@ interface Balances {
 }
 
 /**
- * Whether transfers between accounts ever show: the total of all accounts is the same in every read.
+ * Checks that transfers between accounts are atomic: the total of all accounts is the same in every read.
  *
  * ```ts
  * checkBank(history, { total: 100 }) // reads answer with { 'a': 60, 'b': 40 }
  * ```
  *
- * Snapshot isolation keeps the total; so a read that found another one has seen half a transfer. An account by its text:
- * in JSON the account 0 is read back as `"0"`.
+ * Snapshot isolation preserves the total, so a read with a different total has seen half a transfer. Accounts
+ * are compared as strings, because JSON reads the account 0 back as `"0"`.
  */
 export function checkBank(history: RecordedHistory, options: BankOptions = {}): BankResult {
   const operations = operationsOf(history, ['read', 'transfer'])
@@ -156,7 +159,7 @@ function nameOf(account: HistoryValue): string {
   return typeof account === 'string' ? account : valueKey(account)
 }
 
-/** Of equally common ones the one found first. */
+/** On a tie, the total that was found first. */
 function mostCommonTotal(all: readonly Balances[]): Integer | undefined {
   const counts = new Map<Integer, number>()
   for (const { total, missing } of all)

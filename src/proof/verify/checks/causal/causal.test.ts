@@ -8,7 +8,7 @@ import { expectAgreement } from '../testing/tiny-histories.ts'
 import { checkCausalRegister } from './check-causal-register.ts'
 import { checkCausalReverse } from './check-causal-reverse.ts'
 
-/** One chain of operations on a register, whose reads answer as told. */
+/** One chain of operations on a register, with scripted read results. */
 function chain(
   seed: number,
   operations: number,
@@ -27,7 +27,7 @@ function chain(
   })
 }
 
-/** Every moment at which each write without an answer may have taken effect. */
+/** Tries every moment at which each unacknowledged write may have taken effect. */
 function slowChain(operations: readonly RecordedOperation[]): string {
   let states: { readonly value: number; readonly open: readonly number[] }[] = [{ value: 0, open: [] }]
   let isJudged = false

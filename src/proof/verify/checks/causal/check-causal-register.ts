@@ -8,9 +8,12 @@ import { didNotHappen, operationsOf, spentOn, wrongShape } from '../client-opera
 import { type Integer, integerFrom } from '../integer.ts'
 
 export interface CausalRegisterOptions extends CheckOptions {
-  /** What the register holds before the first write; 0 unless told. */
+  /** The register's value before the first write (default 0). */
   readonly initial?: number
-  /** What a read of nil is: `any` value, or `absent`, the initial one. Unless told `absent` in our own histories, else `any`. */
+  /**
+   * Whether a read of nil matches `any` value, or means `absent` (the initial value). The default is `absent`
+   * for Dure's histories, otherwise `any`.
+   */
   readonly nilRead?: 'any' | 'absent'
 }
 
@@ -32,15 +35,16 @@ interface Written {
 }
 
 /**
- * Whether one chain of causally ordered operations on a register appears in its order: each read finds the write before
- * it.
+ * Checks that a chain of causally ordered operations on a register appears in order: each read returns the
+ * preceding write.
  *
  * ```ts
  * checkIndependent(history, checkCausalRegister, {}) // read-init 0, write 1, read 1, write 2, read 2, for each key
  * ```
  *
- * Operations on one register come one after another, each caused by the one before, whichever site serves them; written
- * values grow. A write without an answer may take effect at any later time; the first read that finds it says when.
+ * The operations on a register are sequential, and each depends causally on the previous one, whichever site
+ * serves them. Written values increase. An unacknowledged write may take effect at any later time; the first
+ * read that returns it determines when.
  */
 export function checkCausalRegister(
   history: RecordedHistory,
@@ -52,7 +56,7 @@ export function checkCausalRegister(
   const nilIsAny = (options.nilRead ?? (history.origin === 'dure' ? 'absent' : 'any')) === 'any'
   const initial: Integer = options.initial ?? 0
   let certain: Written = { value: initial, call: -1 }
-  /** Writes without an answer that no read has found yet: each may take effect at any time, once. */
+  /** Unacknowledged writes that no read has returned yet. Each may take effect once, at any time. */
   const open = new Map<Integer, Written>()
   const calls = new Map<Integer, RecordedOperation>()
   let [reads, writes, nilReads] = [0, 0, 0]

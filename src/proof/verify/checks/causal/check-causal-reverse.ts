@@ -21,13 +21,15 @@ export interface CausalReverseStatistics {
 }
 
 /**
- * Whether a read ever sees a write without one that was acknowledged before that write began.
+ * Checks that no read sees a write without also seeing every write that was acknowledged before that write
+ * began.
  *
  * ```ts
  * checkCausalReverse(history) // { f: 'write', value: 7 } of new values, { f: 'read', value: [3, 7] } of all of them
  * ```
  *
- * Strict serializability rules that out; serializability alone does not, since it may reorder what does not overlap.
+ * Strict serializability guarantees this. Serializability alone does not, because it may reorder operations
+ * that do not overlap.
  */
 export function checkCausalReverse(
   history: RecordedHistory,
@@ -52,7 +54,7 @@ export function checkCausalReverse(
     writes.push(operation)
   }
   const acknowledged = writes.filter(({ outcome }) => outcome === 'ok').sort((a, b) => a.return! - b.return!)
-  /** Of each write, the last read that saw it. */
+  /** For each write, the last read that saw it. */
   const seenBy = new Int32Array(writes.length).fill(-1)
   const countedBy = new Int32Array(writes.length).fill(-1)
   let values = 0
@@ -73,7 +75,8 @@ export function checkCausalReverse(
       if (newest === undefined || write.call > newest.call) newest = write
     }
     if (newest === undefined) continue
-    // Whatever was acknowledged before the call of any write that was seen was before the call of the newest.
+    // A write acknowledged before any observed write was called was also acknowledged before the newest one
+    // was called.
     const due = countBefore(acknowledged, newest.call)
     let seenDue = 0
     for (const value of answer) {
@@ -115,7 +118,7 @@ function valuesOf(history: RecordedHistory, read: RecordedOperation): readonly H
   })
 }
 
-/** How many of them returned before an event; they are in the order of their returns. */
+/** Counts the operations that returned before an event. They are sorted by return. */
 function countBefore(acknowledged: readonly RecordedOperation[], index: number): number {
   let [low, high] = [0, acknowledged.length]
   while (low < high) {

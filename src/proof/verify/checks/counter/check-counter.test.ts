@@ -29,7 +29,7 @@ function anyCounter(seed: number): RecordedHistory {
   })
 }
 
-/** Every choice of the adds that may count, for every read by itself: its bounds are the least and greatest sum. */
+/** For each read, tries every subset of the adds that may count. The bounds are the lowest and highest sums. */
 function slowCounter(operations: readonly RecordedOperation[]): string {
   const reads = operations.filter(({ f, outcome }) => f === 'read' && outcome === 'ok')
   for (const read of reads) {

@@ -8,7 +8,7 @@ import { forEachEnd } from '../for-each-end.ts'
 import { difference, type Integer, integerFrom, sum } from '../integer.ts'
 
 export interface CounterOptions extends CheckOptions {
-  /** What the counter starts at; 0 unless told. */
+  /** The counter's initial value (default 0). */
   readonly initial?: number
 }
 
@@ -21,24 +21,25 @@ export interface CounterStatistics {
   readonly adds: number
   readonly reads: number
   readonly outOfBounds: number
-  /** The greatest distance between the least and the most that a read could have found. */
+  /** The widest gap between the lower and upper bound of any read. */
   readonly widestBounds: Integer
 }
 
-/** Sums of the adds that were called, or have returned, by some time; raising and lowering ones apart. */
+/** The sums of the increments and of the decrements that were called, or had returned, by some time. */
 interface Added {
   raised: Integer
   lowered: Integer
 }
 
 /**
- * Whether each read of a counter is between what had certainly been added and what could have been.
+ * Checks that each read of a counter lies between what had certainly been added and what could have been.
  *
  * ```ts
  * checkCounter(history) // { f: 'add', value: 3 }, { f: 'add', value: -1 }, { f: 'read', value: 2 }
  * ```
  *
- * Adds that returned before the read was called count; those called before it returned may count, or not.
+ * Adds that returned before the read was called must count. Adds that were called before it returned may
+ * count.
  */
 export function checkCounter(history: RecordedHistory, options: CounterOptions = {}): CounterResult {
   const operations = operationsOf(history, ['add', 'read'])

@@ -7,18 +7,19 @@ import type { CheckOptions } from '../check-options.ts'
 import { splitByKey } from './split-by-key.ts'
 
 export interface IndependentResult<Result extends CheckResult> extends CheckResult {
-  /** What the check says of each key, in the order in which the keys came up. */
+  /** The result for each key, in order of first appearance. */
   readonly keys: readonly { readonly key: HistoryValue; readonly result: Result }[]
 }
 
 /**
- * Checks each key of a history of `[key, value]` pairs by itself.
+ * Checks each key of a history of `[key, value]` pairs independently.
  *
  * ```ts
  * const { verdict, keys } = checkIndependent(history, checkSetFull, { linearizable: true })
  * ```
  *
- * Invalid when one key is; unknown when none is and one cannot be judged, or there are none.
+ * The verdict is invalid if any key is invalid. Otherwise it is unknown if a key cannot be judged, or there
+ * are no keys.
  */
 export function checkIndependent<Options extends CheckOptions, Result extends CheckResult>(
   history: RecordedHistory,

@@ -2,27 +2,27 @@ import type { HistoryEvent, HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import { type ElementKey, elementKey, wrongShape } from '../client-operations.ts'
 
-/** The part of a history that is about one key, without the key. */
+/** The events of one key, with the key removed from their values. */
 export interface KeyHistory {
   readonly key: HistoryValue
   readonly history: RecordedHistory
 }
 
 /**
- * Whether the values of a history are `[key, value]` pairs, as Jepsen's independent tests write them: all values of calls
- * and answers are lists of two, that begin with a number or a text.
+ * Whether a history's values are `[key, value]` pairs, as Jepsen's independent tests write them: every call
+ * and response holds a two-element list that starts with a number or a string.
  *
  * ```ts
  * const result = isIndependent(history) ? checkIndependent(history, checkSet) : checkSet(history)
  * ```
  *
- * A guess, for files that do not say: a history of calls whose own values are pairs looks the same.
+ * This is a heuristic for files that do not say. A history whose own values are pairs looks the same.
  */
 export function isIndependent(history: RecordedHistory): boolean {
   let isAny = false
   for (const event of history.events) {
     if (event.process === 'nemesis') continue
-    // What ends without an answer may have lost its key too, or tell an error in its place.
+    // An event without a response may lack its key, or hold an error instead.
     if (event.type === 'info' || event.type === 'fail') continue
     if (pairIn(event.value) === undefined) return false
     isAny = true
@@ -31,8 +31,8 @@ export function isIndependent(history: RecordedHistory): boolean {
 }
 
 /**
- * The histories of all keys, which are independent problems: each event goes to its own key's, with the value alone.
- * Events keep their indices. Throws a `HistoryError` at the first value that is no pair.
+ * Splits a history into one independent history per key, whose events hold only the value and keep their
+ * indices. Throws a `HistoryError` at the first value that is not a pair.
  */
 export function splitByKey(history: RecordedHistory): readonly KeyHistory[] {
   const parts = new Map<ElementKey, { readonly key: HistoryValue; events: HistoryEvent[]; lines: number[] }>()
@@ -70,7 +70,7 @@ export function splitByKey(history: RecordedHistory): readonly KeyHistory[] {
   }))
 }
 
-/** A key and a value; undefined for what is none. */
+/** Returns the key and value, or undefined if the value is not such a pair. */
 export function pairIn(value: HistoryValue): readonly [HistoryValue, HistoryValue] | undefined {
   if (!Array.isArray(value) || value.length !== 2) return undefined
   const kind = typeof value[0]

@@ -48,7 +48,7 @@ function simulateLog(seed: number, fault: Fault): RecordedHistory {
   return history
 }
 
-/** Anything: sends and polls of few values at few offsets. */
+/** Random sends and polls of few values at few offsets. */
 function anyLog(seed: number): RecordedHistory {
   let next = 0
   return simulateClients({
@@ -96,7 +96,7 @@ function sightsOf(operation: RecordedOperation): Sight[] {
   })
 }
 
-/** The names of all anomalies, each by its definition, one sight against all others. */
+/** Finds all anomalies by their definitions, comparing each observation with all others. */
 function slowLog(operations: readonly RecordedOperation[]): string[] {
   const all = operations.flatMap(sightsOf)
   const done = all.filter(({ operation }) => operation.outcome === 'ok')

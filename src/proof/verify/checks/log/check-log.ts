@@ -10,14 +10,14 @@ import { type KnownMessage, PartitionLog } from './partition-log.ts'
 
 export interface LogOptions extends CheckOptions {
   /**
-   * Whether clients polled every partition to its end when all else was over. Then a message that was acknowledged and
-   * that nobody polled is an anomaly; else it is only counted.
+   * Whether clients polled every partition to its end after the test. If so, an acknowledged message that no
+   * client polled is an anomaly; otherwise it is only counted.
    */
   readonly finalPolls?: boolean
   /**
-   * Whether clients read partitions from their beginning, as Jepsen's do: true unless told. Then a message that nobody
-   * polled is lost once anybody polled beyond it. Else it is lost only when one client polled before it and beyond it,
-   * without being given other partitions between.
+   * Whether clients read partitions from the beginning, as Jepsen's do (default true). If so, an unpolled
+   * message is lost once any client has polled beyond it. Otherwise it is lost only if one client polled both
+   * before and beyond it without a reassignment in between.
    */
   readonly fromBeginning?: boolean
 }
@@ -30,24 +30,24 @@ export interface LogStatistics {
   readonly partitions: number
   readonly sent: number
   readonly acknowledged: number
-  /** Different messages that were polled. */
+  /** Distinct messages that were polled. */
   readonly polled: number
-  /** Acknowledged messages that nobody polled although nobody polled beyond them either. */
+  /** Acknowledged messages that no client polled or polled beyond. */
   readonly unseen: number
-  /** Sends of one transaction that others' came between, which is allowed. */
+  /** Sends of one transaction that were interleaved with other sends, which is allowed. */
   readonly interleavedSends: number
   readonly anomalies: Readonly<Record<string, number>>
 }
 
 /**
- * Whether a log of partitions, as Kafka is one, keeps what it acknowledged and shows it in order.
+ * Checks that a partitioned log, such as Kafka, keeps what it acknowledged and delivers it in order.
  *
  * ```ts
  * checkLog(history) // [['send', 'a', [0, 1]]], [['poll', { a: [[0, 1], [1, 2]] }]]
  * ```
  *
- * Offsets tell the order of messages. Messages have values of their own. A client that subscribes may be given other
- * partitions at any time, so only one that assigns its partitions is asked to poll without gaps.
+ * Offsets give the order of messages, and message values are unique. A subscribing client may be reassigned
+ * at any time, so only a client that assigns its own partitions must poll without gaps.
  */
 export function checkLog(history: RecordedHistory, options: LogOptions = {}): LogResult {
   const operations = readLogOperations(history)
@@ -92,7 +92,7 @@ export function checkLog(history: RecordedHistory, options: LogOptions = {}): Lo
   }
 }
 
-/** Offsets are told by acknowledged sends and by polls. */
+/** Offsets are learned from acknowledged sends and from polls. */
 function buildLogs(operations: readonly LogOperation[]): ReadonlyMap<string, PartitionLog> {
   const logs = new Map<string, PartitionLog>()
   const logOf = (key: string): PartitionLog => {
@@ -154,7 +154,7 @@ function findConflicts(log: PartitionLog, anomalies: LogAnomalies): void {
   }
   for (const message of log.messages.values()) {
     const { offsets, sends, acknowledged, polled } = message
-    // What was sent twice may be there twice.
+    // A message that was sent twice may appear twice.
     if (offsets === undefined || offsets.size <= sends) continue
     anomalies.add('duplicate-message', () => ({
       explanation: `${nameOf(log, message)} is at offsets ${inWords(
@@ -168,10 +168,10 @@ function findConflicts(log: PartitionLog, anomalies: LogAnomalies): void {
   }
 }
 
-/** A message that someone polled who must have polled this place before; undefined when nobody did. */
+/** A polled message whose client must also have polled this index; undefined if there is none. */
 type Beyond = (index: number) => KnownMessage | undefined
 
-/** From the beginning: what lies before the furthest message that anyone polled. */
+/** For clients that read from the beginning: covers everything before the furthest polled message. */
 function beyondAll(log: PartitionLog): Beyond {
   let furthest = -1
   let beyond: KnownMessage | undefined
@@ -183,7 +183,7 @@ function beyondAll(log: PartitionLog): Beyond {
   return (index) => (index <= furthest ? beyond : undefined)
 }
 
-/** What one client polled of a partition while it had it: from one place to another. */
+/** The range of indexes that one client polled while a partition was assigned to it. */
 interface PolledSpan {
   readonly from: number
   to: number
@@ -195,7 +195,7 @@ function polledSpans(
   logs: ReadonlyMap<string, PartitionLog>,
 ): ReadonlyMap<string, PolledSpan[]> {
   const spans = new Map<string, PolledSpan[]>()
-  /** By process and partition: the span that goes on. */
+  /** The current span, by process and partition. */
   const open = new Map<number | string, Map<string, PolledSpan>>()
   for (const { operation, polls, assigned } of operations) {
     const { process } = operation
@@ -208,7 +208,7 @@ function polledSpans(
       if (own === undefined) open.set(process, (own = new Map()))
       const message = log.messages.get(polled.id)!
       const span = own.get(polled.key)
-      // What goes back begins anew.
+      // A poll that goes backwards starts a new span.
       if (span !== undefined && index >= span.to) {
         span.to = index
         span.last = message
@@ -226,7 +226,7 @@ function polledSpans(
 
 function beyondSpans(spans: readonly PolledSpan[]): Beyond {
   const sorted = spans.toSorted((left, right) => left.from - right.from)
-  /** For each span the one that reaches furthest of it and those before it. */
+  /** For each span, the furthest-reaching one among it and its predecessors. */
   const furthest: PolledSpan[] = []
   for (const span of sorted) {
     const before = furthest.at(-1)
@@ -245,8 +245,8 @@ function beyondSpans(spans: readonly PolledSpan[]): Beyond {
 }
 
 /**
- * What lies before a message that was polled must have been polled too. A message at several offsets counts with its
- * first for how far polls went, and with its last for whether it must have been polled.
+ * Every message before a polled message must have been polled too. For a message at several offsets, the
+ * first determines how far polls went, and the last whether it must have been polled.
  */
 function findLost(log: PartitionLog, beyondOf: Beyond, anomalies: LogAnomalies): ReadonlySet<KnownMessage> {
   const lost = new Set<KnownMessage>()
@@ -266,7 +266,10 @@ function findLost(log: PartitionLog, beyondOf: Beyond, anomalies: LogAnomalies):
   return lost
 }
 
-/** Messages that a poll cannot have found: of failed sends, of nobody, of the same transaction. */
+/**
+ * Finds polled messages that should not be visible: from a failed send, from no send, or from the same
+ * transaction.
+ */
 function findUnexplained(
   operations: readonly LogOperation[],
   logs: ReadonlyMap<string, PartitionLog>,

@@ -3,7 +3,7 @@ import type { AnomalyList } from '../anomaly-list.ts'
 import type { LogMessage, LogOperation } from './log-operations.ts'
 import type { PartitionLog } from './partition-log.ts'
 
-/** In the order in which they are told. */
+/** In reporting order. */
 export const logAnomalies = [
   'lost-message',
   'inconsistent-offset',
@@ -31,13 +31,13 @@ interface Last {
 interface Client {
   readonly polled: Map<string, Last>
   readonly sent: Map<string, Last>
-  /** Its partitions are taken and given without its doing. */
+  /** Whether the broker assigns and revokes the client's partitions. */
   isSubscribed: boolean
 }
 
 /**
- * Follows each client through the log: its polls take up where the last left off, its sends land behind one another.
- * Answers with how many sends of one transaction had others' messages between them.
+ * Checks each client's progress through the log: its polls continue where the last one ended, and its sends
+ * get increasing offsets. Returns how many sends of one transaction were interleaved with other messages.
  */
 export function followClients(
   operations: readonly LogOperation[],
@@ -56,13 +56,13 @@ export function followClients(
     if (outcome === 'failed') continue
     if (assigned !== undefined) {
       client.isSubscribed = f === 'subscribe'
-      // It goes on where it was in those that it keeps.
+      // The client keeps its position in the partitions that it retains.
       for (const key of client.polled.keys())
         if (!assigned.has(key) || outcome === 'unknown') client.polled.delete(key)
       continue
     }
     if (outcome === 'unknown') {
-      // Polls that were not answered may have gone on; sends that were not have no offset.
+      // A poll without a response may have advanced the position. A send without one has no offset.
       if (f !== 'send') client.polled.clear()
       continue
     }

@@ -8,20 +8,20 @@ import { type ElementKey, elementKey, operationsOf, wrongShape } from '../client
 
 /** A message that was sent or polled. */
 export interface LogMessage {
-  /** The partition, by its text: JSON makes texts of the numbers that are keys of maps. */
+  /** The partition as a string, because JSON turns numeric map keys into strings. */
   readonly key: string
   readonly value: HistoryValue
   readonly id: ElementKey
-  /** Its place in the log of the partition, where it is known. */
+  /** The message's offset in the partition, if known. */
   readonly offset: number | undefined
 }
 
 export interface LogOperation {
   readonly operation: RecordedOperation
   readonly sends: readonly LogMessage[]
-  /** What polls answered, in order; nothing unless the operation was ok. */
+  /** The polled messages in order. Empty unless the operation was ok. */
   readonly polls: readonly LogMessage[]
-  /** Of `assign` and `subscribe`: the partitions. */
+  /** The partitions of an `assign` or `subscribe`. */
   readonly assigned: ReadonlySet<string> | undefined
 }
 
@@ -54,7 +54,10 @@ export function readLogOperations(history: RecordedHistory): readonly LogOperati
   })
 }
 
-/** A step that is only in the request, or only in the answer, would be judged as if the client had asked for something else. */
+/**
+ * Request and response must have the same steps, or the check would judge a request that the client never
+ * made.
+ */
 function requireSameSteps(
   history: RecordedHistory,
   { value, answer, call, return: returned }: RecordedOperation,

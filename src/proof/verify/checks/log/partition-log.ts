@@ -5,9 +5,9 @@ import type { LogMessage } from './log-operations.ts'
 /** What is known of one message of a partition. */
 export interface KnownMessage {
   readonly value: HistoryValue
-  /** The offset that it was seen at first; -1 while none is known. */
+  /** The first offset at which it was seen; -1 while none is known. */
   offset: number
-  /** All of them, once there are several. */
+  /** All its offsets, if there are several. */
   offsets: Set<number> | undefined
   least: number
   greatest: number
@@ -24,15 +24,15 @@ export interface KnownMessage {
 }
 
 /**
- * The log of one partition as all sends and polls together tell it: which value is at which offset. Offsets have gaps
- * (transactions write marks of their own), so messages are compared by their place among the known ones, the *index*.
+ * The log of one partition, reconstructed from all sends and polls. Offsets have gaps, because transactions
+ * write markers, so messages are compared by their rank among the known offsets, the *index*.
  */
 export class PartitionLog {
   readonly key: string
   readonly messages = new Map<ElementKey, KnownMessage>()
-  /** The first value told of each offset. */
+  /** The first value observed at each offset. */
   readonly #first = new Map<number, ElementKey>()
-  /** Offsets of which several values were told. */
+  /** Offsets at which several values were observed. */
   readonly conflicts = new Map<number, Set<ElementKey>>()
   readonly #indices = new Map<number, number>()
 
@@ -84,7 +84,7 @@ export class PartitionLog {
     return known === undefined || known.offsets !== undefined ? undefined : this.firstIndex(known)
   }
 
-  /** The least place that it is known to have; undefined when its offset is not known. */
+  /** The message's lowest known index; undefined if its offset is unknown. */
   firstIndex({ least }: KnownMessage): number | undefined {
     return this.#indices.get(least)
   }

@@ -16,7 +16,7 @@ import {
 } from '../client-operations.ts'
 
 export interface LongForkOptions extends CheckOptions {
-  /** How many keys each read looks at; unless told, reads of the same keys are compared, however many they are. */
+  /** The number of keys per read. By default, reads of the same keys are compared, however many keys they have. */
   readonly groupSize?: number
 }
 
@@ -28,14 +28,14 @@ export interface LongForkStatistics {
   readonly groups: number
   readonly reads: number
   readonly writes: number
-  /** Reads that found none of their keys written: they say little. */
+  /** Reads that found none of their keys written, which carry little information. */
   readonly earlyReads: number
   /** Reads that found all of their keys written. */
   readonly lateReads: number
   readonly forks: number
 }
 
-/** What reads of the same keys saw: which of the keys were written, as a text of `1` and `0`. */
+/** The observations of reads of the same keys. Each is a string of `1` and `0` for written and unwritten keys. */
 interface Group {
   readonly keys: readonly HistoryValue[]
   readonly seen: Map<string, RecordedOperation>
@@ -44,14 +44,14 @@ interface Group {
 }
 
 /**
- * Whether all reads saw writes appear in one order: two reads of the same keys, of which each saw a write that the other
- * missed, saw a long fork.
+ * Checks that all reads saw writes in one order. Two reads of the same keys show a long fork if each saw a
+ * write that the other missed.
  *
  * ```ts
  * checkLongFork(history, { groupSize: 2 }) // [['w', 0, 1]] writes; [['r', 0, 1], ['r', 1, null]] reads a group
  * ```
  *
- * Snapshot isolation rules it out, parallel snapshot isolation does not. Each key is written once.
+ * Snapshot isolation forbids this; parallel snapshot isolation does not. Each key is written once.
  */
 export function checkLongFork(history: RecordedHistory, options: LongForkOptions = {}): LongForkResult {
   const operations = operationsOf(history, ['txn', 'read', 'write'])
@@ -132,8 +132,8 @@ export function checkLongFork(history: RecordedHistory, options: LongForkOptions
 }
 
 /**
- * What was seen is a chain, each set within the next, exactly when neighbours by size are: so one comparison for each
- * distinct sight is enough.
+ * The observed sets form a chain exactly when, sorted by size, each is a subset of the next. So one
+ * comparison per distinct observation is enough.
  */
 function findForks(group: Group, anomalies: AnomalyList<'long-fork' | 'unwritten-value'>): void {
   const size = (seen: string): number => seen.length - seen.replaceAll('1', '').length

@@ -6,7 +6,7 @@ import { simulateClients } from '../testing/simulate-clients.ts'
 import { expectAgreement } from '../testing/tiny-histories.ts'
 import { checkFencedMutualExclusion } from './check-fenced-mutual-exclusion.ts'
 
-/** A lock whose leases end without notice, before a resource that may look at tokens. */
+/** A lock whose leases expire without notice, guarding a resource that may check tokens. */
 function simulateLock(seed: number, fault: 'none' | 'double grant' | 'no fence'): RecordedHistory {
   let [last, newest] = [0, 0]
   const held = new Map<number, number>()
@@ -45,7 +45,7 @@ function anyLock(seed: number): RecordedHistory {
   })
 }
 
-/** Every two operations. */
+/** Compares every pair of operations. */
 function slowLock(operations: readonly RecordedOperation[], isOverlapForbidden: boolean): string {
   const done = operations.filter(({ outcome }) => outcome === 'ok')
   const grants = done

@@ -9,8 +9,9 @@ import { type Integer, integerFrom } from '../integer.ts'
 
 export interface FencedMutualExclusionOptions extends CheckOptions {
   /**
-   * Whether holds of the lock may overlap in time. `allowed` unless told: a holder that was paused past the end of its
-   * lease does not know it, and its token does the rest. `forbidden` asks for a lock without leases.
+   * Whether holds of the lock may overlap in time. The default is `allowed`: a holder that was paused past
+   * the end of its lease does not know it, and its fencing token protects the resource. Use `forbidden` for a
+   * lock without leases.
    */
   readonly overlap?: 'allowed' | 'forbidden'
 }
@@ -25,7 +26,7 @@ export interface FencedMutualExclusionStatistics {
   readonly accepted: number
   /** Uses that it refused. */
   readonly refused: number
-  /** Grants made while an earlier holder had not let go. */
+  /** Grants made before an earlier holder had released the lock. */
   readonly overlaps: number
 }
 
@@ -43,14 +44,14 @@ interface Tokened {
 }
 
 /**
- * Whether a lock with fencing tokens keeps two holders from working on a resource at once.
+ * Checks that a lock with fencing tokens keeps two holders from using a resource at once.
  *
  * ```ts
  * checkFencedMutualExclusion(history) // acquire answers 33; { f: 'use', value: 33 } is ok or fails; { f: 'release', value: 33 }
  * ```
  *
- * Every grant has a token of its own, greater than those of all grants before; and once the resource accepted a token it
- * accepts none that is less. Holds may overlap, uses may not.
+ * Every grant has a unique token, greater than all earlier ones. Once the resource has accepted a token, it
+ * accepts no lower one. Holds may overlap, but uses may not.
  */
 export function checkFencedMutualExclusion(
   history: RecordedHistory,
@@ -68,7 +69,7 @@ export function checkFencedMutualExclusion(
     const { f, outcome } = operation
     if (f === 'release') {
       const token = tokenOf(history, operation.call, operation.value)
-      // A release that failed let nothing go.
+      // A failed release released nothing.
       if (outcome !== 'failed') releases.set(token, Math.min(operation.call, releases.get(token) ?? never))
     } else if (f === 'use') {
       if (outcome === 'ok') accepted++
@@ -90,7 +91,7 @@ export function checkFencedMutualExclusion(
     if (operation.f !== 'use' || operation.outcome !== 'ok') continue
     const token = tokenOf(history, operation.call, operation.value)
     const grant = grants.get(token)
-    // An acquire without an answer may have been granted it.
+    // The token may have been granted to an acquire that got no response.
     if (grant === undefined ? unanswered > 0 : grant.call < operation.return!) continue
     const because =
       grant === undefined ? 'nobody was granted' : `was granted only later, to operation ${grant.call}`
@@ -114,7 +115,10 @@ export function checkFencedMutualExclusion(
   }
 }
 
-/** Of grants, and of accepted uses: one that was called after another had returned must not have a lesser token. */
+/**
+ * Among grants, and among accepted uses, an operation called after another returned must not have a lower
+ * token.
+ */
 function findShrinking(
   history: RecordedHistory,
   operations: readonly RecordedOperation[],
@@ -165,7 +169,7 @@ function tellShrinking(
     }))
 }
 
-/** A hold lasts from the return of its acquire to the call of its release, which is when it is certain. */
+/** A hold is certain from the return of its acquire to the call of its release. */
 function countOverlaps(
   grants: ReadonlyMap<Integer, RecordedOperation>,
   releases: ReadonlyMap<Integer, number>,

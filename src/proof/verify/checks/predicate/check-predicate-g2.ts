@@ -26,13 +26,15 @@ interface Inserts {
 }
 
 /**
- * Whether of the transactions that insert a row for a key, after finding none by a predicate, at most one succeeds.
+ * Checks that at most one succeeds among the transactions that insert a row for a key after a predicate read
+ * found none.
  *
  * ```ts
  * checkPredicateG2(history) // { f: 'insert', value: [key, [1, null]] } and { f: 'insert', value: [key, [null, 2]] }
  * ```
  *
- * Each reads by predicate what the other writes: two that succeed form a cycle of anti-dependencies, Adya's G2.
+ * Each reads by predicate what the other writes, so two successes form a cycle of anti-dependencies, Adya's
+ * G2.
  */
 export function checkPredicateG2(history: RecordedHistory, options: CheckOptions = {}): PredicateG2Result {
   const operations = operationsOf(history, ['insert'])

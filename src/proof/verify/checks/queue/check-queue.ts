@@ -20,13 +20,13 @@ export interface QueueStatistics {
 }
 
 /**
- * Whether everything that came out of a queue had been put in, and came out at most as often.
+ * Checks that every dequeued element was enqueued, and was dequeued no more often than it was enqueued.
  *
  * ```ts
  * checkQueue(history) // { f: 'enqueue', value: 1 }, { f: 'dequeue', value: 1 }, { f: 'drain', value: [2, 3] }
  * ```
  *
- * In any order; what stays inside is no matter here: see `checkTotalQueue`.
+ * Order is not checked, nor are elements that stay in the queue; see `checkTotalQueue`.
  */
 export function checkQueue(history: RecordedHistory, options: CheckOptions = {}): QueueResult {
   const queue = readQueue(history)
@@ -53,7 +53,10 @@ export function checkQueue(history: RecordedHistory, options: CheckOptions = {})
   }
 }
 
-/** Each dequeue, first returned first, takes one enqueue that was called before it returned: the first not taken yet. */
+/**
+ * Matches each dequeue, in order of return, with the first unmatched enqueue that was called before it
+ * returned.
+ */
 export function findUnexplained(
   element: QueuedElement,
   anomalies: Pick<AnomalyList<'duplicate-dequeue' | 'failed-element' | 'unexpected-element'>, 'add'>,

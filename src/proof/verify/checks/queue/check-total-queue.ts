@@ -9,12 +9,14 @@ import { type QueuedElement, type QueueOperations, readQueue } from './queue-ope
 
 export interface TotalQueueOptions extends CheckOptions {
   /**
-   * Whether the queue was empty at the end of the history. Unless told, it was when the history shows it: by a drain, or
-   * by a dequeue that found nothing (an ok of nil, or the answer or error `empty` or `exhausted`).
+   * Whether the queue was empty at the end of the history. By default this is inferred from a drain, or from
+   * a dequeue that found nothing (an ok of nil, or the response or error `empty` or `exhausted`).
    */
   readonly drained?: boolean
-  /** Whether a dequeue may lose what it took in an answer that never came; true unless told. False where a client that
-   * goes away gives back what it did not acknowledge. */
+  /**
+   * Whether a dequeue whose response was lost may have removed an element (default true). Set it to false if
+   * unacknowledged elements return to the queue when a client disconnects.
+   */
   readonly unansweredTake?: boolean
 }
 
@@ -23,7 +25,7 @@ export interface TotalQueueResult extends CheckResult {
 }
 
 export interface TotalQueueStatistics {
-  /** Enqueues that were tried. */
+  /** Enqueues that were attempted. */
   readonly attempted: number
   readonly acknowledged: number
   readonly dequeued: number
@@ -38,7 +40,7 @@ export interface TotalQueueStatistics {
 }
 
 /**
- * What goes in must come out: whether a queue that was drained gave back everything that it had acknowledged.
+ * Checks that a drained queue returned every element that it had acknowledged.
  *
  * ```ts
  * checkTotalQueue(history, { drained: true }).statistics.lost
@@ -89,8 +91,8 @@ export function checkTotalQueue(history: RecordedHistory, options: TotalQueueOpt
 }
 
 /**
- * How many of the enqueues that were acknowledged before the queue was empty cannot have come out: each dequeue, first
- * returned first, takes the first of them, which leaves the fewest.
+ * The minimum number of lost elements among the enqueues acknowledged before the queue was empty. Matching
+ * each dequeue, in order of return, with the earliest enqueue leaves the fewest.
  */
 function missingOf({ acknowledged, dequeues }: QueuedElement, emptyAfter: number): number {
   const due = acknowledged.filter((enqueue) => enqueue.return < emptyAfter)
@@ -99,7 +101,7 @@ function missingOf({ acknowledged, dequeues }: QueuedElement, emptyAfter: number
   return due.length - taken
 }
 
-/** A dequeue without an answer may have taken one element, a drain without an answer all of them. */
+/** A dequeue without a response may have removed one element, and a drain without one all of them. */
 function takenUnseen({ unansweredDequeues, unansweredDrains }: QueueOperations): number {
   return unansweredDrains > 0 ? Number.POSITIVE_INFINITY : unansweredDequeues
 }

@@ -4,7 +4,7 @@ import type { RecordedOperation } from '../../history/recorded-operation.ts'
 import { elementsOf } from '../../history/value/parts-of.ts'
 import { didNotHappen, type ElementKey, elementKey, operationsOf, wrongShape } from '../client-operations.ts'
 
-/** An element that came out, by a dequeue or as one of a drain. */
+/** An element returned by a dequeue or a drain. */
 export interface Dequeued {
   readonly value: HistoryValue
   /** Call and return of the operation that it came out of. */
@@ -12,7 +12,7 @@ export interface Dequeued {
   readonly return: number
 }
 
-/** Everything that was put into a queue and taken out of it of one value. */
+/** All enqueues and dequeues of one value. */
 export interface QueuedElement {
   readonly value: HistoryValue
   /** Calls of the enqueues that did not fail, in order. */
@@ -27,9 +27,9 @@ export interface QueuedElement {
 
 export interface QueueOperations {
   readonly elements: ReadonlyMap<ElementKey, QueuedElement>
-  /** The last call of an operation that then found the queue empty: a drain, or a dequeue that answered so. */
+  /** The call of the last operation that found the queue empty: a drain, or an empty dequeue. */
   readonly lastEmptyCall: number
-  /** Dequeues that may have taken an element which nobody was told of. */
+  /** Dequeues that may have removed an element without returning it. */
   readonly unansweredDequeues: number
   /** Drains, each of which may have taken any number. */
   readonly unansweredDrains: number

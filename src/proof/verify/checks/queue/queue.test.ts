@@ -59,7 +59,7 @@ function outOf(operations: readonly RecordedOperation[]): Out[] {
     )
 }
 
-/** Tries every way to give each dequeue an enqueue of its own; the least that `left` finds in what is left over. */
+/** Tries every matching of dequeues to enqueues, and returns the minimum of `left` over the unmatched ones. */
 function everyMatching(
   outs: readonly Out[],
   enqueues: readonly RecordedOperation[],

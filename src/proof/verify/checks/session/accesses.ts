@@ -24,9 +24,9 @@ export interface ObjectAccesses {
 }
 
 /**
- * Takes `read` and `write` of the event's key, or of the one object there is, and `txn` with micro-operations
- * `['r', key, value]` and `['w', key, value]`. A value may come with its version: as `{ value, version }`, or behind the
- * value in a micro-operation. Reads that found nothing out are left out.
+ * Accepts `read` and `write` on the event's key or the only object, and `txn` with the micro-operations
+ * `['r', key, value]` and `['w', key, value]`. A value may carry its version, as `{ value, version }` or
+ * after the value in a micro-operation. Reads without a result are omitted.
  */
 export function accessesByObject(history: RecordedHistory): {
   readonly objects: readonly ObjectAccesses[]

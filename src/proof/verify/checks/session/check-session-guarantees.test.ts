@@ -14,7 +14,7 @@ const versioned = (value: HistoryValue, version: number): HistoryValue =>
     ['version', version],
   ])
 
-/** One register with new values; `read` says what is found, a place in the list of all that was written. */
+/** One register with unique values. `read` picks the result as an index into all written values. */
 function simulateRegister(
   seed: number,
   options: { readonly operations: number; readonly isVersioned: boolean; readonly isTiny?: boolean },
@@ -84,7 +84,7 @@ function sessionsOf(
   )
 }
 
-/** Every order of the versions: what holds together in one of them, and what holds alone. */
+/** Tries every order of the versions, to find which guarantees hold together and which hold individually. */
 function slowValues(operations: readonly RecordedOperation[]) {
   const happened = operations.filter(({ f, outcome }) => f === 'write' && outcome !== 'failed')
   const isWrong = operations.some(

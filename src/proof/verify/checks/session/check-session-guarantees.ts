@@ -16,16 +16,22 @@ import { type SessionGuarantee, sessionGuarantees } from './guarantee.ts'
 import { type Edge, guaranteeSets, orderOf, type VersionOrder } from './version-order.ts'
 
 export interface SessionGuaranteesOptions extends CheckOptions {
-  /** What is claimed; all four unless told. */
+  /** The claimed guarantees (default all four). */
   readonly guarantees?: readonly SessionGuarantee[]
-  /** What a register holds before its first write; unless told 0 for Jepsen's registers and files of sessions, else nothing (`null`). */
+  /**
+   * A register's value before its first write. The default is 0 for Jepsen's registers and session files,
+   * otherwise `null`.
+   */
   readonly initial?: HistoryValue
-  /** What a read of nil is: of `any` value, or `absent`. Unless told `any` for Jepsen's registers, else `absent`. */
+  /**
+   * Whether a read of nil matches `any` value or means `absent`. The default is `any` for Jepsen's registers,
+   * otherwise `absent`.
+   */
   readonly nilRead?: 'any' | 'absent'
 }
 
 export interface SessionGuaranteesResult extends CheckResult {
-  /** Of each guarantee by itself; `unknown` when it is broken unless another one is. */
+  /** The verdict for each guarantee alone. `unknown` means that either it or another guarantee is violated. */
   readonly guarantees: Readonly<Partial<Record<SessionGuarantee, Verdict>>>
   readonly statistics: SessionGuaranteesStatistics
 }
@@ -50,16 +56,16 @@ interface Check {
 }
 
 /**
- * Whether each session sees its own doings in order: read your writes, monotonic reads, monotonic writes, writes follow
+ * Checks the session guarantees: read your writes, monotonic reads, monotonic writes, and writes follow
  * reads.
  *
  * ```ts
  * checkSessionGuarantees(history, { guarantees: ['read-your-writes', 'monotonic-reads'] }).guarantees
  * ```
  *
- * A process is a session. Where every access tells its version, each guarantee is decided by itself. Else each value is
- * written once, and the guarantees must be able to hold together for some order of the versions of each object: an
- * anomaly then names the smallest set of them that cannot.
+ * Each process is a session. If every access reports its version, each guarantee is decided independently.
+ * Otherwise each value must be written once, and the guarantees must hold together for some version order of
+ * each object. An anomaly then names the smallest set of guarantees that cannot.
  */
 export function checkSessionGuarantees(
   history: RecordedHistory,
@@ -127,7 +133,7 @@ function verdictsOf(
 
 function tellsVersion({ kind, value, version, operation }: Access): boolean {
   if (version !== undefined) return true
-  // A write without an answer has no version to tell, and a read of nothing found what is older than all.
+  // An unacknowledged write has no version, and a read of nothing is older than every version.
   return kind === 'write' ? operation.outcome !== 'ok' : value === null
 }
 
@@ -240,7 +246,7 @@ function isInitial(value: HistoryValue, { initial, nilIsAny }: Register): boolea
   return equalValues(value, initial) || (value === null && !nilIsAny)
 }
 
-/** The initial state is older than all: a session that knows of a write must not find it. */
+/** The initial state is the oldest version, so a session that has seen a write must not read it. */
 function tellInitial(
   check: Check,
   access: Access,
@@ -338,7 +344,10 @@ interface Step {
   readonly because: RecordedOperation
 }
 
-/** The cycle from write to write: what leads through the knowledge of a session is one step, asked for by its last edge. */
+/**
+ * Converts a cycle to steps between writes. A path through a session's knowledge nodes is one step,
+ * attributed to its last edge.
+ */
 function stepsOf(cycle: readonly Edge[], { writes }: VersionOrder): readonly Step[] {
   const start = cycle.findIndex(({ from }) => writes[from] !== undefined)
   assert(start >= 0, 'a cycle leads through a write: the knowledge of sessions only grows')

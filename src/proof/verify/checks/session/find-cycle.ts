@@ -1,6 +1,6 @@
 import type { Edge } from './version-order.ts'
 
-/** Edges by the node that they start at, each row a slice of one array. */
+/** An adjacency list in which each node's edges are a slice of one array. */
 class Outgoing {
   readonly #starts: Int32Array
   readonly #edges: Edge[]
@@ -23,12 +23,12 @@ class Outgoing {
   }
 }
 
-/** A cycle of the edges, a short one through one of its nodes; undefined when there is none. */
+/** Finds a short cycle through one node; undefined if the graph is acyclic. */
 export function findCycle(nodes: number, edges: readonly Edge[]): readonly Edge[] | undefined {
   const left = nodesOnCycles(nodes, edges)
   if (left === undefined) return undefined
   const inner = edges.filter(({ from, to }) => left[from] === 1 && left[to] === 1)
-  // Each node left has an edge onwards within: a walk must come back to where it was.
+  // Every remaining node has an edge to another remaining node, so a walk must revisit a node.
   const outgoing = new Outgoing(nodes, inner)
   let node = inner[0]!.from
   const visited = new Set<number>()
@@ -39,7 +39,10 @@ export function findCycle(nodes: number, edges: readonly Edge[]): readonly Edge[
   return shortestBack(node, outgoing)
 }
 
-/** Takes away nodes that nothing leads to, then those that lead nowhere; a 1 for each that stays, undefined if none. */
+/**
+ * Repeatedly removes nodes without incoming edges, then nodes without outgoing edges. Returns a 1 for each
+ * remaining node, or undefined if none remains.
+ */
 function nodesOnCycles(nodes: number, edges: readonly Edge[]): Uint8Array | undefined {
   const left = new Uint8Array(nodes).fill(1)
   let remaining = nodes

@@ -4,25 +4,25 @@ import type { ElementKey } from '../client-operations.ts'
 import type { Access } from './accesses.ts'
 import { type SessionGuarantee, sessionGuarantees } from './guarantee.ts'
 
-/** That one write has to be older than another, for a guarantee to hold. */
+/** A constraint that one write must be older than another for a guarantee to hold. */
 export interface Edge {
   readonly from: number
   readonly to: number
   readonly guarantee: SessionGuarantee
-  /** The operation that asks for it: the later of the session's two. */
+  /** The operation that causes the constraint: the later of the session's two. */
   readonly because: RecordedOperation
 }
 
 /**
- * What the guarantees ask of the order of the versions of one object, when the history does not tell it. They can hold
- * together exactly when these edges have no cycle: any order along them will do.
+ * The constraints that the guarantees put on one object's version order, when the history does not report
+ * versions. The guarantees can hold together exactly when these edges have no cycle.
  *
- * Most edges start at nodes that stand for what a session has written, or read, so far: there is one such node for each
- * access, which the one before leads to, so the graph grows with the history and not with its square.
+ * Most edges start at nodes that summarize what a session has written or read so far. There is one such node
+ * per access, linked to the previous one, so the graph is linear in the history rather than quadratic.
  */
 export class VersionOrder {
   readonly edges: Edge[] = []
-  /** The write of each node; undefined of the nodes that stand for what a session knows. */
+  /** The write of each node; undefined for the nodes that summarize a session. */
   readonly writes: (Access | undefined)[] = []
   /** True when some edges were left out, for there would have been too many. */
   isIncomplete = false
@@ -49,7 +49,10 @@ export class VersionOrder {
     if (from !== to) this.edges.push({ from, to, guarantee, because })
   }
 
-  /** Room for an edge of the one kind whose number may grow with the square: to an own write from own later ones. */
+  /**
+   * Whether there is room for another edge of the only kind whose count can be quadratic: to a session's
+   * write from its own later writes.
+   */
   hasRoom(): boolean {
     this.isIncomplete ||= this.#ownOlder++ >= VersionOrder.ownOlderMax
     return !this.isIncomplete
@@ -58,17 +61,20 @@ export class VersionOrder {
 
 /** What one session did to the object so far. */
 interface Session {
-  /** Nodes of its acknowledged writes, oldest first, and behind each the node of all up to it. */
+  /**
+   * The nodes of its acknowledged writes, oldest first, each with the node that summarizes all writes up to
+   * it.
+   */
   readonly written: { readonly node: number; readonly upTo: number }[]
   readonly places: Map<number, number>
-  /** Up to which of its own writes edges lead to each that it read again. */
+  /** For each of its own writes that it reread, the last of its writes that has an edge to it. */
   readonly ownOlder: Map<number, number>
   lastRead: number | undefined
   /** The node of all that it read. */
   readUpTo: number | undefined
 }
 
-/** The edges that some guarantees ask for; reads of the initial state are not among the accesses. */
+/** Builds the edges that the guarantees require. `accesses` excludes reads of the initial state. */
 export function orderOf(
   accesses: readonly Access[],
   guarantees: ReadonlySet<SessionGuarantee>,
@@ -105,7 +111,7 @@ function addRead(
     const own = session.places.get(found)
     if (own === undefined) order.add(written.at(-1)!.upTo, found, 'read-your-writes', because)
     else {
-      // Its own write: the others of the session are older, but not the write itself.
+      // It read its own write: the session's other writes must be older, but not that write itself.
       if (own > 0) order.add(written[own - 1]!.upTo, found, 'read-your-writes', because)
       for (let at = (session.ownOlder.get(found) ?? own) + 1; at < written.length; at++) {
         if (!order.hasRoom()) break
@@ -137,7 +143,7 @@ function addWrite(
     order.add(last.node, node, 'monotonic-writes', because)
   if (guarantees.has('writes-follow-reads') && session.readUpTo !== undefined)
     order.add(session.readUpTo, node, 'writes-follow-reads', because)
-  // What is not acknowledged may take effect after anything that the session does later.
+  // An unacknowledged write may take effect after anything that the session does later.
   if (because.outcome !== 'ok') return
   session.places.set(node, session.written.length)
   let upTo = node
@@ -149,7 +155,10 @@ function addWrite(
   session.written.push({ node, upTo })
 }
 
-/** All sets of the guarantees, smaller ones first: what breaks alone is not told as broken together. */
+/**
+ * All subsets of the guarantees, smallest first, so that a guarantee that fails alone is not reported as part
+ * of a set.
+ */
 export function guaranteeSets(
   among: ReadonlySet<SessionGuarantee>,
 ): readonly (readonly SessionGuarantee[])[] {

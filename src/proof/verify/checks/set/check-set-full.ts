@@ -34,7 +34,10 @@ export interface SetFullStatistics {
   readonly unexpected: number
   readonly failed: number
   readonly reads: number
-  /** From when a stable element was known to when it stayed; undefined without times or stable elements. */
+  /**
+   * The time from when a stable element was known until every read had it; undefined without times or stable
+   * elements.
+   */
   readonly stableLatencyMs: Quantiles | undefined
   /** From when a lost element was known to when it was gone. */
   readonly lostLatencyMs: Quantiles | undefined
@@ -44,7 +47,10 @@ export interface SetFullStatistics {
 
 export interface StaleElement {
   readonly element: HistoryValue
-  /** The event from which on it was known to be there: the return of its add, or of the first read that had it. */
+  /**
+   * The event from which the element was known to exist: the return of its add, or of the first read that had
+   * it.
+   */
   readonly known: number
   /** The last read without it. */
   readonly lastAbsent: number
@@ -61,7 +67,7 @@ const names = [
 
 type SetAnomalies = AnomalyList<(typeof names)[number]>
 
-/** What reads said of an element; reads by their place in the order of their calls. */
+/** The observations of one element. Reads are identified by their index in call order. */
 interface Life {
   readonly value: HistoryValue
   /** The call of its first add that did not fail. */
@@ -74,14 +80,14 @@ interface Life {
 }
 
 /**
- * Follows every element through all reads: when it was known to be there, and whether it stayed.
+ * Tracks every element through all reads, to find when it was known to exist and whether it stayed.
  *
  * ```ts
  * checkSetFull(history, { linearizable: true }).statistics.stableLatencyMs
  * ```
  *
- * An element is known from the return of its add, or of the first read that had it. It is lost when the last read that
- * began after that misses it, and stale when a read in between did.
+ * An element is known from the return of its add, or of the first read that had it. It is lost if the last
+ * read that began after that misses it, and stale if an earlier one did.
  */
 export function checkSetFull(history: RecordedHistory, options: SetFullOptions = {}): SetFullResult {
   const operations = operationsOf(history, ['add', 'read'])
@@ -133,8 +139,8 @@ export function checkSetFull(history: RecordedHistory, options: SetFullOptions =
 }
 
 /**
- * One look at each value of each read, not one at each element for each read: an element that is seen again after reads
- * that missed it was absent in the one before.
+ * Visits each value of each read once, instead of each element for each read. An element that reappears was
+ * absent in the preceding read.
  */
 function followElements(
   history: RecordedHistory,
@@ -223,7 +229,7 @@ function tellMissed(life: Life, absentCall: number, after: string) {
   }
 }
 
-/** From when it was known, in whole milliseconds as Jepsen counts them; 0 when the change came before that. */
+/** The time since the element was known, in whole milliseconds as in Jepsen; 0 if the change came earlier. */
 function latencyOf(life: Life, changeTimeNs: number | undefined): number | undefined {
   if (life.knownTimeNs === undefined) return undefined
   if (changeTimeNs === undefined) return life.lastAbsent < 0 ? 0 : undefined

@@ -12,31 +12,31 @@ export interface SetResult extends CheckResult {
 }
 
 export interface SetStatistics {
-  /** Elements that someone tried to add. */
+  /** Elements whose add was attempted. */
   readonly attempted: number
   /** Elements of which an add was acknowledged. */
   readonly acknowledged: number
-  /** Elements in the final read that someone tried to add. */
+  /** Elements in the final read whose add was attempted. */
   readonly found: number
-  /** Elements that were found although no add of theirs was acknowledged, and none need have been. */
+  /** Elements that were found although none of their adds was acknowledged, which is allowed. */
   readonly recovered: number
   readonly lost: number
   readonly unexpected: number
-  /** Elements found of which every add failed. */
+  /** Elements that were found although all their adds failed. */
   readonly failed: number
-  /** Elements acknowledged only after the final read was called: it says nothing of them. */
+  /** Elements acknowledged after the final read was called, which it cannot verify. */
   readonly addedLater: number
 }
 
 /**
- * Whether a final read finds what was added.
+ * Checks that a final read contains what was added.
  *
  * ```ts
  * checkSet(history) // adds of one element each, then { f: 'read', value: [0, 1, 2] }
  * ```
  *
- * The last read decides; make it when the system has come to rest. An element that was acknowledged before that read was
- * called must be in it, and nothing may be in it that nobody added.
+ * Only the last read counts, so make it once the system is quiescent. It must contain every element that was
+ * acknowledged before it was called, and nothing that was never added.
  */
 export function checkSet(history: RecordedHistory, options: CheckOptions = {}): SetResult {
   const operations = operationsOf(history, ['add', 'read'])

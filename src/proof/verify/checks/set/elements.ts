@@ -4,7 +4,7 @@ import type { RecordedOperation } from '../../history/recorded-operation.ts'
 import { elementsOf } from '../../history/value/parts-of.ts'
 import { didNotHappen, type ElementKey, elementKey, never, wrongShape } from '../client-operations.ts'
 
-/** What the adds of one element say together: an element may be added again. */
+/** The combined result of all adds of one element, which may be added repeatedly. */
 export interface AddedElement {
   readonly value: HistoryValue
   /** The call of the first add that did not fail; `never` when all failed. */
@@ -47,7 +47,7 @@ export function elementsRead(history: RecordedHistory, read: RecordedOperation):
   })
 }
 
-/** Why nobody can have read it by this return; undefined when its add explains it. */
+/** Why a read that returned at this time cannot contain the element; undefined if its add explains it. */
 export function whyUnexpected(
   element: AddedElement | undefined,
   returned: number,

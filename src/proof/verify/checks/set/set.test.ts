@@ -31,7 +31,7 @@ function simulateSet(
   })
 }
 
-/** Anything at all: adds of a few elements, reads that answer at random. */
+/** Random adds of a few elements, and reads with random results. */
 function anySet(seed: number): RecordedHistory {
   return simulateClients({
     ...{ seed, processes: 3, operations: 2 + (seed % 6), unknownRate: 0.15, failRate: 0.15 },

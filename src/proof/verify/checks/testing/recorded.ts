@@ -8,7 +8,7 @@ export function recorded(lines: readonly Line[]): RecordedHistory {
   return { origin: 'jepsen', events: lines.map(eventOf) }
 }
 
-/** Operations one after another, each acknowledged: `[process, f, value, answer]`; the answer is the value unless told. */
+/** Sequential acknowledged operations, as `[process, f, value, answer]`. The answer defaults to the value. */
 export function inTurn(
   operations: readonly (readonly [process: number, f: string, value: HistoryValue, answer?: HistoryValue])[],
 ): RecordedHistory {
@@ -23,12 +23,12 @@ function eventOf([process, type, f, value]: Line, index: number): HistoryEvent {
   return { index, process, type, f, value: value ?? null, timeNs: index * 1_000_000 }
 }
 
-/** The same with the last operations cut off: their calls, and the returns of calls that are kept, from a place on. */
+/** Truncates the history at an event index. */
 export function cutOff(history: RecordedHistory, place: number): RecordedHistory {
   return { ...history, events: history.events.slice(0, place) }
 }
 
-/** The same by other processes, and later, in the same order. */
+/** The same history with other process ids and later times, in the same order. */
 export function disguised(history: RecordedHistory): RecordedHistory {
   const events = history.events.map((event) => ({
     ...event,

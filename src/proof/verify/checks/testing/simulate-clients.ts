@@ -11,15 +11,15 @@ export interface SimulatedClients {
   readonly seed: number
   readonly processes: number
   readonly operations: number
-  /** Of the calls: how many end `info`, half of which take effect, some long after. None unless told. */
+  /** The fraction of calls that end as `info` (default 0). Half of them take effect, some much later. */
   readonly unknownRate?: number
-  /** Of the calls: how many fail without effect. None unless told. */
+  /** The fraction of calls that fail without effect (default 0). */
   readonly failRate?: number
   /** What a process calls next. */
   readonly next: (tools: Tools) => Call
   /** Takes effect, between call and return; `undefined` fails the call. */
   readonly run: (call: Call, tools: Tools) => HistoryValue | undefined
-  /** Made in turn when all others have ended, by a process of their own. */
+  /** Calls made sequentially by a separate process after all others have ended. */
   readonly last?: readonly Call[]
 }
 
@@ -30,8 +30,8 @@ export interface Tools {
 }
 
 /**
- * For tests: clients that call an object at random, concurrently. A process whose call ended `info` goes on under
- * another name, as Jepsen's do. The same for the same seed.
+ * Simulates concurrent clients that call an object at random, deterministically for a seed. As in Jepsen, a
+ * process whose call ended as `info` continues under a new id.
  */
 export function simulateClients(options: SimulatedClients): RecordedHistory {
   const random = seededRandom(options.seed)

@@ -7,8 +7,8 @@ import type { RecordedOperation } from '../../history/recorded-operation.ts'
 const HISTORIES = Number(process.env.DURE_CHECK_HISTORIES ?? 1_500)
 
 /**
- * For tests: that a check and its obviously right, slow twin say the same of many tiny histories, and that both answers
- * come up often enough to mean something.
+ * Asserts that a check and its slow, obviously correct reference agree on many tiny histories, and that both
+ * verdicts occur often enough to be meaningful.
  */
 export function expectAgreement(parts: {
   readonly history: (seed: number) => RecordedHistory

@@ -16,12 +16,12 @@ export interface UniqueIdsStatistics {
   readonly acknowledged: number
   /** Ids that were given more than once. */
   readonly duplicated: number
-  /** The least and the greatest id, when all are integers or all are texts. */
+  /** The lowest and highest id, if all are integers or all are strings. */
   readonly range: readonly [HistoryValue, HistoryValue] | undefined
 }
 
 /**
- * Whether a generator of ids gave none of them twice.
+ * Checks that an id generator never returned the same id twice.
  *
  * ```ts
  * checkUniqueIds(history) // { f: 'generate', value: 17 }
@@ -77,7 +77,7 @@ export function checkUniqueIds(history: RecordedHistory, options: CheckOptions =
   }
 }
 
-/** Of no meaning between values of different kinds, for which no range is told. */
+/** Meaningless for values of different types, for which no range is reported. */
 function isBefore(left: HistoryValue, right: HistoryValue): boolean {
   return (left as number) < (right as number)
 }

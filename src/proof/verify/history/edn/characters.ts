@@ -28,7 +28,7 @@ const escapes = new Map([
   ['/', '/'],
 ])
 
-/** The escape in a text of EDN or JSON whose backslash is at `at`; undefined when it is none. */
+/** Parses the escape in an EDN or JSON string whose backslash is at `at`; undefined if it is invalid. */
 export function escapeOf(
   text: string,
   at: number,

@@ -27,7 +27,7 @@ const underscore = 95
 const openMap = 123
 const closeMap = 125
 
-/** 1 for what ends a word; 2 for what may not stand in one. */
+/** 1 for characters that end a word; 2 for characters that are illegal in one. */
 const wordClass = new Uint8Array(128)
 for (let code = 0; code <= 32; code++) wordClass[code] = 1
 for (const character of ',;"()[]{}\\') wordClass[character.charCodeAt(0)] = 1
@@ -50,7 +50,10 @@ export class EdnReader {
     this.#source = source
   }
 
-  /** The first character of the next form, or what closes the collection; -1 at the end. Skips what says nothing. */
+  /**
+   * Skips ignorable input, and returns the first character of the next form or the closing bracket; -1 at the
+   * end.
+   */
   next(): number {
     for (;;) {
       const code = this.#skipBlanks()
@@ -109,7 +112,7 @@ export class EdnReader {
     }
   }
 
-  /** Skips the tags before a collection, as in `#jepsen.history.Op{…}`; answers with what follows them. */
+  /** Skips the tags before a collection, as in `#jepsen.history.Op{…}`, and returns the character after them. */
   skipTags(): number {
     for (;;) {
       const code = this.next()
@@ -246,7 +249,7 @@ export class EdnReader {
 
   #number(): HistoryValue {
     const value = plainInteger(this.#source, wordClass)
-    // Of integers, EDN has no -0.
+    // EDN integers have no -0.
     return value === undefined ? this.#symbol('a value') : value + 0
   }
 
@@ -301,7 +304,7 @@ export class EdnReader {
     return word
   }
 
-  /** A text, after its first quote. */
+  /** Reads a string, after its opening quote. */
   #string(): string {
     const source = this.#source
     let before = ''
@@ -340,7 +343,7 @@ export class EdnReader {
     return found.character
   }
 
-  /** Its text as it stands, after the first quote. */
+  /** Reads a regular expression verbatim, after its opening quote. */
   #regularExpression(): string {
     const source = this.#source
     let text = ''
@@ -377,7 +380,10 @@ export class EdnReader {
     return character
   }
 
-  /** Where the word that goes on at `from` ends, in the text as it is then: `source.at` stays before it. */
+  /**
+   * The end of the word that continues at `from`, as an index into the possibly refilled text. `source.at`
+   * stays before the word.
+   */
   #wordEnd(from: number): number {
     const source = this.#source
     let offset = from - source.at

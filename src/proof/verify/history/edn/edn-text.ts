@@ -1,6 +1,9 @@
 import type { HistoryValue } from '../event.ts'
 
-/** First in a list within a list these are what a transaction does, which Jepsen's tools know as keywords. */
+/**
+ * As the first element of a nested list, these name a micro-operation, which Jepsen's tools expect as a
+ * keyword.
+ */
 const microOperations: ReadonlySet<unknown> = new Set([
   ...['r', 'w', 'read', 'write', 'append', 'add', 'cas', 'inc', 'send', 'poll', 'assign', 'subscribe'],
 ])
@@ -33,7 +36,7 @@ function textOf(value: HistoryValue, isInList: boolean): string {
   }
 }
 
-/** Integers that are doubles beyond what is read as a number keep a sign of it. */
+/** An integral double beyond the safe range is written so that it does not read back as a bigint. */
 export function numberText(value: number): string {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0.0' : String(value)
   if (Number.isNaN(value)) return '##NaN'

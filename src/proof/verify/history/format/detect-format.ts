@@ -7,13 +7,13 @@ import { operationInLine } from './read-jepsen-log.ts'
 const logPrefixMax = 1 << 20
 const beginningMax = 1 << 12
 
-/** By the ending of a file's name; other names say nothing. */
+/** The formats that a file extension suggests. */
 const byEnding: readonly (readonly [RegExp, readonly HistoryFormat[]])[] = [
   [/\.edn$/i, ['edn', 'porcupine']],
   [/\.(json|jsonl|ndjson)$/i, ['json', 'dure']],
 ]
 
-/** What a text is, by how it begins and what its file is called; takes nothing from the source. */
+/** Detects the format from the start of the text and the file name, without consuming the source. */
 export function detectFormat(source: TextSource, fileName: string | undefined): HistoryFormat {
   const byContent = formatsOfContent(source)
   const named = byEnding.find(([ending]) => fileName !== undefined && ending.test(fileName))?.[1]
@@ -34,12 +34,12 @@ export function detectFormat(source: TextSource, fileName: string | undefined): 
 function formatsOfContent(source: TextSource): readonly HistoryFormat[] {
   source.ensure(beginningMax)
   const beginning = source.text.slice(source.at, source.at + beginningMax)
-  // What our writer of EDN puts first.
+  // The header that Dure's EDN writer emits.
   if (beginning.startsWith('; dure-history ')) return ['edn']
   const text = withoutBlanks(beginning)
   const isList = text.startsWith('[') || text.startsWith('(')
   const first = isList ? withoutBlanks(text.slice(1)) : text
-  // An empty list is both.
+  // An empty list is valid in both formats.
   if (text.startsWith('[') && first.startsWith(']')) return ['edn', 'json']
   if (first.startsWith('{')) return formatsOfObject(first)
   if (/^#[_\w]/.test(first) || (text.startsWith('(') && first.startsWith(')'))) return ['edn']
@@ -52,7 +52,7 @@ function formatsOfContent(source: TextSource): readonly HistoryFormat[] {
   return hasOperationLine(source) ? ['jepsen-log'] : []
 }
 
-/** Without blanks and comments of EDN in front. */
+/** Strips leading whitespace and EDN comments. */
 function withoutBlanks(text: string): string {
   return text.replace(/^(?:[\s,]|;[^\n]*(?:\n|$))+/, '')
 }
@@ -64,7 +64,7 @@ function formatsOfObject(text: string): readonly HistoryFormat[] {
   return [isPorcupine(text) ? 'porcupine' : 'edn']
 }
 
-/** Its events name their keys apart from the values, and call get, put and append. */
+/** Porcupine's events have a separate key, and call get, put and append. */
 function isPorcupine(text: string): boolean {
   const event = text.slice(0, text.indexOf('}'))
   return /:key\b/.test(event) && /:f\s+:(?:get|put|append)\b/.test(event)

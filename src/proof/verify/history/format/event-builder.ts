@@ -6,8 +6,8 @@ import { formatValue } from '../value/format-value.ts'
 const wordsOfType = new Set<HistoryValue>(['invoke', 'ok', 'fail', 'info'])
 
 /**
- * Makes an event of the fields that a reader finds, in whatever order, and holds them to their types. What Jepsen's users
- * leave out is filled in: `index` counts on, `f` is `txn`, all events without a process belong to one.
+ * Builds an event from fields in any order, and validates their types. Fields that Jepsen's users omit get
+ * defaults: `index` increments, `f` is `txn`, and all events without a process share one.
  */
 export class EventBuilder {
   readonly #source: TextSource
@@ -38,7 +38,7 @@ export class EventBuilder {
     this.#error = undefined
   }
 
-  /** A field, right after it was read. Those that are no part of an event are passed over. */
+  /** Sets a field that was just read. Unknown fields are ignored. */
   set(name: HistoryValue, value: HistoryValue): void {
     switch (name) {
       case 'index':
@@ -94,7 +94,7 @@ export class EventBuilder {
     const timeNs = this.#timeNs
     const key = this.#key
     const error = this.#error
-    // Few shapes, because checkers loop over many events.
+    // Use few object shapes, because checkers loop over many events.
     if (error !== undefined) return { index, process, type, f, value, ...given(timeNs, key), error }
     if (key !== undefined)
       return timeNs === undefined

@@ -1,14 +1,14 @@
 import type { HistoryOrigin } from '../recorded-history.ts'
 
-/** A form of files that histories are kept in, and what it is for. */
+/** A file format for histories, with its description. */
 interface HistoryFormatEntry {
   readonly name: string
   readonly description: string
-  /** Whose defaults hold for what the file leaves unsaid; our own files name their origin themselves. */
+  /** The tool whose defaults apply to this format. Dure's own files state their origin. */
   readonly origin: HistoryOrigin
 }
 
-/** Every form that can be read. */
+/** Every readable format. */
 export const historyFormats = [
   { name: 'dure', description: 'our JSON lines, with a header', origin: 'dure' },
   { name: 'edn', description: 'EDN of Jepsen, Knossos and Elle', origin: 'jepsen' },
@@ -34,7 +34,7 @@ export function isHistoryFormat(value: unknown): value is HistoryFormat {
   return historyFormats.some(({ name }) => name === value)
 }
 
-/** Whose defaults hold for a form, unless the file says more. */
+/** The tool whose defaults apply to a format, unless the file states otherwise. */
 export function originOf(format: HistoryFormat): HistoryOrigin {
   return historyFormats.find(({ name }) => name === format)!.origin
 }

@@ -8,7 +8,7 @@ import { readJson } from './read-json.ts'
 
 export const dureVersion = 1
 
-/** The first line of our JSON lines, `{"dure-history":1,"origin":"dure"}`: says whose defaults hold. */
+/** Reads the header line, `{"dure-history":1,"origin":"dure"}`, and returns the origin whose defaults apply. */
 export function readDureHeader(source: TextSource): HistoryOrigin {
   const reader = new JsonReader(source)
   const header = reader.read('the header {"dure-history":1,"origin":"dure"}')
@@ -34,7 +34,10 @@ export function readDureHeader(source: TextSource): HistoryOrigin {
   )
 }
 
-/** The events after the header: JSON as Jepsen's, with `$map`, `$set` and `$number` for what JSON has no words for. */
+/**
+ * Reads the events after the header: Jepsen's JSON, with `$map`, `$set` and `$number` for values that JSON
+ * cannot express.
+ */
 export function readDure(source: TextSource): Generator<HistoryEvent> {
   const fail = (expected: string): Error =>
     source.error(expected, 'Correct the value before this place.', 'something else')

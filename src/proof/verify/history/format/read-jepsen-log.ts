@@ -11,10 +11,10 @@ import { TextSource } from '../text/text-source.ts'
 export const operationInLine =
   /(?:^|\s)(\d+|:(?!type\b)[\w.-]+)[ \t]+:(invoke|ok|fail|info)[ \t]+:([^\s,}]+)(?:[ \t]+|$)/
 
-/** What begins as an operation in a line that Jepsen's own logger wrote. */
+/** Matches a line of Jepsen's logger that starts like an operation. */
 const almostOperation = /jepsen\.util[\s:-]{1,4}(?:\d+|:nemesis)(?:\t| +:)/
 
-/** Where a reader of lines is: the line of the event that it gave last. */
+/** The line number of the event that a line-based reader returned last. */
 export interface LinePosition {
   line: number
 }

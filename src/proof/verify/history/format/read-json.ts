@@ -9,7 +9,7 @@ const closeArray = 93
 const openObject = 123
 
 export interface JsonOptions {
-  /** What a value stands for, where a format says more than JSON can. */
+  /** Decodes a value, for formats that extend JSON. */
   readonly decode?: (value: HistoryValue) => HistoryValue
 }
 

@@ -5,7 +5,7 @@ import { readEdn } from './read-edn.ts'
 
 const functions: ReadonlySet<string> = new Set(['get', 'put', 'append'])
 
-/** Porcupine's key-value form: EDN whose events name a key, and get, put or append text. */
+/** Reads Porcupine's key-value format: EDN events that name a key, and get, put or append a string. */
 export function* readPorcupine(source: TextSource): Generator<HistoryEvent> {
   for (const event of readEdn(source)) {
     if (!functions.has(event.f)) throw wrong(source, 'get, put or append as :f', JSON.stringify(event.f))

@@ -3,7 +3,7 @@ import { HistoryError } from '../history-error.ts'
 import { parseHistory } from '../parse-history.ts'
 import { readSessions } from './read-sessions.ts'
 
-/** What a visitor is told, as a line each. */
+/** The visitor's calls, one per line. */
 function told(...chunks: readonly string[]): readonly string[] {
   const lines: string[] = []
   readSessions(chunks, {

@@ -24,7 +24,7 @@ const expectations: readonly string[] = [
   'the end of the line',
 ]
 
-/** Identifiers have 64 bits, or 128: what is much longer is no number that a tool wrote, and slow to take in. */
+/** Identifiers have 64 or 128 bits. No tool writes much longer numbers, and they are slow to parse. */
 const numberMax = 10n ** 38n
 
 const newline = 10
@@ -49,7 +49,7 @@ export function readSessions(chunks: Iterable<string>, visitor: SessionsVisitor)
   reader.end()
 }
 
-/** The same history as events: of each transaction a call and an ok, one transaction after the other. */
+/** Reads the same history as events: a call and an ok for each transaction, sequentially. */
 export function* readSessionEvents(chunks: Iterable<string>, place: LinePosition): Generator<HistoryEvent> {
   const { isNumbered, text } = lookAtBeginning(chunks)
   const collector = new EventCollector(() => reader.line)
@@ -63,7 +63,7 @@ export function* readSessionEvents(chunks: Iterable<string>, place: LinePosition
   yield* collector.take(place)
 }
 
-/** Which of the two forms it is, by the letter that begins the first operation and what follows it. */
+/** Detects which of the two formats it is, from the start of the first operation. */
 function lookAtBeginning(chunks: Iterable<string>): {
   readonly isNumbered: boolean
   readonly text: Iterable<string>

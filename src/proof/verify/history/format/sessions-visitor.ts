@@ -1,6 +1,6 @@
 /**
- * Told of a history of sessions as it is read, without an object for each operation: a million of them take a moment.
- * Transactions without operations and sessions without transactions are not told of.
+ * Receives a history of sessions as it is read, without an object per operation, so that millions are fast.
+ * Empty transactions and sessions are not reported.
  */
 export interface SessionsVisitor {
   /** Before the first transaction of each session: its number in the text, or counted from 0. */
@@ -14,9 +14,9 @@ export interface SessionsVisitor {
   abortedWrite(key: number | bigint, value: number | bigint, event: number): void
 }
 
-/** Takes in a text piece by piece, and tells a visitor what it holds. */
+/** Consumes text in chunks, and reports its contents to a visitor. */
 export interface SessionsReader {
-  /** The line of what was told last. */
+  /** The line of the last reported item. */
   readonly line: number
   feed(chunk: string): void
   end(): void

@@ -4,7 +4,7 @@ import { formatValue } from '../value/format-value.ts'
 
 const advice = 'Write it as dure or edn, which hold every history.'
 
-/** Thrown where a form has no place for what an event says: what would read back as something else is not written. */
+/** The error for an event that a format cannot express. Nothing is written that would read back differently. */
 export function unwritable(
   event: HistoryEvent,
   what: string,
@@ -15,7 +15,7 @@ export function unwritable(
   return new HistoryError({ found, expected, advice, index: event.index })
 }
 
-/** The forms of other tools that count events by their place, and know no times. */
+/** Validates an event for formats that number events by position and have no timestamps. */
 export function assertBare(event: HistoryEvent, position: number, form: string): void {
   if (event.index !== position)
     throw unwritable(event, 'the index', event.index, `${position}, its place: ${form} writes none`)

@@ -2,7 +2,7 @@ import { ednText, keywordText, numberText } from '../edn/edn-text.ts'
 import type { HistoryEvent } from '../event.ts'
 import type { HistoryOrigin } from '../recorded-history.ts'
 
-/** The first line: a comment to Jepsen's tools; to ours it says whose defaults hold. */
+/** The header line. Jepsen's tools see a comment; Dure's reader finds the origin in it. */
 export function ednHeader(origin: HistoryOrigin): string {
   return `; dure-history 1, origin ${origin}\n`
 }

@@ -3,8 +3,8 @@ import { equalValues } from '../value/equal-values.ts'
 import { assertBare, unwritable } from './unwritable.ts'
 
 /**
- * Writes sessions of transactions as AWDIT's text, from events as `readSessionEvents` gives them: of each transaction its
- * call and right after it its ok, session after session.
+ * Writes sessions of transactions in AWDIT's format. It expects events as `readSessionEvents` returns them:
+ * each transaction's call followed by its ok, session by session.
  */
 export class SessionsWriter {
   #session = -1
@@ -35,7 +35,7 @@ export class SessionsWriter {
     return operations.map(([name, of, result]) => `${name} ${of} ${result}\n`).join('')
   }
 
-  /** Nothing more comes. */
+  /** Finishes the output. */
   end(): string {
     const call = this.#call
     if (call === undefined) return ''

@@ -1,12 +1,15 @@
 import type { HistoryValue } from '../event.ts'
 import { isTag } from './tagged-values.ts'
 
-/** A value as our JSON lines hold it: with `$map`, `$set` and `$number` for what JSON has no words for. */
+/**
+ * Formats a value for Dure's JSON lines, with `$map`, `$set` and `$number` for values that JSON cannot
+ * express.
+ */
 export function taggedJsonText(value: HistoryValue): string {
   return textOf(value, true)!
 }
 
-/** A value as JSON without tags; undefined where JSON has no words for it. */
+/** Formats a value as plain JSON; undefined if JSON cannot express it. */
 export function plainJsonText(value: HistoryValue): string | undefined {
   return textOf(value, false)
 }
@@ -28,7 +31,10 @@ function textOf(value: HistoryValue, mayTag: boolean): string | undefined {
   }
 }
 
-/** As JSON, such that it reads as the same number and not as a bigint; undefined when JSON has no word for it. */
+/**
+ * Formats a number so that it reads back as the same number and not a bigint; undefined if JSON cannot
+ * express it.
+ */
 export function numberText(value: number): string | undefined {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? '-0' : String(value)
   if (!Number.isFinite(value)) return undefined
@@ -61,7 +67,7 @@ function mapText(entries: ReadonlyMap<HistoryValue, HistoryValue>, mayTag: boole
   return `${text}}`
 }
 
-/** Whether an object of JSON says the same: all keys are texts, and none is taken for a tag. */
+/** Whether a JSON object can represent the map: all keys are strings, and none would be mistaken for a tag. */
 function isObject(entries: ReadonlyMap<HistoryValue, HistoryValue>): boolean {
   for (const key of entries.keys())
     if (typeof key !== 'string' || (entries.size === 1 && isTag(key))) return false

@@ -7,8 +7,8 @@ const numbers = new Map<HistoryValue, number>([
 ])
 
 /**
- * Values as our JSON lines hold what JSON has no words for: `{"$map":[[key, value]…]}`, `{"$set":[…]}`,
- * `{"$number":"NaN"}`. Changes the value in place; `fail` is called with what was expected.
+ * Decodes the tags for values that JSON cannot express: `{"$map":[[key, value]…]}`, `{"$set":[…]}`,
+ * `{"$number":"NaN"}`. Modifies the value in place. `fail` is called with what was expected.
  */
 export function decodeTagged(value: HistoryValue, fail: (expected: string) => Error): HistoryValue {
   if (Array.isArray(value)) {
@@ -30,7 +30,7 @@ export function decodeTagged(value: HistoryValue, fail: (expected: string) => Er
 
 type Tag = '$map' | '$set' | '$number'
 
-/** A map with such a key alone is written as `$map`, so that it is not taken for what the tag means. */
+/** A map whose only key is a tag is written as `$map`, so that it is not mistaken for that tag. */
 export function isTag(key: HistoryValue): key is Tag {
   return key === '$map' || key === '$set' || key === '$number'
 }

@@ -56,7 +56,7 @@ function texts(): fc.Arbitrary<string> {
   )
 }
 
-/** For tests: histories of any shape, not of any sense: nothing pairs but by chance. */
+/** Generates well-formed but meaningless histories, whose events pair up only by chance. */
 export function arbitraryHistories(): fc.Arbitrary<RecordedHistory> {
   return fc
     .tuple(

@@ -11,9 +11,9 @@ export interface ExternalHistory {
 }
 
 /**
- * Histories that other projects recorded, which are not part of this repository: those of one folder under the folder
- * that `DURE_EXTERNAL_DATA` names, or `../shared/data` next to the repository, and in folders within. Undefined when
- * they are not there; in continuous integration that is an error.
+ * Loads histories that other projects recorded, which are not part of this repository. It reads `folder`
+ * recursively under `DURE_EXTERNAL_DATA`, or under `../shared/data` next to the repository. Returns undefined
+ * if they are missing, which is an error in continuous integration.
  */
 export function externalHistories(folder: string): readonly ExternalHistory[] | undefined {
   const root = join(dirname(fileURLToPath(import.meta.url)), '../../../../..')

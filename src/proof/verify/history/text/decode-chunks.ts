@@ -1,9 +1,9 @@
 import { HistoryError } from '../history-error.ts'
 
-/** A history as it is read from outside: bytes of UTF-8, or text, cut anywhere. */
+/** The input of a history: UTF-8 bytes or strings, split at any point. */
 export type HistoryChunks = Iterable<Uint8Array | string>
 
-/** Text of bytes cut anywhere, also inside a character, without the mark that some tools put at the beginning. */
+/** Decodes chunks that may be split inside a character, and strips a byte order mark. */
 export function* decodeChunks(chunks: HistoryChunks): Generator<string> {
   const decoder = new TextDecoder('utf-8', { fatal: true })
   let linesBefore = 0
@@ -15,7 +15,7 @@ export function* decodeChunks(chunks: HistoryChunks): Generator<string> {
     isFirst = false
     linesBefore += linesIn(text)
   }
-  // What is left is the beginning of a character that never ended.
+  // Any remaining bytes are an incomplete character.
   yield decode(decoder, undefined, linesBefore)
 }
 
@@ -27,7 +27,7 @@ function decode(
   try {
     return chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true })
   } catch {
-    // The decoder does not say where: the lenient one puts U+FFFD there.
+    // The strict decoder reports no position, but the lenient one puts U+FFFD there.
     const text = chunk === undefined ? '' : new TextDecoder().decode(chunk)
     const place = text.indexOf('\ufffd')
     throw new HistoryError({

@@ -1,8 +1,8 @@
 const slots = 256
 
 /**
- * The words of a text, each once: a history repeats the same few names in every event, and a slice of a text keeps the
- * whole text in memory.
+ * Interns words, because a history repeats a few names in every event, and a slice of a string keeps the
+ * whole string in memory.
  */
 export class InternedWords {
   readonly #words: string[] = new Array<string>(slots).fill('')

@@ -1,2 +1,2 @@
-/** How deep values may nest: far beyond what any tool records, and far below what the stack holds. */
+/** The nesting limit: far more than any tool records, and far less than the stack allows. */
 export const nestingMax = 256

@@ -1,14 +1,14 @@
 import type { HistoryValue } from '../event.ts'
 
 /**
- * The elements of lists that are being read, one list within another, so that each list is made at its right size: most
- * have three elements, and one that grows element by element keeps room for seventeen.
+ * A stack of the elements of nested lists that are being read, so that each list is allocated at its exact
+ * size. Most have three elements, but an array that grows by pushing reserves room for seventeen.
  */
 export class OpenLists {
   readonly #elements: HistoryValue[] = []
   #length = 0
 
-  /** Where a list begins; give it back to `take`. */
+  /** Marks the start of a list, to pass to `take`. */
   mark(): number {
     return this.#length
   }

@@ -3,13 +3,13 @@ import type { TextSource } from './text-source.ts'
 const minus = 45
 const zero = 48
 const nine = 57
-/** Doubles hold all integers of so many digits. */
+/** A double represents every integer with this many digits. */
 const digitsMax = 15
 
 /**
- * Takes an integer of few digits, as most numbers of a history are, without making a text of it; takes nothing and
- * answers undefined where something else stands, or the window ends. `endsNumber`: 1 for each character below 128 that
- * may follow.
+ * Parses a short integer, the common case, without creating a string. Consumes nothing and returns undefined
+ * for anything else, or at the end of the window. `endsNumber` has a 1 for each ASCII character that may
+ * follow.
  */
 export function plainInteger(source: TextSource, endsNumber: Uint8Array): number | undefined {
   const { text } = source

@@ -1,4 +1,4 @@
-/** The lines of a text that comes in chunks, without what ends them. */
+/** Yields the lines of chunked text, without their line terminators. */
 export function* readLines(chunks: Iterable<string>): Generator<string> {
   let carried = ''
   for (const chunk of chunks) {

@@ -1,10 +1,11 @@
 import { type FilePosition, HistoryError } from '../history-error.ts'
 
 /**
- * A window on a text that comes in chunks: what readers of EDN and JSON look through. It holds the text since `pin` was
- * last called, so that every place in what is being read can still be named, and nothing before.
+ * A sliding window over chunked text, for the EDN and JSON readers. It holds the text since the last `pin`,
+ * so that errors can name any position in the current form.
  *
- * Readers look at `text` from `at` on by themselves, for speed; where `text` ends they call `refill`, which moves both.
+ * For speed, readers access `text` and `at` directly. At the end of `text` they call `refill`, which changes
+ * both.
  */
 export class TextSource {
   text = ''
@@ -13,7 +14,7 @@ export class TextSource {
   #isEnded = false
   #pinned = 0
   #line = 1
-  /** Where in `text` the pinned line begins: negative once that is gone. */
+  /** Where the pinned line begins in `text`; negative if its start was discarded. */
   #lineStart = 0
   /** The first newline from `#pinned` on; the length of `text` when there is none yet. */
   #newline = 0
@@ -22,7 +23,7 @@ export class TextSource {
     this.#chunks = chunks[Symbol.iterator]()
   }
 
-  /** Lets go of everything before `at`. */
+  /** Discards everything before `at`. */
   pin(): void {
     while (this.#newline < this.at) {
       this.#line++
@@ -32,12 +33,15 @@ export class TextSource {
     this.#pinned = this.at
   }
 
-  /** The line of the pinned place. */
+  /** The line of the pinned position. */
   get line(): number {
     return this.#line
   }
 
-  /** False at the end. Reads at least as much as is held, so that one long form costs no more than many short ones. */
+  /**
+   * Returns false at the end. Reads at least as much as is buffered, so that one long form costs no more than
+   * many short ones.
+   */
   refill(): boolean {
     if (this.#isEnded) return false
     const kept = this.text.slice(this.#pinned)
@@ -67,18 +71,18 @@ export class TextSource {
     return -1
   }
 
-  /** At least so much text from `at` on, unless it ends before. */
+  /** Buffers at least `length` characters from `at`, unless the input ends first. */
   ensure(length: number): void {
     while (this.text.length - this.at < length && this.refill());
   }
 
-  /** Lets go of where the chunks come from, a file perhaps, though there may be more. */
+  /** Closes the source of the chunks, such as a file, even if input remains. */
   close(): void {
     this.#isEnded = true
     this.#chunks.return?.()
   }
 
-  /** What is left, for readers that go by lines. */
+  /** Yields the remaining text, for line-based readers. */
   *rest(): Generator<string> {
     if (this.at < this.text.length) yield this.text.slice(this.at)
     this.text = ''
@@ -86,7 +90,7 @@ export class TextSource {
     if (!this.#isEnded) yield* { [Symbol.iterator]: () => this.#chunks }
   }
 
-  /** Where a place in `text` since the last pin is. */
+  /** The line and column of an index in `text` at or after the last pin. */
   placeOf(at: number): FilePosition {
     let line = this.#line
     let lineStart = this.#lineStart
@@ -97,7 +101,7 @@ export class TextSource {
     return { line, column: at - lineStart + 1 }
   }
 
-  /** What stands at a place, for a person to read. */
+  /** Describes the text at an index, for an error message. */
   describe(at = this.at): string {
     if (at >= this.text.length) return 'the end of the text'
     const character = this.text.codePointAt(at)!

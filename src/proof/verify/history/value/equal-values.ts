@@ -1,14 +1,14 @@
 import type { HistoryValue } from '../event.ts'
 import { valueKey } from './value-key.ts'
 
-/** Whether two values are the same, by what they hold: exactly when their `valueKey`s are, but faster. */
+/** Deep equality. It is equivalent to comparing `valueKey`s, but faster. */
 export function equalValues(left: HistoryValue, right: HistoryValue): boolean {
   if (left === right) return true
   if (typeof left !== typeof right) return isMixedInteger(left, right) && valueKey(left) === valueKey(right)
   if (typeof left === 'number') return Number.isNaN(left) && Number.isNaN(right)
   if (left === null || right === null || typeof left !== 'object') return false
   if (Array.isArray(left)) return Array.isArray(right) && equalArrays(left, right)
-  // Keys may be collections themselves, which a Map looks up by identity: compare the texts.
+  // Keys may be collections, which a Map compares by identity, so compare their string keys.
   return valueKey(left) === valueKey(right)
 }
 

@@ -1,7 +1,7 @@
 import type { HistoryValue } from '../event.ts'
 
 export interface FormatOptions {
-  /** Longer texts end in `…`; 200 unless told. */
+  /** Longer output is truncated with `…` (default 200). */
   readonly charactersMax?: number
 }
 

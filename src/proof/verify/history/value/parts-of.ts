@@ -1,8 +1,8 @@
 import type { HistoryValue } from '../event.ts'
 
 /**
- * The entries of a map, in its order; undefined when the value is none. Plain objects, which people write in tests, count
- * as maps too.
+ * The entries of a map in order; undefined if the value is not a map. Plain objects also count, for use in
+ * tests.
  *
  * ```ts
  * entriesOf(new Map([[0, 100]])) // [[0, 100]]

@@ -1,14 +1,14 @@
 import type { HistoryValue } from '../event.ts'
 
 /**
- * A text that two values share exactly when they are equal, for use as the key of a Map.
+ * A string that two values share exactly when they are equal, for use as a Map key.
  *
  * ```ts
  * valueKey([1, 'x', null]) // '[1 "x" nil]'
  * ```
  *
- * Numbers are equal when they stand for the same integer or double, whether number or bigint; maps and sets in any
- * order. An array never equals a set.
+ * Numbers and bigints are equal if they have the same value. Maps and sets are equal in any order. An array
+ * never equals a set.
  */
 export function valueKey(value: HistoryValue): string {
   switch (typeof value) {

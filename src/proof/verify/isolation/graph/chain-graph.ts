@@ -1,15 +1,16 @@
 import { assert } from '../../../../foundation/assert.ts'
 
 /**
- * Nodes in chains, each node before the next of its chain, and edges between chains. Nodes are numbered chain by chain.
+ * A graph of chains, in which each node precedes the next of its chain, plus edges between chains. Nodes are
+ * numbered chain by chain.
  *
- * Edges are kept by their end, because every algorithm here asks what comes before a node.
+ * Edges are indexed by their target, because every algorithm here needs a node's predecessors.
  */
 export interface ChainGraph {
-  /** Nodes of chain c are `chainStart[c]` up to, without, `chainStart[c + 1]`. */
+  /** Nodes of chain c are `chainStart[c]` up to (excluding) `chainStart[c + 1]`. */
   readonly chainStart: Int32Array
   readonly chainOf: Int32Array
-  /** What must come before node n: `predecessorStart[n]` up to, without, `predecessorStart[n + 1]`. */
+  /** What must come before node n: `predecessorStart[n]` up to (excluding) `predecessorStart[n + 1]`. */
   readonly predecessorStart: Int32Array
   readonly predecessor: Int32Array
   /** Per entry of `predecessor`: `READS_FROM`, or the number of an inferred edge. */
@@ -19,7 +20,7 @@ export interface ChainGraph {
 /** Labels of edges that are no inferences. */
 export const READS_FROM = -1
 export const SAME_CHAIN = -2
-/** The first had taken effect before the second was called. */
+/** The first took effect before the second was called. */
 export const EARLIER = -3
 
 export interface LabelledEdge {
@@ -29,10 +30,11 @@ export interface LabelledEdge {
 }
 
 /**
- * An order of all nodes that keeps every edge, or undefined if there is a cycle: then `placed` tells what has a place
- * before any cycle. The chains advance in turn, so that nodes at like places of their chains come near each other.
+ * Sorts the nodes topologically. If there is a cycle, `complete` is false and `placed` marks the nodes that
+ * precede every cycle. The chains advance in turn, so nodes at similar positions in their chains end up close
+ * together.
  *
- * Each chain's next node waits at one predecessor that is missing, so that every edge is looked at once.
+ * Each chain's next node waits for one missing predecessor, so every edge is visited once.
  */
 export function orderNodes(graph: ChainGraph): { order: Int32Array; placed: Uint8Array; complete: boolean } {
   const { chainStart, predecessorStart, predecessor } = graph
@@ -42,7 +44,7 @@ export function orderNodes(graph: ChainGraph): { order: Int32Array; placed: Uint
   const placed = new Uint8Array(nodes)
   const cursor = predecessorStart.slice(0, nodes)
   const next = chainStart.slice(0, chains)
-  // Chains whose next node waits for a node: a list that begins at the node.
+  // For each node, a linked list of the chains that wait for it.
   const waiting = new Int32Array(nodes).fill(-1)
   const waitingNext = new Int32Array(chains).fill(-1)
   const queue = new Int32Array(chains)
@@ -82,7 +84,7 @@ export function orderNodes(graph: ChainGraph): { order: Int32Array; placed: Uint
   return { order, placed, complete: count === nodes }
 }
 
-/** Looked at, at most, to find a short cycle; the first one found is kept in any case. */
+/** The visit limit when looking for a short cycle. The first cycle found is always kept. */
 const VISITS_MAX = 4_000_000
 
 /**
@@ -94,7 +96,7 @@ export function shortCycle(graph: ChainGraph, placed: Uint8Array): LabelledEdge[
   let best: LabelledEdge[] | undefined
   const seenFor = new Int32Array(nodes).fill(-1)
   let visits = 0
-  // Nodes that only come after a cycle are among them too: walk back once, into one.
+  // Unplaced nodes include those that only follow a cycle, so first walk backwards into one.
   let inside = placed.indexOf(0)
   assert(inside >= 0, 'a node without a place is there')
   const walked = new Uint8Array(nodes)
@@ -125,7 +127,7 @@ function unplacedPredecessor(graph: ChainGraph, node: number, placed: Uint8Array
   return node - 1
 }
 
-/** Breadth first, backwards from `start` to itself, among the nodes without a place. */
+/** Breadth-first search backwards from `start` to itself, among the unplaced nodes. */
 function shortestCycleThrough(
   graph: ChainGraph,
   start: number,
@@ -145,7 +147,7 @@ function shortestCycleThrough(
 }
 
 export interface PathOptions {
-  /** True if the search goes on at this node; asked once for each time it is met. */
+  /** Whether the search continues at this node. Called each time the node is reached. */
   readonly enter: (node: number) => boolean
   /** Only paths shorter than this count. */
   readonly lengthMax: number

@@ -14,7 +14,7 @@ import {
 import { type InferredEdges, type Nodes, OVERWRITTEN, READ_BEFORE, WRITE_CONFLICT } from './inferred-edges.ts'
 
 const COLUMNS_MAX = 90
-/** A reason may rest on others; more sentences than these help nobody. */
+/** Reasons can be nested, and an explanation with more sentences than this is unreadable. */
 const REASONS_MAX = 16
 
 export interface Explained {
@@ -37,7 +37,10 @@ export interface Inferences {
   readonly level: IsolationLevel
 }
 
-/** Why a cycle of edges that must all hold cannot be: a sentence for each edge, and those its reason rests on. */
+/**
+ * Explains a cycle of required edges, with a sentence for each edge and for the edges that its reason depends
+ * on.
+ */
 export function explainCycle(inferences: Inferences, cycle: readonly LabelledEdge[]): Explained {
   return new Explanation(inferences).ofCycle(cycle)
 }
@@ -174,7 +177,7 @@ class Explanation {
     }
   }
 
-  /** The way from one node to another, by edges that were there before the one that rests on it. */
+  /** Explains the path between two nodes, using only edges inferred before the one that depends on it. */
   #because(from: number, to: number, labelEnd: number): string {
     if (from === to) return ''
     const seen = new Set<number>()
@@ -201,7 +204,7 @@ class Explanation {
     return parts.length === 0 ? '' : ` (${parts.join(', ')})`
   }
 
-  /** Why one transaction comes before another but for what they read and wrote. */
+  /** Explains an ordering of two transactions that does not come from their reads and writes. */
   #inOrder(one: number, other: number, isEarlier = false): string {
     this.#usesSessions = true
     return isEarlier || this.#history.order.within === 'time'
@@ -209,7 +212,7 @@ class Explanation {
       : `${this.#transaction(one)} comes before ${this.#transaction(other)} in ${this.#history.sessionName(one)}`
   }
 
-  /** Edges with what they stand for, where the chains are no sessions. */
+  /** Relabels edges with their real meaning if the chains are not client sessions. */
   #asKnown(edges: readonly LabelledEdge[]): readonly LabelledEdge[] {
     const { within } = this.#history.order
     if (within === 'sessions') return edges
@@ -315,7 +318,10 @@ function clipped(line: string): string {
   return line.length <= COLUMNS_MAX ? line : `${line.slice(0, COLUMNS_MAX - 1)}…`
 }
 
-/** Steps through one session become one. A cycle may begin anywhere: it is turned so that no run crosses its end. */
+/**
+ * Merges consecutive steps within one session. The cycle is first rotated so that no such run wraps around
+ * its end.
+ */
 function withoutRuns(cycle: readonly LabelledEdge[]): LabelledEdge[] {
   const turn = cycle.findIndex((edge) => edge.label !== SAME_CHAIN)
   assert(turn >= 0, 'a session is no circle')

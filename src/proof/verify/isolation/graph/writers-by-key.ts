@@ -3,8 +3,8 @@ import type { IsolationHistory } from '../history/isolation-history.ts'
 /**
  * For each key the sessions that write it, and for each of these the transactions that do, in their order.
  *
- * The groups of key x are `groupStart[x]` up to, without, `groupStart[x + 1]`; group g is of session `groupSession[g]`
- * and its writers are `writers[writerStart[g]]` up to, without, `writers[writerStart[g + 1]]`.
+ * The groups of key x are `groupStart[x]` up to (excluding) `groupStart[x + 1]`; group g is of session `groupSession[g]`
+ * and its writers are `writers[writerStart[g]]` up to (excluding) `writers[writerStart[g + 1]]`.
  */
 export class WritersByKey {
   readonly groupStart: Int32Array
@@ -52,8 +52,8 @@ export class WritersByKey {
 }
 
 /**
- * How many of `writers[start]` up to, without, `writers[end]` are below `bound`, as a place in the array: galloping from
- * `hint`, the last answer, because bounds that follow each other are near.
+ * The array index of the first of `writers[start]` to `writers[end - 1]` that is not below `bound`. It
+ * gallops from `hint`, the previous result, because consecutive bounds are close.
  */
 export function indexBelow(
   writers: Int32Array,

@@ -1,5 +1,5 @@
 /**
- * A list of 32-bit integers that grows, without a box for each.
+ * A growable list of unboxed 32-bit integers.
  *
  * ```ts
  * const list = new IntList()

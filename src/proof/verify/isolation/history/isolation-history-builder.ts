@@ -13,22 +13,22 @@ import {
 import { hashPair } from './pair-table.ts'
 import type { ReadProblem, ReadProblemName } from './read-problem.ts'
 
-/** More of one kind are not kept: one is enough to convict. */
+/** The limit per kind of problem. One is enough to make the history invalid. */
 const PROBLEMS_MAX = 16
-/** Keys that are small numbers have their numbers in an array, others in a map. */
+/** The ids of small integer keys are stored in an array, and all others in a map. */
 const DIRECT_KEYS_MAX = 1 << 22
 const SMALL_VALUES_MAX = 1 << 30
 
 export interface IsolationHistoryOptions {
   /**
-   * A value that was there before all transactions: a read of it that no transaction wrote is of the initial state.
-   * Null always is one.
+   * The value before all transactions. A read of it that no transaction wrote is a read of the initial state,
+   * as a read of null always is.
    */
   readonly initialValue?: HistoryValue
 }
 
 /**
- * Takes in sessions, their transactions and those operations in order, and finds out who read what of whom.
+ * Receives sessions, transactions and operations in order, and resolves the writer of every read.
  *
  * ```ts
  * const builder = new IsolationHistoryBuilder()
@@ -41,7 +41,7 @@ export interface IsolationHistoryOptions {
  * const history = builder.build()
  * ```
  *
- * Numbers as keys and values cost no look-up but by array; nothing is allocated for an operation.
+ * Numeric keys and values need only array lookups, and nothing is allocated per operation.
  */
 export class IsolationHistoryBuilder {
   readonly #sessionStart = new IntList(64)
@@ -83,7 +83,7 @@ export class IsolationHistoryBuilder {
     this.#operation(INTERMEDIATE_WRITE, this.#keyId(key), this.#valueCode(value))
   }
 
-  /** A write of a transaction that did not commit, which `event` called: nobody may read it. */
+  /** Records a write of an aborted transaction, called by `event`. No transaction may read it. */
   abortedWrite(key: HistoryValue, value: HistoryValue, event: number): void {
     const id = this.#keyId(key)
     let values = this.#aborted.get(id)
@@ -158,7 +158,7 @@ function smallNumber(value: bigint): number | bigint {
   return value >= 0n && value < SMALL_VALUES_MAX ? Number(value) : value
 }
 
-/** Strings stand for themselves, everything else for its text after a sign that keeps the two apart. */
+/** A string key for any value. The first character distinguishes strings from other values. */
 function plainKey(value: HistoryValue): string {
   return typeof value === 'string' ? `s${value}` : `v${valueKey(value)}`
 }
@@ -191,7 +191,7 @@ class Resolution {
   readonly #transactionOf: Int32Array
   readonly #slots: Int32Array
   readonly #slotMask: number
-  /** Operations whose value others wrote to the same key too, with all their transactions. */
+  /** Operations whose value other transactions also wrote to the same key, with all those transactions. */
   readonly #duplicates = new Map<number, number[]>()
   readonly #problems: ReadProblem[] = []
   readonly #problemCounts = new Map<ReadProblemName, number>()
@@ -278,7 +278,7 @@ class Resolution {
       return
     }
     const [first, second] = [this.#transactionOf[other]!, this.#transactionOf[operation]!]
-    // Of one transaction that writes a value twice, the later write was entered first and stands.
+    // If one transaction writes a value twice, the later write was indexed first and is kept.
     if (first === second) return
     const writers = this.#duplicates.get(other)
     if (writers === undefined) this.#duplicates.set(other, [first, second])
@@ -324,7 +324,7 @@ class Resolution {
     return { readStart, readKey: readKey.toArray(), readWriter: readWriter.toArray() }
   }
 
-  /** The transaction that a read of another's value saw; undefined if there is none, or none for certain. */
+  /** The transaction that wrote the value that was read; undefined if there is none or it is ambiguous. */
   #writerOf(read: number, reader: number): number | undefined {
     const key = this.#key[read]!
     const value = this.#value[read]!

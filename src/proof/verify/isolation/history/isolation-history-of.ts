@@ -8,14 +8,15 @@ import type { IsolationHistory } from './isolation-history.ts'
 import { IsolationHistoryBuilder, type IsolationHistoryOptions } from './isolation-history-builder.ts'
 
 /**
- * The sessions of a recorded history of transactions on registers: a process is a session.
+ * Builds the sessions of a recorded history of register transactions. Each process is a session.
  *
  * ```ts
  * const history = isolationHistoryOf(readHistory('txns.edn'))
  * ```
  *
- * A transaction of unknown outcome happened if someone read a value that it wrote; it is a session of its own
- * then, because it may have taken effect at any later time. Otherwise it is left out: nobody can tell.
+ * A transaction with an unknown outcome counts as committed if another one read its value. It then forms its
+ * own session, because it may have taken effect at any later time. Otherwise it is omitted, because its
+ * outcome cannot be determined.
  */
 export function isolationHistoryOf(
   recorded: RecordedHistory | readonly Transaction[],
@@ -64,7 +65,7 @@ function historyOfTransactions(
   return builder.build()
 }
 
-/** With its steps, to the session that was begun last. */
+/** Adds a transaction and its operations to the current session. */
 export function addTransaction(builder: IsolationHistoryBuilder, transaction: Transaction): void {
   builder.transaction(transaction.call)
   for (const operation of transaction.operations) {
@@ -86,7 +87,7 @@ export function addTransaction(builder: IsolationHistoryBuilder, transaction: Tr
   }
 }
 
-/** Of the transactions of unknown outcome, those that committed, because a value of theirs was read. */
+/** The transactions with an unknown outcome that must have committed, because one of their values was read. */
 function seen(unknown: readonly Transaction[], all: readonly Transaction[]): readonly Transaction[] {
   if (unknown.length === 0) return unknown
   const read = new Set<string>()

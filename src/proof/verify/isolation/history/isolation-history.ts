@@ -11,26 +11,26 @@ export const FINAL_WRITE = 2
 
 /** The typed arrays of an `IsolationHistory`; transactions, keys and operations are numbered from 0. */
 export interface IsolationArrays {
-  /** Transactions of session s are `sessionStart[s]` up to, without, `sessionStart[s + 1]`. */
+  /** Transactions of session s are `sessionStart[s]` up to (excluding) `sessionStart[s + 1]`. */
   readonly sessionStart: Int32Array
   readonly sessionOf: Int32Array
-  /** Operations of transaction t are `operationStart[t]` up to, without, `operationStart[t + 1]`. */
+  /** Operations of transaction t are `operationStart[t]` up to (excluding) `operationStart[t + 1]`. */
   readonly operationStart: Int32Array
   readonly kind: Uint8Array
   readonly key: Int32Array
   /** Codes of values, equal for equal values; `value()` has what they stand for. */
   readonly value: Int32Array
-  /** What transaction t read of others, in its order: `readStart[t]` up to, without, `readStart[t + 1]`. */
+  /** What transaction t read of others, in its order: `readStart[t]` up to (excluding) `readStart[t + 1]`. */
   readonly readStart: Int32Array
   readonly readKey: Int32Array
   /** The transaction that wrote what was read; `initial` for the state before all. Never the reader itself. */
   readonly readWriter: Int32Array
-  /** The keys that transaction t writes, each once: `writeStart[t]` up to, without, `writeStart[t + 1]`. */
+  /** The keys that transaction t writes, each once: `writeStart[t]` up to (excluding) `writeStart[t + 1]`. */
   readonly writeStart: Int32Array
   readonly writeKey: Int32Array
   /** `index` of the event that called transaction t; in files without events, its place in the file. */
   readonly eventOf: Int32Array
-  /** The place in the history of what `sessionOf` numbers, for people. */
+  /** The name in the history of each session that `sessionOf` numbers, for messages. */
   readonly sessionNames: readonly (number | string)[]
 }
 
@@ -72,9 +72,9 @@ export class IsolationHistory {
   readonly transactions: number
   readonly operations: number
   readonly keys: number
-  /** Stands for the writer of the state before all transactions: the number after the last of them. */
+  /** The id of the fictitious transaction that wrote the initial state: one past the last transaction. */
   readonly initial: number
-  /** Reads that no store may answer at any level: see `ReadProblem`. */
+  /** Reads that are invalid at every level; see `ReadProblem`. */
   readonly problems: readonly ReadProblem[]
   readonly order: KnownOrder
   readonly #dictionary: Dictionary
@@ -155,7 +155,7 @@ export class IsolationHistory {
   }
 }
 
-/** A key as a person reads it: words stand without quotes. */
+/** Formats a key for messages, without quotes around simple words. */
 export function keyText(key: HistoryValue): string {
   return typeof key === 'string' && /^[\w.:/-]{1,20}$/.test(key) ? key : valueText(key)
 }

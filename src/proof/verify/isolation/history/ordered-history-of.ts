@@ -8,21 +8,24 @@ import { IsolationHistoryBuilder, type IsolationHistoryOptions } from './isolati
 import { addTransaction } from './isolation-history-of.ts'
 
 /**
- * What orders transactions besides what they read and wrote: nothing, the order in which each client called them, or real
- * time as well.
+ * Which order constrains transactions besides their reads and writes: none, each client's call order, or also
+ * real time.
  */
 export type KeptOrder = 'none' | 'process' | 'realtime'
 
 export interface OrderedHistoryOptions extends IsolationHistoryOptions {
   readonly kept: KeptOrder
-  /** Whether the transactions of a session may be those that read from each other; else with `none` each is alone. */
+  /**
+   * Whether transactions that read from each other may share a session. Otherwise, with `none`, each has its
+   * own.
+   */
   readonly joinsReaders?: boolean
 }
 
 /**
- * The committed transactions of registers for levels that keep to any of these orders. Checks of isolation always keep the
- * order of sessions: so the sessions here are what has to be in order, and as few as possible, because they are what such
- * a check costs.
+ * Arranges the committed register transactions for a level that respects one of these orders. Isolation
+ * checks always respect session order, so the sessions here encode the required order. There are as few as
+ * possible, because the check's cost grows with them.
  */
 export function orderedHistoryOf(
   transactions: readonly Transaction[],
@@ -52,11 +55,11 @@ export function orderedHistoryOf(
 /** A transaction, and when it had certainly taken effect. */
 interface Span {
   readonly transaction: Transaction
-  /** Infinite where nobody knows. */
+  /** Infinite if unknown. */
   readonly end: number
 }
 
-/** Who committed and read a value of a transaction, for each that was read from. */
+/** For each transaction that was read from, the committed transactions that read its values. */
 function readersOf(transactions: readonly Transaction[]): ReadonlyMap<number, readonly Transaction[]> {
   const writerOf = new Map<string, number>()
   for (const { index, operations } of transactions) {
@@ -80,13 +83,16 @@ function readersOf(transactions: readonly Transaction[]): ReadonlyMap<number, re
 const version = ({ key, value }: MicroOperation): string =>
   `${valueKey(key)} ${valueKey(value as HistoryValue)}`
 
-/** What never returned had taken effect once a reader of it had returned. */
+/** A transaction that never returned had taken effect once one of its readers returned. */
 function spanOf(transaction: Transaction, readers: readonly Transaction[]): Span {
   if (transaction.outcome === 'ok') return { transaction, end: transaction.return! }
   return { transaction, end: Math.min(...readers.map((reader) => reader.return!)) }
 }
 
-/** As few sessions as there were transactions at one time: each goes on where another was over before. */
+/**
+ * Packs transactions into as few sessions as ran concurrently. Each follows one that ended before it was
+ * called.
+ */
 function inTime(spans: readonly Span[]): Span[][] {
   const sessions: Span[][] = []
   for (const span of spans) {
@@ -98,8 +104,8 @@ function inTime(spans: readonly Span[]): Span[][] {
 }
 
 /**
- * Something of unknown outcome may take effect at any later time: what its client called next does not come after it, and
- * then it stands alone.
+ * A transaction with an unknown outcome may take effect at any later time, so its client's next call is not
+ * ordered after it. It then gets its own session.
  */
 function byClient(spans: readonly Span[]): Span[][] {
   const lastOf = new Map(spans.map((span) => [span.transaction.process, span]))
@@ -115,7 +121,7 @@ function byClient(spans: readonly Span[]): Span[][] {
   return [...ofClient.values(), ...alone]
 }
 
-/** Each goes on after one that it read from, unless another did already. */
+/** Each transaction follows one that it read from, unless another already does. */
 function byReads(spans: readonly Span[], readers: ReadonlyMap<number, readonly Transaction[]>): Span[][] {
   const next = new Map<number, number>()
   const hasBefore = new Set<number>()
@@ -156,7 +162,7 @@ function knownOrder(kept: KeptOrder, sessions: readonly Span[][]): KnownOrder {
 
 type Earlier = (span: Span, before: Span | undefined) => Iterable<Span>
 
-/** Of what stands alone, the last that its client was told of before. */
+/** For a transaction in its own session: its client's last earlier acknowledged transaction. */
 function calledBefore(sessions: readonly Span[][]): Earlier {
   const ofClient = new Map(sessions.toReversed().map((session) => [session[0]!.transaction.process, session]))
   return (span) => {
@@ -169,12 +175,12 @@ function calledBefore(sessions: readonly Span[][]): Earlier {
 }
 
 /**
- * What was over before a call, but for what was over before another of these was called, or the one before in the
- * session: there are no more than sessions.
+ * The transactions that ended before a call, omitting those that ended before another of them, or the
+ * session's previous transaction, was called. At most one per session remains.
  */
 function overBefore(sessions: readonly Span[][]): Earlier {
   const byEnd = sessions.flat().sort((one, other) => one.end - other.end)
-  /** Of the first so many that ended, the latest call. */
+  /** The latest call among the first n transactions to end. */
   const latestCall = new Float64Array(byEnd.length + 1).fill(-1)
   for (const [at, { transaction }] of byEnd.entries())
     latestCall[at + 1] = Math.max(latestCall[at]!, transaction.call)

@@ -1,5 +1,5 @@
 /**
- * Pairs of 32-bit integers, each with a number from 0 in the order in which they came: open addressing in one array.
+ * An open-addressing hash table of pairs of 32-bit integers, numbered from 0 in insertion order.
  *
  * ```ts
  * const table = new PairTable()

@@ -4,15 +4,16 @@ import type { IsolationHistory } from './isolation-history.ts'
 import { IsolationHistoryBuilder } from './isolation-history-builder.ts'
 
 /**
- * Reads the text of AWDIT or Plume straight into an `IsolationHistory`, without events (see `readSessions`).
+ * Reads AWDIT or Plume text directly into an `IsolationHistory`, without creating events (see
+ * `readSessions`).
  *
  * ```ts
  * const history = readIsolationHistory([readFileSync('history.txt')])
  * checkIsolation(history, { consistency: 'causal' })
  * ```
  *
- * Chunks may be cut anywhere. A read of 0 that nobody wrote is of the initial state, as in the forms that AWDIT's
- * histories come from.
+ * Chunks may be split anywhere. A read of 0 that no transaction wrote is a read of the initial state, as in
+ * the formats that AWDIT's histories come from.
  */
 export function readIsolationHistory(chunks: HistoryChunks): IsolationHistory {
   const builder = new IsolationHistoryBuilder({ initialValue: 0 })

@@ -1,15 +1,15 @@
 import { unreachable } from '../../../../foundation/assert.ts'
 
 /**
- * A read that breaks what every level asks, by itself (the read consistency of Møldrup and Pavlogiannis 2025, section
- * 2.2), or one that cannot be judged.
+ * A read that is invalid at every level (the read consistency of Møldrup and Pavlogiannis 2025, section 2.2),
+ * or that cannot be judged.
  *
- * - `garbage-read`: nobody wrote the value (a thin-air read).
+ * - `garbage-read`: no transaction wrote the value (a thin-air read).
  * - `G1a`: an aborted transaction wrote it.
- * - `G1b`: its writer wrote over it before it ended: an intermediate value.
- * - `future-read`: the transaction itself writes it, later.
- * - `internal`: the transaction wrote another value to the key before.
- * - `ambiguous-read`: several transactions wrote the value to the key, so which one was read cannot be told.
+ * - `G1b`: it is an intermediate value, which its writer overwrote before committing.
+ * - `future-read`: the reading transaction writes it later.
+ * - `internal`: the transaction had written another value to the key.
+ * - `ambiguous-read`: several transactions wrote the value to the key, so its writer is unknown.
  */
 export type ReadProblemName = 'garbage-read' | 'G1a' | 'G1b' | 'future-read' | 'internal' | 'ambiguous-read'
 
@@ -18,13 +18,13 @@ export interface ReadProblem {
   readonly reader: number
   readonly key: string
   readonly value: string
-  /** Transactions that wrote the value, by number; of `G1a` the event of the aborted one. */
+  /** The numbers of the transactions that wrote the value. For `G1a`, the event of the aborted one. */
   readonly writers: readonly number[]
-  /** Of `internal`: what the transaction had written. */
+  /** For `internal`: the value that the transaction had written. */
   readonly own?: string
 }
 
-/** Why it is one, in a sentence; `name` has the names of transactions. */
+/** Explains the problem in a sentence. `name` formats a transaction. */
 export function explainReadProblem(problem: ReadProblem, name: (transaction: number) => string): string {
   const { key, value } = problem
   const reader = name(problem.reader)

@@ -1,5 +1,6 @@
 /**
- * Frontiers that lead nowhere: how far each session has come, compared in full, so that a collision convicts nobody.
+ * The frontiers (each session's progress) that are dead ends. They are compared in full, so a hash collision
+ * cannot cause a false violation.
  */
 export class FrontierSet {
   readonly #width: number

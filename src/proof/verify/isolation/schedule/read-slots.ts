@@ -5,13 +5,13 @@ import type { IsolationHistory } from '../history/isolation-history.ts'
  * `writeKey`. Versions of the initial state follow, one for each key.
  */
 export class ReadSlots {
-  /** Each version that transaction t read of others, once: `slotStart[t]` up to, without, `slotStart[t + 1]`. */
+  /** Each version that transaction t read of others, once: `slotStart[t]` up to (excluding) `slotStart[t + 1]`. */
   readonly slotStart: Int32Array
   readonly slotKey: Int32Array
   readonly slotWriter: Int32Array
   /** How many transactions read a version. */
   readonly readers: Int32Array
-  /** The readers of version v are `readerOf[readerStart[v]]` up to, without, `readerOf[readerStart[v + 1]]`. */
+  /** The readers of version v are `readerOf[readerStart[v]]` up to (excluding) `readerOf[readerStart[v + 1]]`. */
   readonly readerStart: Int32Array
   readonly readerOf: Int32Array
   /** How many transactions write a key. */

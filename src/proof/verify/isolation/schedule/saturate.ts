@@ -22,7 +22,7 @@ export interface SaturationInput {
   /** Transactions that write one key do not overlap. */
   readonly forbidsWriteConflicts: boolean
   readonly memoryBytesMax: number
-  /** Told the steps of each stretch of work; true ends it. */
+  /** Called with the steps of each stretch of work. Returning true stops it. */
   readonly spend: (steps: number) => boolean
 }
 
@@ -43,21 +43,21 @@ export type Saturation =
       readonly kind: 'saturated'
       readonly graph: ChainGraph
       readonly edges: InferredEdges
-      /** Per node: how many must come before it, which tells about when it had its turn. */
+      /** Per node: how many nodes must precede it, which approximates when it ran. */
       readonly rank: Int32Array
       readonly memoryBytes: number
     }
   | { readonly kind: 'spent'; readonly what: 'memory' | 'steps' }
 
 /**
- * Adds edges that every order must keep until none follows any more:
+ * Adds the edges that every order must respect, until a fixed point is reached:
  *
- * 1. What comes before a read, and writes its key, comes before the write that was read (`OVERWRITTEN`).
- * 2. What writes a key and comes after a write that was read comes after the read, too (`READ_BEFORE`).
- * 3. Of two that may not overlap, the one that cannot be second is first (`WRITE_CONFLICT`).
+ * - `OVERWRITTEN`: a write that precedes a read of its key also precedes the write that was read.
+ * - `READ_BEFORE`: a write that follows the write that was read also follows the read.
+ * - `WRITE_CONFLICT`: of two transactions that may not overlap, the one that cannot be second is first.
  *
- * "Before" is answered by clocks, one counter for each session and node, made anew in each round; so a round costs
- * what a check of causal consistency does.
+ * Precedence is decided with vector clocks, one counter per session and node. They are rebuilt in each round,
+ * so a round costs as much as a causal consistency check.
  */
 export function saturate(input: SaturationInput): Saturation {
   const { history, nodes } = input
@@ -112,7 +112,7 @@ class Round {
     this.#width = input.history.sessions
   }
 
-  /** False once the budget is spent; it is asked every so many steps, and at the end of a stretch. */
+  /** Returns false once the budget is spent. The budget is checked periodically, and at the end of a stretch. */
   #goesOn(isEnd = false): boolean {
     if (!isEnd && this.#steps < STEPS_BETWEEN_LOOKS) return true
     const steps = this.#steps
@@ -239,7 +239,8 @@ class Round {
     for (let group = byKey.groupStart[key]!; group < groupEnd; group++) {
       const session = byKey.groupSession[group]!
       const start = byKey.writerStart[group]!
-      // Transactions of the session that began before this one commits: an odd count has one that only began.
+      // The session's transactions that began before this one commits. An odd count includes one that has
+      // begun but not committed.
       const begun = sessionStart[session]! + Math.ceil(this.#clocks[writeNode * this.#width + session]! / 2)
       let place = indexBelow(byKey.writers, start, byKey.writerStart[group + 1]!, begun, start)
       if (place > start && byKey.writers[place - 1] === writer) place--

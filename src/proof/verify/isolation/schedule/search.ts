@@ -13,11 +13,11 @@ export interface SearchInput {
   readonly slots: ReadSlots
   /** What must come before what, as far as saturation found out. */
   readonly graph: ChainGraph
-  /** Per node: of the choices that there are, the lowest goes first. */
+  /** Per node: its priority among the available choices, lowest first. */
   readonly rank: Int32Array
   readonly forbidsWriteConflicts: boolean
   readonly memoryBytesMax: number
-  /** Told the steps of each stretch of work; true ends the search. */
+  /** Called with the steps of each stretch of work. Returning true stops the search. */
   readonly spend: (steps: number) => boolean
 }
 
@@ -25,21 +25,22 @@ export type SearchResult = SearchEnd & { readonly memoryBytes: number }
 
 type SearchEnd =
   | { readonly kind: 'found'; readonly order: Int32Array }
-  /** `frontier`: how far the sessions came in the order that placed most. */
+  /** `frontier`: each session's progress in the longest order found. */
   | { readonly kind: 'none'; readonly frontier: Int32Array; readonly tried: number }
   | { readonly kind: 'spent'; readonly what: 'memory' | 'steps' }
 
 const STEPS_BETWEEN_LOOKS = 1 << 13
-/** After so many dead ends in one place the search leaves it, and goes back about so many choices. */
+/** After this many dead ends in one region, the search backtracks by about this many choices. */
 const DEAD_ENDS_MAX = 32
-/** Nodes that a look ahead walks over, at first, and at most; what it does not find is found out later. */
+/** The initial and maximum number of nodes that a lookahead visits. The search finds later whatever it misses. */
 const WALK_MIN = 1 << 6
 const WALK_MAX = 1 << 12
 
 /**
- * Looks for an order of all nodes in which each read finds the last write before it (Biswas and Enea 2019, section 5):
- * sessions advance node by node, and whether the rest can be placed depends on nothing but how far each has come,
- * because a version that has readers left must be the newest. So each frontier is tried once.
+ * Searches for an order of all nodes in which each read returns the last preceding write (Biswas and Enea
+ * 2019, section 5). Sessions advance node by node. Whether the rest can be placed depends only on each
+ * session's progress, because a version with remaining readers must be the newest. So each frontier is tried
+ * once.
  */
 export function searchOrder(input: SearchInput): SearchResult {
   return new Search(input).run()
@@ -55,7 +56,7 @@ class Search {
   readonly #pending: Int32Array
   /** Per key: the newest version, as `ReadSlots` numbers them. */
   readonly #version: Int32Array
-  /** Per key: the transaction that has begun, writes it and has not committed; -1 if there is none. */
+  /** Per key: the running, uncommitted transaction that writes it; -1 if there is none. */
   readonly #lockedBy: Int32Array
   /** Per key: writers that are not placed. */
   readonly #writersLeft: Int32Array
@@ -65,7 +66,7 @@ class Search {
   /** For each write on the trail, who wrote the newest version before, and which it was. */
   readonly #overwritten = new IntList()
   readonly #failed: FrontierSet
-  /** The last walk that came by a node. */
+  /** Per node: the last walk that visited it. */
   readonly #visited: Int32Array
   #walk = 0
   readonly #found = new IntList()
@@ -150,8 +151,8 @@ class Search {
   }
 
   /**
-   * Goes back further than the dead ends ask for, twice as far each time, and chooses in another order from there. What
-   * was found to lead nowhere is remembered, so that nothing is lost by it, and the search still ends.
+   * Backtracks further than necessary, twice as far each time, and changes the order of choices. Dead ends
+   * are remembered, so no work is lost and the search still terminates.
    */
   #leave(frames: { start: number; trail: number }[], choices: IntList): void {
     const kept = Math.max(0, frames.length - this.#deadEndsMax)
@@ -181,7 +182,7 @@ class Search {
     this.#bestFrontier = this.#frontier.slice()
   }
 
-  /** Places nodes for which nothing else can be better, now or later, until there are none. */
+  /** Greedily places every node for which no other choice can be better. */
   #placeWhatIsSafe(): void {
     let idle = 0
     while (idle < this.#chains) {
@@ -209,7 +210,8 @@ class Search {
       const node = this.#head(chain)
       if (node >= 0 && this.#isEnabled(node)) choices.push(node)
     }
-    // Commits before snapshots, and those snapshots first whose commit can follow at once: what they lock, others need.
+    // Prefer commits to snapshots, and then snapshots whose commit can follow immediately, because others
+    // need the keys that they lock.
     const count = this.#rank.length
     const rank = (node: number): number => {
       const place = this.#rank[node]! + (this.#turn === 0 ? 0 : hashPair(node, this.#turn) & 0xff)
@@ -261,7 +263,7 @@ class Search {
     return true
   }
 
-  /** Whether nobody still has to read what a transaction overwrites, but perhaps itself. */
+  /** Whether no transaction, except perhaps this one, still has to read a version that it overwrites. */
   #leavesNoReader(transaction: number, butItself: boolean): boolean {
     const { writeStart, writeKey } = this.#input.history.arrays
     for (let at = writeStart[transaction]!; at < writeStart[transaction + 1]!; at++) {
@@ -281,7 +283,7 @@ class Search {
     return false
   }
 
-  /** Of an enabled node: any order of the rest stays one when the node is moved to its front. */
+  /** Whether moving this enabled node to the front keeps any valid order of the rest valid. */
   #isSafe(node: number): boolean {
     const { nodes, history, slots, forbidsWriteConflicts } = this.#input
     const { writeStart, writeKey } = history.arrays
@@ -291,9 +293,9 @@ class Search {
     const locks = forbidsWriteConflicts && this.#isRead(node)
     if (!locks && !this.#isWrite(node)) return true
     for (let at = start; at < end; at++) {
-      // Nobody else writes the key later: nobody is kept waiting.
+      // No other transaction writes the key later, so none is blocked.
       if (this.#writersLeft[writeKey[at]!] === 1) continue
-      // Nobody reads the version: it can be overwritten at once. A lock has to end first.
+      // No transaction reads the version, so it can be overwritten immediately, unless a lock must end first.
       if (!locks && slots.readers[at] === 0) continue
       return false
     }
@@ -301,8 +303,9 @@ class Search {
   }
 
   /**
-   * Whether an enabled node, placed now, can never be followed by all the rest: if a reader of what it writes has to wait
-   * for another writer of that key, which has to wait for that reader; or the end of a lock for another that needs it.
+   * Whether placing this enabled node now makes the rest unplaceable. That happens if a reader of its write
+   * waits for another writer of the key, which in turn waits for that reader, or if the end of a lock waits
+   * for a transaction that needs the lock.
    */
   #isDoomed(node: number): boolean {
     const { nodes, history, slots, forbidsWriteConflicts } = this.#input
@@ -347,7 +350,7 @@ class Search {
     }
   }
 
-  /** What has no place yet and has to come before a node, if the versions that are supposed are there. */
+  /** Visits the unplaced nodes that must precede a node, given the supposed versions. */
   #visitBefore(node: number): void {
     const { graph, nodes, history, forbidsWriteConflicts } = this.#input
     const { writeStart, writeKey } = history.arrays
@@ -371,12 +374,15 @@ class Search {
     }
   }
 
-  /** Walks on from what was visited; true if it comes to another writer of the key, or of a key that `node` locks. */
+  /**
+   * Continues the walk from the visited nodes. Returns true on reaching another writer of the key, or of a
+   * key that `node` locks.
+   */
   #walkFinds(node: number, key: number): boolean {
     const { nodes, history } = this.#input
     const { writeStart, writeKey } = history.arrays
     const transaction = nodes.transaction(node)
-    // Where it starts may write the key itself, after the reads.
+    // The starting nodes may write the key themselves, after their reads.
     const starts = key === -1 ? 0 : this.#found.length
     for (let at = 0; at < this.#found.length && at < this.#walkMax; at++) {
       this.#steps++
@@ -433,7 +439,7 @@ class Search {
         const key = writeKey[at]!
         this.#version[key] = this.#overwritten.items[--this.#overwritten.length]!
         this.#newest[key] = this.#overwritten.items[--this.#overwritten.length]!
-        // It could be overwritten, so nobody was left to read it.
+        // The version could be overwritten, so it had no remaining readers.
         this.#pending[key] = 0
         this.#writersLeft[key]!++
       }

@@ -6,9 +6,9 @@ import { CommitConstraints } from './commit-constraints.ts'
 export interface CausalOptions {
   /** Transactions in an order that keeps sessions, and reads after their writes. */
   readonly order: Int32Array
-  /** Undefined is answered when the clocks would need more. */
+  /** The check returns undefined if the clocks would need more memory. */
   readonly memoryBytesMax: number
-  /** Asked every few thousand steps; true ends the work, and undefined is answered. */
+  /** Called every few thousand steps. If it returns true, the check stops and returns undefined. */
   readonly isOver: (steps: number) => boolean
 }
 
@@ -52,7 +52,7 @@ export function causalConstraints(
     let row: number
     if (isFirst) row = pool.allocate()
     else if (uses[reader - 1] === 1) {
-      // Nobody else needs the clock of the one before in the session: it becomes this one's.
+      // No other transaction needs the clock of the session's previous one, so reuse it.
       row = rowOf[reader - 1]!
       uses[reader - 1] = 0
     } else {

@@ -1,4 +1,4 @@
-/** Rows of one clock each, one counter for each session, given out and taken back. */
+/** A pool of vector clocks, each a row with one counter per session. */
 export class ClockPool {
   /** Row r is from `r * width` on. Allocating may replace the array. */
   clocks: Int32Array

@@ -9,14 +9,17 @@ export interface StaleInitialRead {
   readonly overwriter: number
 }
 
-/** What a level asks of every commit order, beside the order of sessions and of reads after their writes. */
+/**
+ * The constraints that a level puts on every commit order, in addition to session order and reads following
+ * their writes.
+ */
 export class CommitConstraints {
   readonly edges = new InferredEdges()
   /** The first reason for which there is no order at all: nothing commits before the initial state. */
   staleInitialRead: StaleInitialRead | undefined = undefined
   /** Operations and pairs that were looked at. */
   steps = 0
-  /** The most that the inference held, without the history and the edges. */
+  /** The peak memory of the inference, excluding the history and the edges. */
   memoryBytes = 0
   readonly #initial: number
 

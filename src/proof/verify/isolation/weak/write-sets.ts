@@ -1,7 +1,7 @@
 import type { IsolationHistory } from '../history/isolation-history.ts'
 import { PairTable } from '../history/pair-table.ts'
 
-/** Smaller sets of writes are walked through; a look at a table costs as much. */
+/** Smaller write sets are scanned, which costs no more than a table lookup. */
 const WALKED_MAX = 12
 
 /** Answers in constant time whether a transaction writes a key. */

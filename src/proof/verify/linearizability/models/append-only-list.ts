@@ -20,7 +20,7 @@ export type AppendOnlyListInput =
   | { readonly kind: 'append'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'read'; readonly key?: string }
 
-/** Of a read: the whole list, undefined for "anything". Of an append: not looked at. */
+/** For a read, the whole list, or undefined to match anything. Ignored for an append. */
 export type AppendOnlyListOutput = readonly HistoryValue[] | undefined
 
 /**
@@ -46,7 +46,7 @@ function listModel(
   return {
     name: 'append-only-list',
     options,
-    // A beginning of its own for each check, so that its lists are let go of with it.
+    // Each check gets its own root list, so that its lists are freed with it.
     get initial() {
       return GrownList.of(initial)
     },

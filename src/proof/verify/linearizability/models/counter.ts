@@ -6,7 +6,7 @@ export type CounterInput =
   | { readonly kind: 'read'; readonly key?: string }
   | { readonly kind: 'add'; readonly by: number; readonly key?: string }
 
-/** Of a read: what it saw, undefined for "anything". Of an add: not looked at. */
+/** For a read, the value, or undefined to match anything. Ignored for an add. */
 export type CounterOutput = number | undefined
 
 /**

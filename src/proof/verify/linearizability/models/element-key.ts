@@ -1,7 +1,7 @@
 import type { HistoryValue } from '../../history/event.ts'
 import { valueKey } from '../../history/value/value-key.ts'
 
-/** As `valueKey`, without a text for the small integers that most elements are. */
+/** Like `valueKey`, but small integers, the common case, need no string. */
 export type ElementKey = string | number
 
 export function elementKey(value: HistoryValue): ElementKey {

@@ -1,11 +1,11 @@
 import type { HistoryValue } from '../../history/event.ts'
 import { type ElementKey, elementKey } from './element-key.ts'
 
-/** The elements that sets may hold, numbered as they are met. */
+/** The elements that sets may hold, numbered in order of appearance. */
 class Universe {
   readonly elements: HistoryValue[] = []
   readonly #numbers = new Map<ElementKey, number>()
-  /** What was read, by numbers: the same answer is held against many sets. */
+  /** Caches the element numbers of each read, because one result is compared with many sets. */
   readonly #read = new WeakMap<readonly HistoryValue[], Int32Array>()
 
   numberOf(element: HistoryValue): number {
@@ -25,7 +25,7 @@ class Universe {
   }
 }
 
-/** A set that does not change, as a bit for each element that was met: a copy of it is short. */
+/** An immutable set with one bit per known element, so that copies are small. */
 export class ElementSet {
   readonly size: number
   readonly #bits: Uint16Array
@@ -61,7 +61,7 @@ export class ElementSet {
     return new ElementSet(this.#universe, bits.subarray(0, length), this.size - 1)
   }
 
-  /** Whether it holds these and no others. */
+  /** Whether the set holds exactly these elements. */
   isOf(elements: readonly HistoryValue[]): boolean {
     // Repeated ones count once.
     if (elements.length < this.size) return false
@@ -88,5 +88,5 @@ export class ElementSet {
   }
 }
 
-/** So many arguments a function takes anywhere. */
+/** A number of function arguments that every engine accepts. */
 const KEY_PART = 4_096

@@ -8,12 +8,15 @@ export interface FencedLockInput {
   readonly key?: string
 }
 
-/** Of an acquire: the token given, or false when the lock was held. Of a release: false when it was not held by that token. */
+/**
+ * For an acquire: the token, or false if the lock was held. For a release: false if that token did not hold
+ * the lock.
+ */
 export type FencedLockOutput = number | boolean | undefined
 
 interface Grant {
   readonly isHeld: boolean
-  /** The newest that was given; of a grant of unknown outcome not known, so that it stands for any that is newer. */
+  /** The newest granted token. After a grant with an unknown outcome, it represents any newer token. */
   readonly token: number
   readonly isTokenKnown: boolean
 }
@@ -80,13 +83,13 @@ function acquire(state: Grant, output: FencedLockOutput): Grant | typeof refused
 }
 
 function release(state: Grant, token: number | undefined, output: FencedLockOutput): Grant | typeof refused {
-  // A token that nobody saw given may be this one, if it is newer than those before it.
+  // The holder's unobserved token may be this one, if it is newer than the earlier ones.
   const isHolder =
     state.isHeld &&
     (token === undefined || (state.isTokenKnown ? token === state.token : token > state.token))
   if (!isHolder) return output === true ? refused : state
   if (output === false) {
-    // A release with a token that may or may not be the unseen one tells nothing for certain.
+    // A release whose token may or may not be the unobserved one proves nothing.
     return state.isTokenKnown || token === undefined ? refused : state
   }
   return { isHeld: false, token: token ?? state.token, isTokenKnown: true }

@@ -6,14 +6,14 @@ import type { InternedModel } from '../search/interned-model.ts'
 import type { QueueInput, QueueOutput } from './queue-operation.ts'
 
 /**
- * Hints for queues, first in first out:
+ * Search hints for FIFO queues:
  *
- * - what was taken before another was asked for went in before it;
- * - a dequeue of unknown outcome does not take what a known one has to take;
- * - what nobody took stays, or one of the unknown dequeues took it: so there are no more of them in front of what is
- *   still to be taken than there are unknown dequeues left;
- * - an enqueue of unknown outcome of what nobody took did not happen, as far as anybody can tell;
- * - where every dequeue is known, the nth that went in comes out nth.
+ * - an element that was dequeued before another's dequeue was called was enqueued first;
+ * - a dequeue with an unknown outcome does not take an element that a known dequeue must take;
+ * - an element that was never returned either stays or was taken by an unknown dequeue, so no more of them
+ *   precede the elements still to be taken than there are unknown dequeues left;
+ * - an unknown enqueue of an element that was never returned can be treated as not having happened;
+ * - if every dequeue is known, the nth element enqueued is the nth dequeued.
  */
 export function firstInFirstOut(
   compiled: Pick<InternedModel<readonly HistoryValue[], never, never>, 'states'>,
@@ -23,14 +23,14 @@ export function firstInFirstOut(
   return (chosen) => new FirstInFirstOut(numbered, chosen)
 }
 
-/** What an operation is to a queue. */
+/** The kinds of queue operation. */
 const ENQUEUE = 1
 const TAKE = 2
 const UNKNOWN_DEQUEUE = 3
 
 class NumberedQueue {
   readonly kinds: Uint8Array
-  /** Of enqueues and takes. */
+  /** The element of each enqueue and take. */
   readonly elementOf: Int32Array
   readonly isRequired: Uint8Array
   readonly calls: Float64Array
@@ -82,7 +82,7 @@ class NumberedQueue {
   }
 }
 
-/** From the earliest to the latest place that a take can have among all takes. */
+/** The earliest and latest rank that a take can have among all takes. */
 interface Ranks {
   readonly from: number
   readonly to: number
@@ -106,7 +106,7 @@ class FirstInFirstOut implements Pruning {
   readonly #enqueues: readonly number[]
   readonly #takeCalls: Float64Array
   readonly #takeReturns: Float64Array
-  /** For each enqueue its place there; -1 for others. */
+  /** For each enqueue, its index in `#enqueues`; -1 for other operations. */
   readonly #placeOf: Int32Array
   /** The first of them that is not placed. */
   #firstLeft = 0
@@ -181,7 +181,7 @@ class FirstInFirstOut implements Pruning {
     return this.#takesLeft[element]! > 0 && this.#enqueuesLeft[element] === 1 && this.#isBlocked(after)
   }
 
-  /** Whether more that nobody takes stands in front of the last than unknown dequeues can take away. */
+  /** Whether more never-returned elements precede the last one than the unknown dequeues can remove. */
   #isBlocked(state: number): boolean {
     const contents = this.#queue.contentsOf(state)
     let untaken = 0

@@ -24,7 +24,7 @@ function growing<Input>(write: (element: number) => Input, read: Input): History
   return operations
 }
 
-// Texts of every state would take 50 bytes for each pair of writes.
+// A string for every state would take 50 bytes per pair of writes.
 const BYTES_MAX = WRITES * 1_000
 
 test('a set that grows is decided without a text of each state', () => {

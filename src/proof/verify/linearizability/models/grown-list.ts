@@ -3,8 +3,8 @@ import { equalValues } from '../../history/value/equal-values.ts'
 import { type ElementKey, elementKey } from './element-key.ts'
 
 /**
- * A list that only grows at its end, as what it was before and one element more: so it takes no copy to append, and lists
- * that grew from one beginning in the same way are one object with one number.
+ * A persistent append-only list, stored as its prefix plus one element. Appending copies nothing, and equal
+ * lists that grew from the same root are one object with one number.
  */
 export class GrownList {
   readonly length: number

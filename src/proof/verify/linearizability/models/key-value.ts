@@ -20,14 +20,14 @@ import { singleWriters } from './single-writers.ts'
 export type KeyValueStoreInput =
   | { readonly kind: 'get'; readonly key: string }
   | { readonly kind: 'put'; readonly key: string; readonly value: HistoryValue }
-  /** Nothing at all counts as an empty text. */
+  /** An absent key counts as an empty string. */
   | { readonly kind: 'append'; readonly key: string; readonly value: string }
 
-/** Of a get: what it saw, undefined for "anything". Of the others: not looked at. */
+/** For a get, the value, or undefined to match anything. Ignored for the other operations. */
 export type KeyValueStoreOutput = HistoryValue | undefined
 
 /**
- * A store of texts by key: get, put, and append to what is there.
+ * A store of strings by key, with get, put and append.
  *
  * ```ts
  * checkLinearizable(readHistory('c10-ok.txt'), models.keyValue())

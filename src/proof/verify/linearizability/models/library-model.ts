@@ -8,23 +8,23 @@ import { formatValue } from '../../history/value/format-value.ts'
 import { valueKey } from '../../history/value/value-key.ts'
 import type { Model } from '../model.ts'
 
-/** A model that comes with Dure: it reads recorded histories too. */
+/** A built-in model, which can also decode recorded histories. */
 export interface LibraryModel<State, Input, Output> extends Model<State, Input, Output> {
   /** In kebab case, as the command line calls it: `cas-register`. */
   readonly name: string
-  /** What it was made with: `modelNamed(name, options)` makes it again, in another thread. */
+  /** The model's options. `modelNamed(name, options)` recreates it in another thread. */
   readonly options: ModelOptions
-  /** The same model, with what its options leave open as the tool means it that recorded the history. */
+  /** The same model, with unset options taken from the conventions of the tool that recorded the history. */
   forOrigin(origin: HistoryOrigin): LibraryModel<State, Input, Output>
   /** The operations of a recorded history; a `HistoryError` names the event that does not fit the model. */
   decode(history: RecordedHistory): History<Input, Output>
 }
 
-/** What is left open follows the origin of a recorded history, see `HistoryOrigin`. */
+/** Unset options follow the origin of a recorded history; see `HistoryOrigin`. */
 export interface ModelOptions {
   /** What a register, a key, a counter or a list holds at first. */
   readonly initial?: HistoryValue
-  /** What a read that returned null says: that there was nothing, or nothing at all. */
+  /** Whether a read of null means that the value was absent, or carries no information. */
   readonly nilRead?: 'absent' | 'any'
   /** Whether a compare-and-set that is recorded as failed did run and found another value. */
   readonly failedCas?: 'ran' | 'did-not-run'
@@ -32,10 +32,10 @@ export interface ModelOptions {
   readonly holders?: 'checked' | 'not-checked'
 }
 
-/** The error for a value of another shape: of what was asked, or of the answer. */
+/** Creates the error for a call's value or response that has the wrong shape. */
 export type WrongShape = (part: 'value' | 'answer', expected: string) => HistoryError
 
-/** How one function of a recorded history reads: undefined leaves the operation out. */
+/** Decodes one function of a recorded history. Returning undefined omits the operation. */
 export type Decode<Input, Output> = (
   operation: RecordedOperation,
   wrongShape: WrongShape,
@@ -100,10 +100,10 @@ function problemAt(
 export const keyOf = ({ key }: RecordedOperation): { readonly key?: string } =>
   key === undefined ? NO_KEY : { key: keyText(key) }
 
-/** Texts as they are, so that a person knows them again. */
+/** Strings are kept unchanged, so that they are recognizable in messages. */
 export const keyText = (key: HistoryValue): string => (typeof key === 'string' ? key : valueKey(key))
 
-/** Inputs of models of one object may name one of many. */
+/** The input of a single-object model may name one of several objects. */
 export const keysOf = ({ key }: { readonly key?: string | undefined }): readonly string[] =>
   key === undefined ? ONE_OBJECT : [key]
 
@@ -114,7 +114,7 @@ const ONE_OBJECT: readonly string[] = ['']
 export const callText = (name: string, key: string | undefined, ...parts: readonly string[]): string =>
   [name, ...(key === undefined ? [] : [key]), ...parts].join(' ')
 
-/** A value in a drawing: texts without quotes where that is clear. */
+/** Formats a value for a drawing, without quotes around simple strings. */
 export function shortText(value: HistoryValue | undefined): string {
   if (typeof value === 'string' && /^[\w.-]+$/.test(value)) return value
   return formatValue(value, { charactersMax: 40 })

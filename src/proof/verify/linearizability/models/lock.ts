@@ -1,17 +1,20 @@
 import { refused } from '../model.ts'
 import { callText, decodeWith, keyOf, keysOf, type LibraryModel, type ModelOptions } from './library-model.ts'
 
-/** `holder` where a lock is released by its holder alone; `key` where there are several locks. */
+/** `holder` is set if only the holder may release the lock. `key` is set if there are several locks. */
 export interface LockInput {
   readonly kind: 'acquire' | 'release'
   readonly holder?: string
   readonly key?: string
 }
 
-/** False when the lock was held by somebody (`acquire`) or not held by the caller (`release`); else it did. */
+/**
+ * False if the lock was already held (`acquire`) or not held by the caller (`release`). Otherwise the call
+ * succeeded.
+ */
 export type LockOutput = boolean | undefined
 
-/** Who holds it: undefined when nobody does, `''` for somebody. */
+/** The holder: undefined if the lock is free, and `''` for an anonymous holder. */
 type Holder = string | undefined
 
 /**
@@ -32,7 +35,7 @@ export function lock(options: ModelOptions = {}): LibraryModel<Holder, LockInput
     forOrigin: () => lock(options),
     step(state, { kind, holder = '' }, output) {
       const does = kind === 'acquire' ? state === undefined : state === holder
-      // An answer of unknown outcome that does nothing is left where it is.
+      // An operation that would do nothing leaves the state unchanged, unless it reported success.
       if (!does) return output === true ? refused : state
       if (output === false) return refused
       return kind === 'acquire' ? holder : undefined

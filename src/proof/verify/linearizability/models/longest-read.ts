@@ -1,19 +1,20 @@
 import type { Pruning, PruningFor } from '../search/compiled-model.ts'
 import type { InternedModel } from '../search/interned-model.ts'
 
-/** What only grows at its end: a list, a text that is appended to. */
+/** A state that only grows at its end, such as an append-only list or string. */
 export interface Growth<State, Read> {
   lengthOf(state: State): number
-  /** Whether what was read begins with a state, of which all before the length `from` is known to be the same. */
+  /** Whether the state is a prefix of the read. Its first `from` elements are already known to match. */
   begins(whole: Read, state: State, from: number): boolean
   readLengthOf(read: Read): number
   readBegins(whole: Read, beginning: Read): boolean
 }
 
 /**
- * Hints for what only grows: it passes through the values that are read, shortest first, and each begins the longest.
- * So a state that is longer than a read to come has lost it, and one that does not begin the longest read has lost all
- * reads as long as itself. `reads`: for each operation what it must see, undefined for those that are no reads.
+ * Search hints for append-only states. The state passes through the values that are read, shortest first, and
+ * each is a prefix of the longest. So a state that is longer than a pending read makes that read impossible,
+ * and a state that is not a prefix of the longest read makes all reads of at least its length impossible.
+ * `reads` holds each operation's result, or undefined for writes.
  */
 export function longestRead<State, Read>(
   compiled: Pick<InternedModel<State, never, never>, 'states'>,
@@ -21,7 +22,7 @@ export function longestRead<State, Read>(
   growth: Growth<State, Read>,
 ): PruningFor {
   const lengths = Int32Array.from(reads, (read) => (read === undefined ? -1 : growth.readLengthOf(read)))
-  /** By the longest read: for each operation whether it read a beginning of it, 0 where nobody asked yet. */
+  /** By longest read: for each operation, whether it read a prefix of it; 0 if not computed yet. */
   const compared = new Map<number, Uint8Array>()
   const isBeginning = (operation: number, longest: number): boolean => {
     let answers = compared.get(longest)
@@ -49,10 +50,10 @@ class LongestRead<State, Read> implements Pruning {
   readonly #lengths: Int32Array
   readonly #longest: Read | undefined
   readonly #isContradiction: boolean
-  /** By length: how many reads of it are not placed; and how many there are in all. */
+  /** The number of unplaced reads of each length, and their total. */
   readonly #left: Int32Array
   #leftInAll = 0
-  /** For each state whether it begins the longest read. */
+  /** For each state, whether it is a prefix of the longest read. */
   readonly #onTheWay: (boolean | undefined)[] = []
 
   constructor(

@@ -38,7 +38,7 @@ describe('each model against every order there is', () => {
         const history =
           seed % 3 === 0 ? right : disturbed(disturbed(right, random, isSameKind), random, isSameKind)
         const expected = hasOrder(asTried(history), wholeOf(model)) ? 'valid' : 'invalid'
-        // The object is written apart from the model: that the model allows what it does is no matter of course.
+        // The object is implemented independently of the model, so check that the model accepts its behavior.
         if (history === right && expected !== 'valid') expect.fail(`seed ${seed}: ${JSON.stringify(history)}`)
         const verdict = verdictOf(history, model)
         if (verdict !== expected)
@@ -82,7 +82,7 @@ function wholeOf(model: Model<Any, Any, Any>): Model<ReadonlyMap<string, Any>, A
   }
 }
 
-/** The witness means what it says, by trying every order. */
+/** Verifies the witness by trying every order. */
 function expectIrreducible(
   history: History<Any, Any>,
   model: Model<Any, Any, Any>,

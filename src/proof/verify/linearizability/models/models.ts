@@ -28,7 +28,7 @@ export const models = {
   set,
   counter,
   appendOnlyList,
-  /** Dure's own store, with the versions that it tells: for histories of a `HistoryRecorder`. */
+  /** Dure's own store, with the versions that it reports. For histories of a `HistoryRecorder`. */
   versionedKeyValue: () => keyValueModel,
 } as const
 

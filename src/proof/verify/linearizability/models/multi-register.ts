@@ -14,14 +14,14 @@ import {
 import { originOptions } from './register.ts'
 import { type CellEffects, singleWriters } from './single-writers.ts'
 
-/** Reads and writes of several registers, one after the other, all at one moment. */
+/** A sequence of reads and writes of several registers, applied atomically. */
 export type MultiRegisterInput = readonly MultiRegisterStep[]
 
 export type MultiRegisterStep =
   | { readonly kind: 'read'; readonly key: string }
   | { readonly kind: 'write'; readonly key: string; readonly value: HistoryValue }
 
-/** For each step what it saw: undefined for "anything", and for writes. */
+/** The result of each step. Undefined for writes, and to match anything. */
 export type MultiRegisterOutput = readonly (HistoryValue | undefined)[]
 
 type Registers = ReadonlyMap<string, HistoryValue>

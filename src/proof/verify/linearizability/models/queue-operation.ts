@@ -5,5 +5,5 @@ export type QueueInput =
   | { readonly kind: 'enqueue'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'dequeue'; readonly key?: string }
 
-/** Of a dequeue: what it took, null for "the queue was empty". Of an enqueue: not looked at. */
+/** For a dequeue, the element, or null if the queue was empty. Ignored for an enqueue. */
 export type QueueOutput = HistoryValue | undefined

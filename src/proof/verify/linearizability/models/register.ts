@@ -32,7 +32,10 @@ export type CasRegisterInput =
       readonly key?: string
     }
 
-/** Of a read: what it saw, undefined for "anything". Of a compare-and-set: whether it did. Of a write: not looked at. */
+/**
+ * For a read, the value, or undefined to match anything. For a compare-and-set, whether it succeeded. Ignored
+ * for a write.
+ */
 export type RegisterOutput = HistoryValue | undefined
 
 export type RegisterModel = LibraryModel<HistoryValue, RegisterInput, RegisterOutput>
@@ -46,7 +49,7 @@ export type CasRegisterModel = LibraryModel<HistoryValue, CasRegisterInput, Regi
  * ```
  */
 export function register(options: ModelOptions = {}): RegisterModel {
-  // Reads and writes are compare-and-set registers' reads and writes; no input of the other kind comes in.
+  // A register is a compare-and-set register that receives only reads and writes.
   return registerModel('register', options) as RegisterModel
 }
 
@@ -125,7 +128,7 @@ function registerModel(name: 'register' | 'cas-register', options: ModelOptions)
   }
 }
 
-/** Registers of Jepsen's own tests start at 0; its log lines, of etcd, say nothing of an absent value but nil. */
+/** Registers in Jepsen's own tests start at 0. In its etcd log lines, nil means an absent value. */
 export function originOptions(origin: HistoryOrigin): ModelOptions {
   switch (origin) {
     case 'jepsen':

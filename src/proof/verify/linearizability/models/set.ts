@@ -21,7 +21,7 @@ export type SetInput =
   | { readonly kind: 'add' | 'remove'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'read'; readonly key?: string }
 
-/** Of a read: all elements, undefined for "anything". Of the others: not looked at. */
+/** For a read, all elements, or undefined to match anything. Ignored for the other operations. */
 export type SetOutput = readonly HistoryValue[] | undefined
 
 /**
@@ -41,7 +41,7 @@ function setModel(
   return {
     name: 'set',
     options,
-    // A beginning of its own for each check: sets that came from one know each other's elements.
+    // Each check gets its own empty set, because sets derived from one share their element numbering.
     get initial() {
       return ElementSet.empty()
     },
@@ -108,8 +108,8 @@ class NumberedSet {
 }
 
 /**
- * While nothing is removed, an element that is in stays in: it does not go in before a read that does not have it, and
- * once every read to come has it, nothing speaks against its going in.
+ * Without removals, an element stays once it is added. So it cannot be added before a read that lacks it, and
+ * it can safely be added once every remaining read has it.
  */
 class GrowingSet implements Pruning {
   readonly #set: NumberedSet

@@ -5,12 +5,12 @@ import type { Pruning, PruningFor } from '../search/compiled-model.ts'
 import type { InternedModel } from '../search/interned-model.ts'
 import { type Span, zonesContradict } from '../zones.ts'
 
-/** What operations do to cells that each hold one value, as registers do. */
+/** The effects of operations on cells that each hold one value, like registers. */
 export interface CellEffects<State, Input, Output> {
   initial(cell: string): HistoryValue
-  /** What the cells hold; those left out hold what they began with. */
+  /** The values of the cells. Omitted cells hold their initial value. */
   cells(state: State): Iterable<readonly [cell: string, value: HistoryValue]>
-  /** What an operation says of the cells before it, and what it writes into them at most. */
+  /** The cell values that an operation requires, and those that it may write. */
   effects(input: Input, output: Output | undefined, isKnown: boolean): Effects
 }
 
@@ -27,9 +27,9 @@ interface NumberedEffects {
 }
 
 /**
- * Hints for models of cells: a value that a single operation writes is there for one stretch of time. Once overwritten
- * it never comes back, so nothing overwrites it while an operation still has to see it; and two such stretches do not
- * overlap, which convicts most stale reads without a search (zones.ts).
+ * Search hints for models of cells. A value that only one operation writes exists for one interval. It never
+ * returns once overwritten, so it must not be overwritten while an operation still has to see it. Two such
+ * intervals cannot overlap, which detects most stale reads without a search (zones.ts).
  */
 export function singleWriters<State, Input, Output>(
   compiled: InternedModel<State, Input, Output>,
@@ -115,7 +115,7 @@ class NumberedCells<State, Input, Output> implements Cells {
 class SingleWriters implements Pruning {
   readonly #cells: Cells
   readonly #chosen: Int32Array
-  /** By value: how many may write it, the beginning counted. */
+  /** By value: how many operations may write it, counting the initial state as one. */
   readonly #writers: Int32Array
   /** By value: how many required operations that must see it are not placed yet. */
   readonly #needed: Int32Array
@@ -167,7 +167,7 @@ class SingleWriters implements Pruning {
         if (this.#writers[value] === 1) stretches[value] = { write: spans[operation]!, reads: [] }
     for (const operation of this.#chosen) {
       for (const value of effects[operation]!.sees) {
-        // A value from nowhere.
+        // No operation writes this value.
         if (this.#writers[value] === 0) return true
         stretches[value]?.reads.push(spans[operation]!)
       }
@@ -186,7 +186,7 @@ class SingleWriters implements Pruning {
   }
 }
 
-/** One value's write, and those who saw it. */
+/** The write of one value, and the operations that read it. */
 interface Stretch {
   readonly write: Span
   readonly reads: Span[]

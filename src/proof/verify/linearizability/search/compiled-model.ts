@@ -1,10 +1,13 @@
 /**
- * The model of one part of a history, by numbers: operations are known by their place in the part, states by the order
- * in which they were met.
+ * A model compiled to integers for one part of a history. Operations are identified by their index in the
+ * part, and states by their order of discovery.
  */
 export interface CompiledModel {
   readonly initial: number
-  /** The state after the operation, or `REFUSED`. Of unknown outcome: also the state itself, when it has no effect. */
+  /**
+   * The state after the operation, or `REFUSED`. An operation with an unknown outcome and no effect returns
+   * the same state.
+   */
   step(state: number, operation: number): number
   /** 1 for each operation that never changes the state. */
   readonly observes: Uint8Array
@@ -14,9 +17,9 @@ export interface CompiledModel {
   readonly answered: Int32Array
   /** How many such numbers there are. */
   readonly kinds: number
-  /** What is known beyond the steps when only these operations are there, by call. */
+  /** The pruning hints for a subset of the operations, given in call order. */
   pruningFor(chosen: Int32Array): Pruning | undefined
-  /** What the states and all else that is kept take, as an estimate. */
+  /** The estimated memory of the states and caches. */
   readonly memoryBytes: number
   describeState(state: number): string
 }
@@ -26,17 +29,17 @@ export const REFUSED = -1
 export type PruningFor = (chosen: Int32Array) => Pruning
 
 /**
- * What a model knows beyond its steps. Every hint must be sound: `loses` only what no order can make good again, `forces`
- * only what does no harm now.
+ * Hints that prune the search. Each must be sound: `loses` may report only what no order can recover from,
+ * and `forces` only what is safe to place now.
  */
 export interface Pruning {
-  /** True when it is plain without a search that there is no order. */
+  /** Whether it is evident without a search that no order exists. */
   isContradiction?(): boolean
-  /** An operation was placed, or taken away again: for counts of what is still to come. */
+  /** Called when an operation is placed or removed, to maintain counts of the remaining operations. */
   placed?(operation: number): void
   removed?(operation: number): void
-  /** Whether some required operation that is not placed yet never can be once this one is placed here. */
+  /** Whether placing this operation here makes some unplaced required operation impossible. */
   loses?(before: number, operation: number, after: number): boolean
-  /** Whether nothing else needs to be tried in the stead of this operation, which was accepted and loses nothing. */
+  /** Whether no alternative to this operation needs to be tried. The operation was accepted and loses nothing. */
   forces?(before: number, operation: number, after: number): boolean
 }

@@ -1,12 +1,11 @@
 import { mix } from './mix.ts'
 
 /**
- * Configurations from which no order was found (Lowe 2017): the return that is waited for, the required operations that
- * are placed before their return, the state, and the operations of unknown outcome that are used up. All in one block of
- * integers, so that millions of them cost the collector nothing.
+ * Memoizes configurations from which no order was found (Lowe 2017): the next return, the required operations
+ * placed before their return, the state, and the unknown operations that are used up. They are stored in
+ * integer arrays, so millions of them add no garbage collection cost.
  *
- * One that failed with some unknown operations used up fails with more of them used up too, so one entry stands for
- * many.
+ * A configuration that failed also fails with more unknown operations used up, so one entry covers many.
  */
 export class FailedConfigurations {
   readonly #requiredWords: number
@@ -15,14 +14,14 @@ export class FailedConfigurations {
   /** By hash: the newest entry's number plus one; 0 for none. */
   #heads = new Int32Array(1 << 6)
   /**
-   * Each entry: hash, the entry before it with this place in `#heads`, return, state, bits. Blocks are never copied once
-   * they are full, so that the memory taken is what `memoryBytes` says at all times.
+   * Each entry holds its hash, the previous entry of its bucket, the return, the state and the bits. Full
+   * blocks are never copied, so `memoryBytes` is always accurate.
    */
   readonly #blocks: Int32Array[] = []
   #count = 0
   #entryBytes = 0
 
-  /** `requiredWords` of a configuration's bits must be equal, the rest are used up. */
+  /** The first `requiredWords` of a configuration's bits must match exactly. The rest mark used-up operations. */
   constructor(requiredWords: number, optionalWords: number) {
     this.#requiredWords = requiredWords
     this.#words = requiredWords + optionalWords
@@ -61,7 +60,7 @@ export class FailedConfigurations {
         this.#covers(entries, at + BITS, bits)
       )
         return true
-      // Not to look far is safe: what is not found is tried once more.
+      // Limiting the lookup is safe: a configuration that is missed is only searched again.
       if (++looks === LOOKS_MAX) return false
       entry = entries[at + PREVIOUS]!
     }
@@ -80,7 +79,7 @@ export class FailedConfigurations {
     const block = this.#blocks[place]
     const used = (this.#count & BLOCK_MASK) * this.#entryLength
     if (block !== undefined && used < block.length) return block
-    // The first block begins small: most parts of a history never fail, or in a few places.
+    // The first block starts small, because most parts of a history have few failed configurations.
     const capacity = place === 0 ? Math.max(64, (this.#count & BLOCK_MASK) * 2) : BLOCK_MASK + 1
     const grown = new Int32Array(capacity * this.#entryLength)
     if (block !== undefined) grown.set(block)

@@ -5,8 +5,8 @@ import { mix } from './mix.ts'
 import { structuralKey } from './structural-key.ts'
 
 /**
- * Any model on one part of a history, with its states numbered as they are met and every step remembered: the model's
- * own code runs once for each state and kind of operation, however often the search comes by.
+ * Wraps any model for one part of a history, numbering its states and memoizing every step. The model's own
+ * code runs once per state and kind of operation.
  */
 export class InternedModel<State, Input, Output> implements CompiledModel {
   readonly initial: number
@@ -45,7 +45,7 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
       const isAnswered = outcome === 'ok'
       const call = numberOf(structuralKey(input))
       this.calls[i] = call
-      // No text of an input begins with a space.
+      // No input's key begins with a space, so these keys cannot collide with one.
       this.answered[i] = isAnswered ? numberOf(` ${call} ${structuralKey(output)}`) : call
       if (model.observes?.(input, isAnswered ? output : undefined) === true) this.observes[i] = 1
     }
@@ -69,7 +69,7 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
     return number
   }
 
-  /** The number of a state, met before or not. */
+  /** Returns the state's number, assigning one if it is new. */
   numberOf(state: State): number {
     const key = this.#stateKey(state)
     let number = this.#numbers.get(key)
@@ -81,7 +81,7 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
     return number
   }
 
-  /** A state is taken to be as large as its key, four times over. */
+  /** Estimates a state at four times the size of its key. */
   get memoryBytes(): number {
     return this.#steps.memoryBytes + 4 * this.#keyLengths + 100 * this.states.length
   }

@@ -3,7 +3,7 @@ export class Times {
   readonly calls: Float64Array
   /** Infinite for those of unknown outcome, which may happen at any later time or never. */
   readonly returns: Float64Array
-  /** 1 for those that happened by their return or not at all. */
+  /** 1 for operations that either took effect by their return or never did. */
   readonly isSkippable: Uint8Array
   /** Those that have a return, in order of it. */
   readonly byReturn: Int32Array
@@ -19,14 +19,14 @@ export class Times {
 }
 
 /**
- * The times of a part's operations, laid out for the search. Required operations are known by the order of their
- * returns too; what is called before a return and not over by then has a bit of its own, which is free again afterwards.
+ * The times of a part's operations, laid out for the search. Required operations are also indexed by return
+ * order. Each operation that is in flight at a return has its own bit, which is reused afterwards.
  */
 export class Schedule {
   readonly operations: number
   /** Required operations in the order of their returns. */
   readonly byReturn: Int32Array
-  /** For each operation its place there; -1 for optional ones. */
+  /** For each operation, its index in `byReturn`; -1 for optional ones. */
   readonly returnOf: Int32Array
   /** For each return: how many required operations, in order of their calls, were called before it; and optional ones. */
   readonly calledBefore: Int32Array
@@ -41,7 +41,7 @@ export class Schedule {
   readonly requiredWords: number
   readonly optionalWords: number
 
-  /** Of all the operations that there are numbers for, those that are chosen, by call. */
+  /** `chosen` selects a subset of the operations, in call order. */
   constructor({ calls, returns, isSkippable, byReturn }: Times, chosen: Int32Array) {
     const isChosen = new Uint8Array(calls.length)
     const required = new Int32Array(chosen.length)

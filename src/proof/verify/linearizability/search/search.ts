@@ -4,9 +4,9 @@ import { mix } from './mix.ts'
 import { Schedule, type Times } from './schedule.ts'
 
 /**
- * Looks for an order of the operations that the model accepts and in which nothing comes before what returned before its
- * call: the search of Wing and Gong (1993) with Lowe's memory of configurations that failed (2017), on integers alone.
- * DESIGN.md says why each short cut is sound.
+ * Searches for an order of the operations that the model accepts and that respects real time. This is the
+ * search of Wing and Gong (1993) with Lowe's memoization of failed configurations (2017), on integers only.
+ * DESIGN.md explains why each shortcut is sound.
  */
 export class Search {
   readonly #model: CompiledModel
@@ -18,12 +18,13 @@ export class Search {
   readonly #required: number
   steps = 0
 
-  // The required operations that are not placed, a list by call: places in `schedule.required`, `#required` is its head.
+  // A linked list of the unplaced required operations in call order. Its items are indexes in
+  // `schedule.required`, and `#required` is its head.
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #placeInCalls: Int32Array
   readonly #placed: Uint8Array
-  /** Of those: what did not happen. */
+  /** 1 for placed operations that are assumed not to have happened. */
   readonly #skipped: Uint8Array
   /** What was placed, in order. */
   readonly #trail: Int32Array
@@ -34,22 +35,25 @@ export class Search {
   #state: number
   /** The first return whose operation is not placed. */
   #nextReturn = 0
-  /** What is placed of the operations called before that return and not over before it; then the optional ones. */
+  /**
+   * The bits of the placed operations that are in flight at that return, followed by those of the optional
+   * ones.
+   */
   readonly #bits: Int32Array
   #bitsHash = 0
   readonly #bitHashes: Int32Array
-  /** The operation that was placed last, if it need not be and nothing followed it yet; else -1. */
+  /** The last placed operation, if it is optional and nothing follows it yet; otherwise -1. */
   #pending = -1
   #stateBeforePending = 0
-  /** What is tried next: a place in the list of required operations, or -1 and down: an optional one. */
+  /** The next candidate: an index in the list of required operations or, from -1 downwards, an optional one. */
   #cursor: number
 
-  // Choices that leave others, by depth.
+  // The stack of choices that have untried alternatives.
   #depth = 0
   readonly #frames: Int32Array
   readonly #frameLength: number
 
-  /** Of the operations `chosen`, by call; the model knows others too. */
+  /** Searches the operations in `chosen`, given in call order. The model may know others too. */
   constructor(times: Times, model: CompiledModel, chosen: Int32Array) {
     const schedule = new Schedule(times, chosen)
     const { operations, required, requiredWords, optionalWords } = schedule
@@ -82,7 +86,10 @@ export class Search {
     if (this.#placedRequired < this.#required) this.#startCursor()
   }
 
-  /** Goes on for that many steps at most, each one operation tried; undefined when there is more to do. */
+  /**
+   * Runs for at most `stepsMax` steps, each of which tries one operation. Returns undefined if the search is
+   * unfinished.
+   */
   run(stepsMax: number): 'valid' | 'invalid' | undefined {
     if (this.#isContradiction) return 'invalid'
     const end = this.steps + stepsMax
@@ -96,7 +103,7 @@ export class Search {
     return 'valid'
   }
 
-  /** What is placed now, in order; once `run` said `valid`, the order that was found. */
+  /** The placed operations in order. After `run` returns `valid`, this is the order that was found. */
   order(): Int32Array {
     return this.#trail.subarray(0, this.#trailLength).filter((operation) => this.#skipped[operation] === 0)
   }
@@ -122,7 +129,7 @@ export class Search {
         break
       }
       this.#cursor = this.#next[place]!
-      // What only observes was placed if it could be.
+      // Read-only operations have already been placed if they could be.
       if (observes[required[place]!] === 0) return required[place]!
     }
     const optionalEnd = this.#schedule.optionalCalledBefore[this.#nextReturn]!
@@ -156,7 +163,7 @@ export class Search {
     return true
   }
 
-  /** The operation that returns next did not happen. */
+  /** Assumes that the operation that returns next did not happen. */
   #skip(): boolean {
     this.#pushFrame()
     const operation = this.#schedule.byReturn[this.#nextReturn]!
@@ -165,7 +172,10 @@ export class Search {
     return true
   }
 
-  /** The new configuration: nothing else to try in it than what changes the state. False when all is tried. */
+  /**
+   * Enters a new configuration, in which only state-changing operations remain to be tried. Returns false
+   * when nothing is left to try.
+   */
   #enter(): boolean {
     this.#placeWhatDoesNoHarm()
     if (this.#placedRequired === this.#required) return true
@@ -180,7 +190,10 @@ export class Search {
     this.#cursor = isFree[byReturn[this.#nextReturn]!] === 1 ? SKIP : this.#next[this.#required]!
   }
 
-  /** Reads that are right here, and what the model says goes now: no need to try anything in their stead. */
+  /**
+   * Greedily places the reads that match this state and the operations that the model forces. They need no
+   * alternatives.
+   */
   #placeWhatDoesNoHarm(): void {
     const model = this.#model
     const { required, calledBefore } = this.#schedule
@@ -213,8 +226,8 @@ export class Search {
   }
 
   /**
-   * Whether another operation can stand for this one, and should: the same call with the same answer that returns
-   * earlier; for an optional one, a required call that would do the same here.
+   * Whether an equivalent operation should go first: an identical call and result that returns earlier or,
+   * for an optional operation, a required call with the same effect here.
    */
   #twinGoesFirst(operation: number, isOptional: boolean, after: number): boolean {
     const { required, returnOf } = this.#schedule
@@ -232,7 +245,10 @@ export class Search {
     return false
   }
 
-  /** Whether the pending operation does as well after `operation`, or not at all: then that order is tried elsewhere. */
+  /**
+   * Whether the pending operation could equally follow `operation`, or be omitted. That order is tried
+   * elsewhere.
+   */
   #pendingCouldWait(operation: number, isFree: boolean, after: number): boolean {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === REFUSED) return false
@@ -286,7 +302,7 @@ export class Search {
     for (let i = this.#schedule.requiredWords - 1; i >= 0; i--) frames[at + FRAME_BITS + i] = this.#bits[i]!
   }
 
-  /** Leaves a configuration of which everything was tried; false when it was the first. */
+  /** Leaves a configuration whose choices are exhausted. Returns false if it was the initial one. */
   #backtrack(): boolean {
     if (this.#depth > 0 && this.#pending < 0)
       this.#failed.add(this.#nextReturn, this.#state, this.#bits, this.#bitsHash)
@@ -308,7 +324,7 @@ export class Search {
     return true
   }
 
-  /** Takes it away but for the bits of required operations, which the frame restores. */
+  /** Removes an operation, except for the bits of required operations, which the frame restores. */
   #remove(operation: number): void {
     this.#placed[operation] = this.#skipped[operation] = 0
     this.#pruning?.removed?.(operation)
@@ -335,11 +351,11 @@ const FRAME_BEFORE = 5
 const FRAME_HASH = 6
 const FRAME_BITS = 7
 
-/** Operations that can stand for each other. */
+/** Interchangeable operations. */
 class Twins {
   /** For each place among the optional operations: the same call, optional too, that was called before it; or -1. */
   readonly before: Int32Array
-  /** 1 for operations that a required one may stand for. */
+  /** 1 for operations that a required one can replace. */
   readonly has: Uint8Array
 
   constructor({ required, optional, operations }: Schedule, { calls, answered, kinds }: CompiledModel) {

@@ -1,6 +1,6 @@
 /**
- * A text that two values share exactly when they hold the same: arrays by place, plain objects, Maps and Sets by content
- * in any order. Instances of classes count by their own fields and their class's name.
+ * A string that two values share exactly when they are structurally equal. Arrays are compared by position;
+ * plain objects, Maps and Sets by content in any order; class instances by their own fields and class name.
  */
 export function structuralKey(value: unknown): string {
   switch (typeof value) {
@@ -36,7 +36,10 @@ function objectKey(value: object): string {
   return `${name}{${fieldsKey(value as Record<string, unknown>)}}`
 }
 
-/** In the order of their names. Most objects of one kind are made by one piece of code, and many in that order. */
+/**
+ * Fields are sorted by name. Objects of one kind usually come from one place in the code, and are often
+ * sorted already.
+ */
 function fieldsKey(value: Record<string, unknown>): string {
   let text = ''
   let last = ''

@@ -3,8 +3,8 @@ import type { CompiledModel } from './compiled-model.ts'
 import type { KeySet } from './key-set.ts'
 
 /**
- * Configurations from which no order was found (Lowe 2017): which operations were placed, and the state they led to.
- * Kept when a search leaves one for good, so that a history that is fine at once costs nothing.
+ * Memoizes configurations from which no order was found (Lowe 2017): the placed operations and the resulting
+ * state. One is stored only when the search abandons it, so a history without backtracking costs nothing.
  */
 export class FailedConfigurations<State> {
   readonly #model: Pick<CompiledModel<State>, 'equal' | 'hash'>

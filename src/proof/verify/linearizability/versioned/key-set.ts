@@ -1,4 +1,4 @@
-/** A set of key numbers, as bits; never changed in place once it was handed on. */
+/** A bit set of key numbers. It is never modified once it has been shared. */
 export type KeySet = Int32Array
 
 export const emptyKeySet = (keys: number): KeySet => new Int32Array((keys + 31) >> 5)

@@ -10,7 +10,7 @@ export interface Interval {
   readonly returned: number | undefined
 }
 
-/** One operation put in its place, and what it takes to undo and go on. */
+/** One placed operation, with what is needed to undo it and continue. */
 interface Frame<State> {
   readonly operation: number
   readonly state: State
@@ -24,9 +24,9 @@ interface Frame<State> {
 }
 
 /**
- * Looks for an order of the operations that the model accepts and in which nothing comes before what returned before
- * its call: Wing and Gong's search (1993) over a doubly linked list of calls and returns, with Lowe's memory of
- * configurations that failed (2017). DESIGN.md says why each of the short cuts is sound.
+ * Searches for an order of the operations that the model accepts and that respects real time. This is Wing
+ * and Gong's search (1993) over a doubly linked list of calls and returns, with Lowe's memoization of failed
+ * configurations (2017). DESIGN.md explains why each shortcut is sound.
  */
 export class VersionedSearch<State> implements PartSearch {
   readonly #intervals: readonly Interval[]
@@ -60,7 +60,7 @@ export class VersionedSearch<State> implements PartSearch {
   #reason: KeySet
   readonly #noKeys: KeySet
 
-  /** `places`: what `order` calls the operations. */
+  /** `places`: the ids that `order` returns for the operations. */
   constructor(intervals: readonly Interval[], model: CompiledModel<State>, places: Int32Array) {
     this.#places = places
     this.#intervals = intervals
@@ -173,14 +173,17 @@ export class VersionedSearch<State> implements PartSearch {
     this.#stateBeforePending = this.#state
     this.#pending = isOptional ? operation : -1
     this.#state = after
-    // What may follow a pending operation is what might have stood in its place.
+    // The operations that may follow a pending one are those that could have replaced it.
     if (!isOptional) this.#reach = undefined
     this.#reason = this.#noKeys
     this.#place(operation, isOptional)
     this.#cursor = this.#next[this.#head]!
   }
 
-  /** Whether the pending operation does as well after `operation`, or not at all: then that order is tried elsewhere. */
+  /**
+   * Whether the pending operation could equally follow `operation`, or be omitted. That order is tried
+   * elsewhere.
+   */
   #pendingCouldWait(operation: number, isOptional: boolean, after: State): boolean {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === undefined) return false
@@ -204,7 +207,7 @@ export class VersionedSearch<State> implements PartSearch {
     for (const fact of this.#model.needs(operation)) this.#needed[fact]! += change
   }
 
-  /** Undoes the last choice that leaves another and could help; false when there is none. */
+  /** Undoes the last choice that has a relevant alternative. Returns false if there is none. */
   #backtrack(): boolean {
     let reason = union(this.#reason, this.#currentReach())
     let remember = true
@@ -221,7 +224,7 @@ export class VersionedSearch<State> implements PartSearch {
       this.#pending = frame.pending
       this.#stateBeforePending = frame.stateBeforePending
       this.#reach = frame.reach
-      // What failed has nothing to do with this operation: another in its place would fail in the same way.
+      // The failure does not involve this operation's keys, so any alternative would fail in the same way.
       if (!hasAnyKey(reason, this.#model.touches(operation))) continue
       this.#reason = union(frame.reason, reason)
       if (!frame.forced) return true
@@ -235,8 +238,8 @@ export class VersionedSearch<State> implements PartSearch {
   }
 
   /**
-   * The keys of the operation that returns next, of those that may come before it and share a key with it, of those
-   * that share one with these, and so on. Everything else commutes with all of that, and can wait.
+   * The keys of the next operation to return, and transitively those of all operations that may precede it
+   * and share a key. All other operations commute with these, and can wait.
    */
   #currentReach(): KeySet {
     if (this.#reach !== undefined) return this.#reach

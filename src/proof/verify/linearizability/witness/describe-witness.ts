@@ -7,18 +7,21 @@ import { irreducible } from './irreducible.ts'
 import { timelineOf } from './timeline.ts'
 import type { Witness, WitnessOperation, WitnessStep } from './witness.ts'
 
-/** A person does not read the first thousand. */
+/** Limits that keep the witness readable. */
 const STEPS_SHOWN_MAX = 8
 const CALLS_SHOWN_MAX = 8
-/** For each beginning that is tried. One that is not decided counts as fine, and the witness grows longer. */
+/**
+ * The budget for each prefix that is tried. An undecided prefix counts as valid, which only lengthens the
+ * witness.
+ */
 const PREFIX_STEPS = 1_000_000
-/** For the conflict: for each set of operations that is tried, and for all of them. */
+/** The budgets for finding the conflict: per set of operations, and in total. */
 const CONFLICT_STEPS = 100_000
 const CONFLICT_STEPS_IN_ALL = 2_000_000
 
 /**
- * Why a part that is not linearizable is not: the shortest beginning that is invalid, found by halving (what has no order
- * has none when more is added), and the operations in it that cannot all be right.
+ * Explains why a part is not linearizable. It finds the shortest invalid prefix by binary search (extending
+ * an invalid prefix keeps it invalid), and then the conflicting operations in it.
  */
 export function describeWitness<Input, Output>(
   part: Part<Input, Output>,
@@ -90,8 +93,8 @@ export function describeWitness<Input, Output>(
 }
 
 /**
- * A part whose operations can each be taken as they are or as calls of unknown outcome, compiled once: `place` is the
- * operation as it is, `place + operations.length` the same of unknown outcome.
+ * A part that is compiled once with two views of each operation: index `place` as recorded, and `place +
+ * operations.length` with an unknown outcome.
  */
 class Views<Input, Output> {
   readonly operations: readonly Operation<Input, Output>[]
@@ -115,19 +118,19 @@ class Views<Input, Output> {
         ...operations.map((each) => ({ ...each, outcome: 'unknown' as const, output: undefined })),
       ],
       keys,
-      // Where it is known when a call was over, it happened by then.
+      // An operation with a known return can only have happened by then.
       Uint8Array.from({ length: 2 * operations.length }, (_, place) =>
         operations[place - operations.length]?.outcome === 'ok' ? 1 : 0,
       ),
     )
   }
 
-  /** What was known just after the event `end`: what had not returned by then may have happened or not. */
+  /** The history just after event `end`. Operations that had not returned by then are unknown. */
   until(end: number): PartSearch {
     return this.#beginning(end, (returned) => returned <= end)
   }
 
-  /** What was known just before it. */
+  /** The history just before event `end`. */
   before(end: number): PartSearch {
     return this.#beginning(end, (returned) => returned < end)
   }
@@ -143,7 +146,7 @@ class Views<Input, Output> {
     return this.#prepared.search(Int32Array.from(chosen))
   }
 
-  /** Of what was called by `end`: what is kept as it is, and what may have changed something at any time. */
+  /** Among the operations called by `end`: those in `kept` as recorded, and the others only as possible writes. */
   conflict(kept: Uint8Array, end: number): PartSearch {
     const { operations } = this
     const chosen: number[] = []
@@ -174,9 +177,9 @@ class Views<Input, Output> {
 }
 
 /**
- * Those of the answers that contradict each other whatever else happened: all others are taken as calls that happened
- * between call and return or not at all, which demand nothing, and left out when they answered that they changed nothing.
- * (To leave out a write too would make a read of what it wrote wrong by itself.)
+ * Finds the results that contradict each other whatever else happened. Every other operation is treated as
+ * optional between its call and return, and is omitted if it reported no change. Omitting a write too would
+ * make any read of its value look wrong.
  */
 function conflictOf<Input, Output>(
   views: Views<Input, Output>,
@@ -204,7 +207,7 @@ function conflictOf<Input, Output>(
   return { places: claims.toSorted((left, right) => left - right), isIrreducible }
 }
 
-/** On a line of its own where it is long, and cut where it is too long for one. */
+/** A long state gets its own line, and is truncated if it does not fit. */
 function stateBefore(state: string): string[] {
   const line = `the state before it, in one order of all the others: ${state}`
   if (line.length <= COLUMNS_MAX) return [line]

@@ -1,19 +1,22 @@
 import type { Timeline, TimelineBar } from './witness.ts'
 
-/** Of a terminal of 80 columns, two are left beside a picture. */
+/** Leaves two columns of an 80-column terminal free. */
 export const COLUMNS_MAX = 78
-/** Of a bar's text when it stands beside the bars. */
+/** The width limit of a label that is printed beside its bar. */
 const TEXT_COLUMNS_MAX = 36
 
 /**
+ * Draws operations on a timeline.
+ *
  * ```text
  * process 1  ├─ write 1 ─┤  ├─ write 2 ─┤
  * process 2                               ┣━ read → 1 ━┫ ✗
  *            0           1  2           3 4            5
  * ```
  *
- * Each bar goes from call to return, with the numbers of the events below; the heavy one has no place. What is too wide
- * for that gets a row for each operation, and what is too much even then is left out from the beginning.
+ * Each bar spans from call to return, with the event numbers below. The heavy bar is the operation that
+ * cannot be ordered. If that is too wide, each operation gets a row, and if it still is, the earliest ones
+ * are omitted.
  */
 export function drawTimeline(timeline: Timeline, columnsMax = COLUMNS_MAX): string {
   return pictureOf(timeline, columnsMax).lines.join('\n')
@@ -32,7 +35,7 @@ export function pictureOf(timeline: Timeline, columnsMax = COLUMNS_MAX): Picture
 
 const widthOf = (lines: readonly string[]): number => Math.max(0, ...lines.map((line) => line.length))
 
-/** A row for each process, with the texts in the bars. */
+/** One row per process, with the labels inside the bars. */
 function drawByProcess({ events, rows }: Timeline): string[] {
   const bars = rows.flatMap((row) => row.bars)
   const endingAt = new Map(bars.map((bar) => [bar.to, bar]))
@@ -53,7 +56,7 @@ function drawByProcess({ events, rows }: Timeline): string[] {
   return [...lines, drawAxis(events, columns, margin)]
 }
 
-/** A row for each operation, with the texts before the bars. */
+/** One row per operation, with the labels before the bars. */
 function drawByOperation(timeline: Timeline, columnsMax: number): Picture {
   const all = timeline.rows
     .flatMap(({ process, bars }) => bars.map((bar) => ({ bar, process })))

@@ -1,9 +1,9 @@
 /**
- * The fewest of some claims that still contradict each other, in the sense that without any one of them there is no
- * contradiction: for claims of which more contradict each other only more (Junker 2004, with a search by doubling for
- * each claim that is needed).
+ * Finds a minimal contradictory subset of claims: removing any one of them removes the contradiction. Adding
+ * claims must never remove a contradiction (Junker 2004, with a doubling search for each needed claim).
  *
- * `contradict` answers undefined when it cannot tell; that counts as no, and the result may be too large then.
+ * `contradict` returns undefined if it cannot decide. That counts as false, and the result may then not be
+ * minimal.
  */
 export function irreducible<Claim>(
   needed: readonly Claim[],

@@ -1,6 +1,6 @@
 import type { Timeline, TimelineBar, WitnessOperation } from './witness.ts'
 
-/** Rows in the order in which their processes come in first. */
+/** Rows are ordered by the first appearance of their process. */
 export function timelineOf(operations: readonly WitnessOperation[], blockedCall: number): Timeline {
   const events = operations.flatMap(({ call, return: returned }) => [call, returned!]).sort((a, b) => a - b)
   const placeOf = new Map(events.map((event, place) => [event, place]))

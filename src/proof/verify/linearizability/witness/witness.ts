@@ -3,7 +3,7 @@ export interface Witness {
   readonly key: string
   /** One sentence. */
   readonly summary: string
-  /** More of it, over some lines. */
+  /** A longer explanation, over several lines. */
   readonly explanation: string
   /** The conflict on a time line, at most 100 columns wide. */
   readonly drawing: string
@@ -12,20 +12,23 @@ export interface Witness {
   /** The drawing as data. */
   readonly timeline: Timeline
   /**
-   * The longest beginning of the history that can be put in order, in one such order: events of calls. What had not
-   * returned when it ends counts as unknown there, and is left out if nobody noticed it.
+   * One valid order of the longest linearizable prefix, as call events. Operations that had not returned by
+   * its end count as unknown, and are omitted if they had no visible effect.
    */
   readonly prefix: readonly number[]
   /** The last of these, with the state that each led to. */
   readonly lastSteps: readonly WitnessStep[]
-  /** The operation that returned right after it, and has no place before that. */
+  /** The operation that returned right after the prefix, and cannot be ordered. */
   readonly blocked: WitnessOperation
   /**
-   * Operations, in the order of their calls, whose answers contradict each other even if every other call that may have
-   * changed something may have happened, between its call and its return, or not.
+   * The operations, in call order, whose results contradict each other even if every other write is optional
+   * between its call and its return.
    */
   readonly conflict: readonly WitnessOperation[]
-  /** True: were any one of them unknown too, there would be an order. False when the budget ended before that was sure. */
+  /**
+   * True if making any one of them unknown would allow an order. False if the budget ran out before that was
+   * established.
+   */
   readonly isIrreducible: boolean
 }
 
@@ -44,7 +47,7 @@ export interface WitnessStep extends WitnessOperation {
 
 /** Operations as bars, one row for each process; for drawings of any kind. */
 export interface Timeline {
-  /** Events of the history that something begins or ends at, in order: a bar's ends are places in this list. */
+  /** The events at which a bar begins or ends, in order. A bar's ends are indexes into this list. */
   readonly events: readonly number[]
   readonly rows: readonly TimelineRow[]
 }
@@ -59,6 +62,6 @@ export interface TimelineBar {
   readonly from: number
   readonly to: number
   readonly text: string
-  /** The operation that has no place. */
+  /** Whether this is the operation that cannot be ordered. */
   readonly isBlocked: boolean
 }

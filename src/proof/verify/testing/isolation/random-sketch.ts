@@ -2,10 +2,10 @@ import { seededRandom } from '../random-history.ts'
 import type { Sketch, SketchedOperation } from './sketch.ts'
 
 /**
- * For tests: a tiny history. In some, reads are of any value of the key; in some only of values of transactions that were
- * made before, because what goes in circles violates every level alike; in some each session is a replica that hears of
- * others' transactions together with what these had heard of; in most each transaction reads from a snapshot, mostly one
- * that its session may have. So each level often holds where the next does not. Now and then one read breaks everything.
+ * Generates a tiny history. Reads return any value of the key, or only values of earlier transactions
+ * (because a cycle violates every level), or what the session's causally consistent replica has, or, most
+ * often, values from a snapshot. So each level often holds where the next does not. Occasionally one read
+ * violates every level.
  */
 export function randomSketch(seed: number): Sketch {
   const random = seededRandom(seed)

@@ -1,12 +1,13 @@
 import { seededRandom } from '../random-history.ts'
 
 /**
- * What kind of store answers:
+ * The kind of store to simulate:
  *
- * - `serializable`: one copy, one transaction after the other.
- * - `snapshot`: transactions read a snapshot that may be old, and of two that write one key at once the second gives up.
- * - `causal`: each session has its own replica; writes reach the others later, in an order that keeps causality, and the
- *   last of a key by a global clock wins.
+ * - `serializable`: one replica that runs transactions sequentially.
+ * - `snapshot`: transactions read a possibly stale snapshot, and the second of two concurrent writers of a
+ *   key aborts.
+ * - `causal`: each session has its own replica. Writes reach the others later, in causal order, and the last
+ *   write by a global clock wins.
  */
 export type StoreKind = 'serializable' | 'snapshot' | 'causal'
 
@@ -14,11 +15,11 @@ export interface StoreHistoryOptions {
   readonly seed: number
   readonly store: StoreKind
   readonly sessions: number
-  /** In all; the history has as many, give or take a transaction for each session. */
+  /** The total number of operations, give or take one transaction per session. */
   readonly operations: number
   readonly operationsPerTransaction: number
   readonly keys: number
-  /** Of the operations, how many are writes. */
+  /** The fraction of operations that are writes. */
   readonly writeRate: number
 }
 
@@ -31,8 +32,8 @@ export interface StoreHistorySink {
 }
 
 /**
- * A large history that a correct store of that kind can produce, the same for the same seed: transactions of all
- * sessions take turns at random, and are given out session by session. Every value is written once.
+ * Generates a large valid history for that kind of store, deterministically for a seed. Sessions are
+ * interleaved at random and emitted one after another. Every value is written once.
  */
 export function storeHistory(options: StoreHistoryOptions, sink: StoreHistorySink): void {
   const { sessions, operationsPerTransaction } = options
@@ -139,7 +140,7 @@ class VersionedStore implements Store {
   }
 }
 
-/** A replica for each session, each with its place in the one log of commits: what it has heard of is a set of prefixes. */
+/** One replica per session. Each has applied a prefix of every session's commits. */
 class ReplicatedStore implements Store {
   readonly #replicas: Int32Array[]
   readonly #log: { readonly writes: ReadonlyMap<number, number>; readonly heard: Int32Array }[][]
@@ -154,7 +155,7 @@ class ReplicatedStore implements Store {
   }
 
   begin(session: number): number {
-    // Hears of some other session, up to some point, and of all that this had heard of.
+    // Receives a prefix of another session's commits, and everything that they depend on.
     const other = this.#below(this.#log.length)
     const log = this.#log[other]!
     const known = this.#heard[session]![other]!

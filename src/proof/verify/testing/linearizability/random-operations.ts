@@ -13,7 +13,7 @@ export interface RandomOperationsOptions {
   readonly seed: number
   readonly operations: number
   readonly processes: number
-  /** How many of the calls end unknown, half of which happen, some long after. */
+  /** The fraction of calls that end as unknown. Half of them take effect, some much later. */
   readonly unknownRate: number
 }
 
@@ -73,7 +73,7 @@ export function randomOperations<State, Input, Output>(
   return history
 }
 
-/** One answer exchanged for another, one event moved or one outcome changed: right or wrong afterwards. */
+/** Changes one result, moves one event or changes one outcome. The history may stay valid. */
 export function disturbed<Input, Output>(
   history: History<Input, Output>,
   random: () => number,

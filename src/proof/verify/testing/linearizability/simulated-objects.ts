@@ -11,11 +11,11 @@ import type { CasRegisterInput, RegisterInput } from '../../linearizability/mode
 import type { SetInput } from '../../linearizability/models/set.ts'
 import type { Simulated } from './random-operations.ts'
 
-/** Nothing of a state or an answer is told apart here that the tests would have to know. */
+/** The tests need no specific types for states or results. */
 // biome-ignore lint/suspicious/noExplicitAny: each object has states of its own.
 type AnySimulated = Simulated<any, any, any>
 
-/** For tests: correct objects, written apart from the models, one for each; and broken ones that must be convicted. */
+/** For each model, an independently written correct object, and broken ones that the checker must detect. */
 export interface SimulatedObject {
   readonly model: AnyLibraryModel
   readonly correct: AnySimulated
@@ -43,7 +43,7 @@ const register: Simulated<HistoryValue, CasRegisterInput, HistoryValue> = {
   },
 }
 
-/** Each value once, so that what is wrong shows. */
+/** Writes each value once, so that errors are visible. */
 function withUniqueWrites(broken: AnySimulated, kind: string, field: string): AnySimulated {
   let next = 100
   return {
@@ -79,7 +79,7 @@ const losingRegister: Simulated<readonly [HistoryValue, number], CasRegisterInpu
   },
 }
 
-/** Compares and sets in two steps: another got in between. */
+/** Compares and sets in two steps, so that another write can intervene. */
 const losingCas: Simulated<readonly [HistoryValue, number], CasRegisterInput, HistoryValue> = {
   initial: [null, 0],
   randomInput: casInput,

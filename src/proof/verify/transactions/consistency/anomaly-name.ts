@@ -22,21 +22,21 @@ const directAnomalies = {
   G1a: ['read-committed'],
   /** A read of a value that its transaction replaced later. */
   G1b: ['read-committed'],
-  /** A transaction built on an aborted one: its write came upon a value that never was. */
+  /** A committed write was based on the value of an aborted transaction. */
   'dirty-update': ['read-committed'],
   /** Two transactions read the same version and both replaced it. */
   'lost-update': ['cursor-stability', 'update-atomic'],
   /** One element is there twice, though it was appended once. */
   'duplicate-elements': ['read-uncommitted'],
-  /** Two reads of one list, neither a beginning of the other: no one list had both. */
+  /** Two reads of one list, neither of which is a prefix of the other. */
   'incompatible-order': ['read-committed'],
   /** A transaction read what it wrote only later. */
   'future-read': ['read-committed', 'read-atomic'],
-  /** A read of a value that nobody ever tried to write. */
+  /** A read of a value that no transaction attempted to write. */
   'garbage-read': ['read-uncommitted'],
   /**
-   * The versions of one key come before themselves. That is inferred from reads and from what was said of the keys, so
-   * that, other than in Elle, it says nothing of read uncommitted.
+   * The version order of one key has a cycle. That is inferred from reads and from assumptions about the
+   * keys, so unlike in Elle it does not rule out read uncommitted.
    */
   'cyclic-versions': ['read-committed'],
 } as const satisfies Record<string, readonly ConsistencyModel[]>

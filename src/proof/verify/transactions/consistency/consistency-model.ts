@@ -11,13 +11,13 @@ import { didYouMean } from '../../catalogue/suggest.ts'
  */
 export type ConsistencyModel = keyof typeof definitions
 
-/** Who is promised something: every transaction, those of one client, or single objects. */
+/** What a model's guarantee covers: all transactions, those of one client, real time, or single objects. */
 export type ModelScope = 'transactions' | 'session' | 'real-time' | 'object'
 
 interface Definition {
   readonly title: string
   readonly scope: ModelScope
-  /** The models next below: a history that this one allows, each of them allows. */
+  /** The directly weaker models. Each of them allows every history that this one allows. */
   readonly implies: readonly string[]
   /** Other names in use. */
   readonly aliases?: readonly string[]
@@ -48,7 +48,7 @@ const definitions = {
     implies: ['read-committed'],
     aliases: ['PL-2L'],
   },
-  // Of these two and monotonic view nothing is looked for beyond read committed.
+  // For these two and monotonic view, nothing beyond read committed is checked.
   'monotonic-snapshot-read': {
     title: 'monotonic snapshot read',
     scope: 'transactions',
@@ -89,7 +89,8 @@ const definitions = {
     implies: ['cursor-stability', 'monotonic-view'],
     aliases: ['PL-2+'],
   },
-  // Nobody recorded when transactions began: what a history shows of it is consistent view (see DESIGN.md).
+  // Histories do not record when transactions began, so this is indistinguishable from consistent view (see
+  // DESIGN.md).
   'forward-consistent-view': {
     title: 'forward consistent view',
     scope: 'transactions',
@@ -149,8 +150,9 @@ const definitions = {
   causal: {
     title: 'causal consistency',
     scope: 'session',
-    // Not PRAM: what is seen later may stand before what was seen, in the one order in which all writes are applied, and no
-    // order of one client's own is like that (Bouajjani and others 2017, "On Verifying Causal Consistency", section 3).
+    // It does not imply PRAM: a write that is seen later may precede an earlier-seen write in the single
+    // order in which all writes are applied, which no per-client order allows (Bouajjani and others 2017, "On
+    // Verifying Causal Consistency", section 3).
     implies: [
       'causal-cerone',
       'strong-session-read-atomic',
@@ -173,7 +175,7 @@ const definitions = {
   'strong-session-parallel-snapshot-isolation': {
     title: 'strong session parallel snapshot isolation',
     scope: 'session',
-    // Of what is seen later, none conflicts with what was seen and stands before it: so it is PRAM as well.
+    // A write that is seen later never precedes a conflicting earlier-seen write, so this also implies PRAM.
     implies: ['parallel-snapshot-isolation', 'causal', 'strong-session-consistent-view', 'PRAM'],
   },
   'strong-session-repeatable-read': {
@@ -232,8 +234,9 @@ const definitions = {
     aliases: ['PL-SS', 'strong-serializable'],
   },
 
-  // From here on transactions are what a client does step by step: the steps of others may come in between. Nothing is
-  // asked of what aborted but that a step of it was done or not. Guarantees of sessions: Terry and others 1994.
+  // The following models treat a transaction as separate steps, which may interleave with those of other
+  // clients. Each step of an aborted transaction may or may not have happened. Session guarantees: Terry and
+  // others 1994.
   'monotonic-reads': { title: 'monotonic reads', scope: 'session', implies: [] },
   'monotonic-writes': { title: 'monotonic writes', scope: 'session', implies: [] },
   'read-your-writes': { title: 'read your writes', scope: 'session', implies: [] },
@@ -274,8 +277,8 @@ export function modelScope(model: ConsistencyModel): ModelScope {
 }
 
 /**
- * Models that forbid more than is looked for: a history is found to violate them, never by itself to satisfy them, only
- * where a stronger one stands; and all that speak of single steps, which have checkers of their own.
+ * Models that are only partly checked. A history can be shown to violate them, but satisfies them only
+ * through a stronger model. The same holds for all models of single steps, which have their own checkers.
  */
 const refutedOnly: ReadonlySet<ConsistencyModel> = new Set([
   'cursor-stability',
@@ -286,7 +289,7 @@ const refutedOnly: ReadonlySet<ConsistencyModel> = new Set([
   'update-serializable',
 ] as const)
 
-/** Whether a history of transactions can be found to violate the model, and not by itself to satisfy it. */
+/** Whether the checker can refute the model but not confirm it directly. */
 export function isRefutedOnly(model: ConsistencyModel): boolean {
   return refutedOnly.has(model) || isOfSteps(model)
 }
@@ -306,7 +309,7 @@ export function isOfSteps(model: ConsistencyModel): boolean {
   return ofSteps.has(model)
 }
 
-/** The models next below: what allows this model's histories too. */
+/** The directly weaker models, which also allow this model's histories. */
 export function impliedDirectly(model: ConsistencyModel): readonly ConsistencyModel[] {
   return definitions[model].implies
 }

@@ -1,18 +1,18 @@
 import { type ConsistencyModel, consistencyModels, impliedDirectly, modelTitle } from './consistency-model.ts'
 
-/** Where a history stands in the lattice of consistency models. */
+/** A history's position in the lattice of consistency models. */
 export interface ModelStanding {
   /** What the history contradicts, weakest first: everything above `weakestViolated` too. */
   readonly violated: readonly ConsistencyModel[]
-  /** What it contradicts at the least: each of these, and with it everything above. */
+  /** The weakest violated models. Every stronger model is violated too. */
   readonly weakestViolated: readonly ConsistencyModel[]
-  /** What it does not contradict, at the most. That is no proof that the store promises as much. */
+  /** The strongest models that are not contradicted. This does not prove that the store provides them. */
   readonly strongestPossible: readonly ConsistencyModel[]
 }
 
 /**
- * The standing of a history that contradicts each of `ruledOut`. Models that the check did not examine are left out of
- * `strongestPossible`; all are examined unless said.
+ * The standing of a history that violates each model in `ruledOut`. Models that were not examined are omitted
+ * from `strongestPossible`; by default all are examined.
  *
  * ```ts
  * const standing = modelStanding(['snapshot-isolation'])

@@ -12,12 +12,13 @@ import type { Suffix } from './cycle-edge.ts'
 import { nonadjacentProduct, prefixProduct } from './products.ts'
 import type { TransactionFacts } from './transaction-facts.ts'
 
-/** Where a cycle is known to be, from so many edges it is looked for, to show a short one. */
+/** The number of start edges from which to look for a short cycle, once a cycle is known to exist. */
 const STARTS_MAX = 256
 
 /**
- * Looks for cycles in one strongly connected component. Whether there is any without anti-dependencies, with only
- * nonadjacent ones and so on, components decide; a search by breadth then finds a short one to show.
+ * Finds cycles in one strongly connected component. Component searches decide whether a class of cycle
+ * exists, such as one without anti-dependencies or with only nonadjacent ones. A breadth-first search then
+ * finds a short example.
  */
 export class ComponentSearch {
   readonly #graph: Subgraph
@@ -26,7 +27,7 @@ export class ComponentSearch {
   readonly #collector: Collector
   readonly #effort: Effort
   readonly #paths: PathFinder
-  /** Edges but anti-dependencies. */
+  /** All edge kinds except anti-dependencies. */
   readonly #base: number
 
   constructor(graph: Subgraph, suffix: Suffix, options: CycleOptions, collector: Collector, effort: Effort) {
@@ -207,17 +208,17 @@ export class ComponentSearch {
 type BaseName = 'fractured-read' | 'long-fork' | `G-single${'' | '-item'}` | `G-nonadjacent${'' | '-item'}`
 type FullName = Cycle['name']
 
-/** Real time has no name of its own for what a reader must have seen. */
+/** These three anomalies have no real-time variant. */
 function isNamed(name: string): name is FullName {
   return !/^(fractured-read|causality-violation|long-fork)-realtime$/.test(name)
 }
 
-/** Without what only goes on from auxiliary nodes. */
+/** The path's length, not counting the edges that leave auxiliary nodes. */
 function lengthOf(steps: readonly Step[]): number {
   return steps.reduce((length, { kinds }) => (kinds === PASS ? length : length + 1), 0)
 }
 
-/** Of each node, the number of its component from 1 on; 0 for none. */
+/** For each node, the 1-based number of its component; 0 for none. */
 function membership(nodes: number, parts: readonly Int32Array[]): Int32Array {
   const partOf = new Int32Array(nodes)
   for (const [part, members] of parts.entries()) for (const member of members) partOf[member] = part + 1
@@ -233,15 +234,18 @@ export interface CycleOptions extends TransactionFacts {
   readonly realTime: boolean
   /** How many cycles of one name to look for. */
   readonly examplesMax: number
-  /** What is violated already: with cycles of orders only what is new is looked for. */
+  /** The models already known to be violated. Cycles with order edges are sought only if they rule out more. */
   readonly ruledOut: readonly ConsistencyModel[]
-  /** What the store claims. Of single objects some cycles tell, others do not: then a few of each name are looked at. */
+  /**
+   * The claimed model. Only some cycles refute a single-object model, so for those a few of each kind are
+   * examined.
+   */
   readonly claimed: ConsistencyModel
 }
 
-/** What one component's search asks and tells. */
+/** Collects the cycles that a component's search finds. */
 export interface Collector {
-  /** Whether a cycle of this name would tell something new. */
+  /** Whether a cycle of this kind would add information. */
   wants(name: CycleAnomaly): boolean
   add(cycle: Cycle): void
 }

@@ -6,7 +6,7 @@ import { type CycleEdge, isPrefixCycle, isRw, isVisible, type Suffix } from './c
 import { furtherRuledOut, missesOwnWrite } from './further-ruled-out.ts'
 import type { TransactionFacts } from './transaction-facts.ts'
 
-/** Transactions each of which comes before the next, and the last before the first: which cannot be. */
+/** A dependency cycle: each transaction must precede the next, and the last the first, which is impossible. */
 export interface Cycle {
   readonly name: CycleAnomaly
   readonly edges: readonly CycleEdge[]
@@ -15,8 +15,8 @@ export interface Cycle {
 }
 
 /**
- * The cycle of a closed walk, without its auxiliary nodes (those from `transactions` on), named as strictly as its edges
- * allow. A walk that comes by a node twice is cut down to a simple one.
+ * Converts a closed walk to a cycle without its auxiliary nodes (those from `transactions` on), named as
+ * strictly as its edges allow. A walk that visits a node twice is reduced to a simple cycle.
  */
 export function cycleOf(walk: readonly Step[], transactions: number, facts: TransactionFacts): Cycle {
   const edges = simple(withoutAuxiliary(walk, transactions))
@@ -55,7 +55,7 @@ function withoutAuxiliary(walk: readonly Step[], transactions: number): CycleEdg
   return edges
 }
 
-/** Where a walk comes by a node twice it is two loops; one of them is as strict as the whole. */
+/** A walk that visits a node twice consists of two loops, one of which is as strict as the whole. */
 function simple(edges: readonly CycleEdge[]): readonly CycleEdge[] {
   for (let first = 0; first < edges.length; first++) {
     const second = edges.findIndex(({ from }, at) => at > first && from === edges[first]!.from)

@@ -26,7 +26,7 @@ export function findCycles(graph: Graph, options: CycleOptions, effort: Effort):
   return search.cycles
 }
 
-/** One name of each class that stands for its models with every suffix. */
+/** One representative name per class of cycle, covering its models with every suffix. */
 const familyNames = ['G0', 'G1c', 'G-single-item', 'G-nonadjacent-item', 'G2-item', 'G2'] as const
 
 function searchStage(

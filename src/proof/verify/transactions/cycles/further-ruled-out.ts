@@ -10,8 +10,9 @@ import { type CycleEdge, isPrefixCycle, isRw } from './cycle-edge.ts'
 import type { TransactionFacts } from './transaction-facts.ts'
 
 /**
- * What a cycle rules out beyond what its name says. Its kinds tell most of it; of models of single objects, what was read
- * and missed has to be of one key, or it was a transaction alone that was broken.
+ * The models that a cycle rules out beyond those of its name. Most follow from its edge kinds. For
+ * single-object models, the read and the missed write must be on one key; otherwise only transactional
+ * atomicity was violated.
  */
 export function furtherRuledOut(
   edges: readonly CycleEdge[],
@@ -33,7 +34,7 @@ export function furtherRuledOut(
   return models
 }
 
-/** A transaction that wrote after another, of which it missed something. */
+/** The models ruled out by a transaction that wrote after another and missed one of its writes. */
 function updatesRuledOut(
   edges: readonly CycleEdge[],
   { reasonFor }: TransactionFacts,
@@ -46,7 +47,10 @@ function updatesRuledOut(
   return isOneKey ? ['update-atomic', 'cursor-stability'] : ['update-atomic']
 }
 
-/** A client, or real time, by itself: one dependency goes the other way, or what was read is missed later. */
+/**
+ * The models ruled out by process order or real time alone: one dependency runs against it, or a value that
+ * was read is missed later.
+ */
 function objectsRuledOut(edges: readonly CycleEdge[], facts: TransactionFacts): readonly ConsistencyModel[] {
   const isOfClient = edges.every(({ kind }) => kind !== 'realtime')
   const others = edges.filter((edge) => !isOrder(edge))
@@ -70,7 +74,7 @@ const isOrder = ({ kind }: CycleEdge): boolean => kind === 'process' || kind ===
 
 const after = (edges: readonly CycleEdge[], at: number): CycleEdge => edges[(at + 1) % edges.length]!
 
-/** Whether each client first read something, and then wrote what the next one read: nothing was there first. */
+/** Whether each client read something and then wrote what the next one read, so that no write can be first. */
 function isFlow(edges: readonly CycleEdge[], { operationsOf, reasonFor }: TransactionFacts): boolean {
   return edges.every((edge, at) => {
     if (edge.kind === 'process') return true

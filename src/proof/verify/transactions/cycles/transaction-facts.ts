@@ -1,7 +1,7 @@
 import type { Inference } from '../inference/inference.ts'
 import type { MicroOperation } from '../transaction.ts'
 
-/** What is to be known of transactions to say what a cycle rules out. */
+/** The facts about transactions that determine what a cycle rules out. */
 export interface TransactionFacts {
   readonly isUnknown: (transaction: number) => boolean
   readonly operationsOf: (transaction: number) => readonly MicroOperation[]

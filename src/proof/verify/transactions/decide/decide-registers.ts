@@ -22,7 +22,7 @@ export interface DecideOptions {
   readonly initialState: boolean
   /** Whether the order of the events is that of time. */
   readonly hasTime: boolean
-  /** Whether there are dependencies by predicates, which the search knows nothing of: then it can only refute. */
+  /** Whether there are predicate dependencies. The search ignores them, so it can then only refute. */
   readonly hasPredicates: boolean
   /** Whether the asked model holds if the versions of each key came in the order in which their transactions returned. */
   readonly holdsByReturns: () => boolean
@@ -31,7 +31,7 @@ export interface DecideOptions {
 export interface Decided {
   /** What the history certainly satisfies. */
   readonly satisfied: ReadonlySet<ConsistencyModel>
-  /** Why it violates others, though no dependency that is known shows that. */
+  /** Why the history violates other models, although no known dependency shows it. */
   readonly refutations: readonly Refutation[]
   /** Whether the budget ended a search for the model that was asked for. */
   readonly isSpent: boolean
@@ -43,19 +43,19 @@ export interface Refutation {
   readonly name: CycleAnomaly
   readonly explanation: string
   readonly drawing?: string
-  /** Of the calls of the transactions that take part. */
+  /** The call events of the transactions involved. */
   readonly events: readonly number[]
 }
 
-/** What may be spent on the model that was asked for where no budget is given: some ten seconds. */
+/** The default budget for the requested model: about ten seconds. */
 const DECISIVE_STEPS = 200_000_000
 
 const keptOrders: readonly KeptOrder[] = ['realtime', 'process', 'none']
 
 /**
- * Which models a history of registers satisfies. Nobody reads in which order a register was written, so dependencies that
- * are known can only refute: that nothing is wrong with them does not say that some order of all explains the reads. That
- * order is searched for here (see `isolation/`).
+ * Decides which models a history of registers satisfies. Reads do not reveal a register's version order, so
+ * the known dependencies can only refute a model. Confirming one requires an order of all transactions that
+ * explains the reads, which this searches for (see `isolation/`).
  */
 export function decideRegisters(
   transactions: readonly Transaction[],
@@ -73,7 +73,7 @@ class Decision {
   readonly #satisfied = new Set<ConsistencyModel>()
   readonly #ruledOut: ConsistencyModel[]
   #refutations: readonly Refutation[] = []
-  /** By the search that gave them: what several models ask is looked for once. */
+  /** Results are cached by search, so that models that need the same search share it. */
   #isSpent = false
   readonly #results = new Map<string, IsolationResult>()
 
@@ -107,7 +107,10 @@ class Decision {
     }
   }
 
-  /** Of a model that no search decides: whether a likely order of versions explains it, or a model that implies it holds. */
+  /**
+   * For a model that no search decides: checks whether a likely version order explains the history, or a
+   * stronger model holds.
+   */
   #decideByStronger(asked: ConsistencyModel): void {
     if (!isRefutedOnly(asked) && !isViolated(asked, this.#ruledOut) && this.#options.holdsByReturns())
       this.#satisfy(asked)
@@ -129,7 +132,7 @@ class Decision {
     const [{ explanation, drawing, events }] = result.anomalies as [IsolationResult['anomalies'][0]]
     const { anomaly } = registerLevels.get(model)!
     this.#ruledOut.push(model)
-    // A circle that a weaker model does not allow either is told of once, for that.
+    // A cycle that a weaker model also forbids is reported once, for that model.
     const isSame = (other: Refutation): boolean => drawing !== undefined && other.drawing === drawing
     const models = [model, ...this.#refutations.filter(isSame).flatMap((other) => other.models)]
     this.#refutations = [
@@ -146,12 +149,12 @@ class Decision {
     ]
   }
 
-  /** Undefined where it is known already, or nothing of the budget is left. */
+  /** Returns undefined if the result is already known, or the budget is spent. */
   #try(model: ConsistencyModel, stepsMax: number): IsolationResult | undefined {
     if (this.#satisfied.has(model) || isViolated(model, this.#ruledOut)) return undefined
     const { level, kept } = registerLevels.get(model)!
     let result: IsolationResult | undefined
-    // Most stores keep to more than is asked, and the more is kept the fewer orders there are to try.
+    // Most stores provide more than is claimed, and a stronger order leaves fewer candidates to try.
     for (const order of keptOrders) {
       if (order === 'realtime' && (!this.#options.hasTime || isOfSessions(level))) continue
       result = this.#search(level, order, order === kept ? stepsMax : this.#furtherSteps)
@@ -183,13 +186,13 @@ class Decision {
     return this.#effort.isBounded ? Number.POSITIVE_INFINITY : DECISIVE_STEPS
   }
 
-  /** What may be spent on a question that was not asked, but may answer the one that was, or say more. */
+  /** The budget for checking another model, which may decide the requested one or add information. */
   get #furtherSteps(): number {
     return 1_000_000 + 500 * this.#transactions.length
   }
 
   #historyFor(level: IsolationLevel, kept: KeptOrder): IsolationHistory {
-    // What a transaction read from need not have been seen by who read from it, where that is not transitive.
+    // If visibility is not transitive, a reader need not have seen what its writer read from.
     const joinsReaders = level !== 'read-atomic'
     const name = `${kept} ${joinsReaders}` satisfies `${KeptOrder} ${boolean}`
     let history = this.#histories.get(name)
@@ -206,8 +209,8 @@ class Decision {
 }
 
 /**
- * These levels say what a transaction has seen, and that only of its session and of what was read: what had taken effect
- * before it in another session they take for a matter of order.
+ * These levels define visibility only by session order and reads. They treat real-time order across sessions
+ * as a mere ordering constraint.
  */
 const isOfSessions = (level: IsolationLevel): boolean => level === 'read-atomic' || level === 'causal'
 
@@ -220,7 +223,7 @@ const singles: Readonly<Partial<Record<CycleAnomaly, CycleAnomaly>>> = {
 /** What the anomaly is called where a single write was missed. */
 const withOneMissed = (anomaly: CycleAnomaly): CycleAnomaly => singles[anomaly] ?? anomaly
 
-/** Where the initial value may come back, a read of it says nothing. */
+/** If the initial value can be written again, a read of it carries no information. */
 const withoutInitial =
   (initial: HistoryValue) =>
   (transaction: Transaction): Transaction => ({

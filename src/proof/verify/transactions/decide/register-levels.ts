@@ -45,8 +45,8 @@ export const registerLevels: ReadonlyMap<ConsistencyModel, RegisterLevel> = new 
 ])
 
 /**
- * These ask nothing of the order of versions but that there is one: what was read of whom, and the orders that are kept,
- * decide them.
+ * These models only require that some version order exists, so reads-from and the respected orders decide
+ * them.
  */
 export const decidedByReads: ReadonlySet<ConsistencyModel> = new Set([
   'read-uncommitted',

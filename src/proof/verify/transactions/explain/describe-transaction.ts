@@ -27,7 +27,7 @@ function describeStep({ kind, key, value }: MicroOperation): string {
   }
 }
 
-/** A value in at most 40 columns; of a long list its end, where what was appended last stands. */
+/** Formats a value in at most 40 columns. For a long list it shows the end, with the latest appends. */
 export function shortValue(value: HistoryValue | undefined): string {
   if (!Array.isArray(value) || value.length <= 8) return formatValue(value, { charactersMax: 40 })
   return formatValue(value.slice(-4), { charactersMax: 36 }).replace('[', '[… ')

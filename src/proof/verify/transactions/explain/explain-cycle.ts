@@ -7,7 +7,7 @@ import type { Inference } from '../inference/inference.ts'
 import type { Transaction } from '../transaction.ts'
 import { describeLocation, describeSteps } from './describe-transaction.ts'
 
-/** Of a terminal of 80 columns, two are left beside a picture. */
+/** Leaves two columns of an 80-column terminal free. */
 const WIDTH = 78
 
 /** A cycle in sentences, one to a line, and as a picture of at most 78 columns. */
@@ -51,10 +51,10 @@ function sentences(
   return [`${titleOf(name)}: ${circle}, where ${who.join(', ')}.`, ...because].join('\n')
 }
 
-/** At most so many edges are told; of a longer cycle the first and the last. */
+/** The maximum number of edges to explain. For a longer cycle, the first and last ones are shown. */
 const TOLD_MAX = 12
 
-/** The edges to tell of, with undefined where some are left out. */
+/** The edges to explain, with undefined marking the omitted ones. */
 function abridged(edges: readonly CycleEdge[]): readonly (CycleEdge | undefined)[] {
   return edges.length <= TOLD_MAX ? edges : [...edges.slice(0, TOLD_MAX - 4), undefined, ...edges.slice(-4)]
 }
@@ -86,7 +86,7 @@ function orderReason(
   }
 }
 
-/** What a name says, for who does not know it. */
+/** A plain-language description of an anomaly's name. */
 function titleOf(name: CycleAnomaly): string {
   const [, base, suffix] = /^(.*?)(-process|-realtime)?$/.exec(name)!
   const title = titles[base as keyof typeof titles]

@@ -1,10 +1,12 @@
 /**
- * Kinds of dependencies between transactions as bits, so that one edge can be several (Adya 1999, chapter 3):
+ * The kinds of dependency between transactions, as bits so that one edge can have several (Adya 1999, chapter
+ * 3):
  *
- * - `WW`: the second replaced a version of the first. `WR`: the second read a version of the first.
- * - `RW`: the first read a version that the second replaced; `RW_PREDICATE`: it read by a predicate.
- * - `PROCESS`: one client called the second after the first. `REAL_TIME`: the first returned before the second's call.
- * - `PASS`: goes on with the dependency that led to an auxiliary node, which is no transaction.
+ * - `WW`: the second overwrote a version of the first. `WR`: the second read a version of the first.
+ * - `RW`: the first read a version that the second overwrote. `RW_PREDICATE`: the same for a predicate read.
+ * - `PROCESS`: one client called the second after the first. `REAL_TIME`: the first returned before the
+ *   second's call.
+ * - `PASS`: continues the dependency that led to an auxiliary node, which is not a transaction.
  */
 export const WW = 1
 export const WR = 2
@@ -19,7 +21,7 @@ export const ANY_RW = RW | RW_PREDICATE
 export type DependencyKind = 'ww' | 'wr' | 'rw' | 'rw-predicate' | 'process' | 'realtime'
 
 const names: readonly (readonly [bit: number, name: DependencyKind])[] = [
-  // The one that says most comes first: it is taken where an edge is of several kinds.
+  // The most informative kind comes first, and is used for an edge with several kinds.
   [WW, 'ww'],
   [WR, 'wr'],
   [PROCESS, 'process'],

@@ -1,11 +1,14 @@
 import { assert } from '../../../../foundation/assert.ts'
 
-/** A directed graph in compressed rows: the edges of node `n` stand at `offsets[n]` to `offsets[n + 1]`. */
+/**
+ * A directed graph in compressed sparse rows: the edges of node `n` are at `offsets[n]` up to `offsets[n +
+ * 1]`.
+ */
 export interface Graph {
   readonly nodes: number
   readonly offsets: Int32Array
   readonly targets: Int32Array
-  /** Of each edge, its kinds as bits. */
+  /** The kinds of each edge, as bits. */
   readonly kinds: Uint8Array
 }
 
@@ -73,7 +76,10 @@ export class GraphBuilder {
 
 /** In place: the rows only get shorter. */
 function mergeParallel({ nodes, offsets, targets, kinds }: Graph): Graph {
-  /** Where the edge to a node stands in the current row; older rows stand before it. */
+  /**
+   * The index of the edge to each node in the current row. Indexes from earlier rows are lower than the row's
+   * start.
+   */
   const placeOf = new Int32Array(nodes).fill(-1)
   let write = 0
   let start = 0

@@ -1,13 +1,13 @@
 import { PASS } from './edge-kind.ts'
 import type { GraphBuilder } from './graph.ts'
 
-/** As many edges one by one are no worse than auxiliary nodes, and cycles over them are found faster. */
+/** Up to this many direct edges cost no more than auxiliary nodes, and make cycles faster to find. */
 const DIRECT_EDGES_MAX = 1024
 
 /**
- * An edge from each of `sources` to each of `targets` but itself. Many of them become linear in size: two chains of
- * auxiliary nodes over the targets, one leading to all from a place on, one to all up to a place, so that a source that
- * is a target too enters both beside its own place.
+ * Adds an edge from each of `sources` to each of `targets` except itself. Large sets use linear space: two
+ * chains of auxiliary nodes lead to each suffix and each prefix of the targets, and a source that is also a
+ * target enters both next to its own position.
  */
 export function linkAll(
   graph: GraphBuilder,

@@ -2,7 +2,7 @@ import type { Transaction } from '../transaction.ts'
 import { PASS, PROCESS, REAL_TIME } from './edge-kind.ts'
 import type { GraphBuilder } from './graph.ts'
 
-/** Each client's transactions in its order; what aborted is passed over, what is unknown has nothing after it. */
+/** Links each client's transactions in order. Aborted ones are skipped, and unknown ones have no successor. */
 export function addProcessOrder(graph: GraphBuilder, transactions: readonly Transaction[]): void {
   const last = new Map<number | string, number>()
   for (const { index, process, outcome } of transactions) {
@@ -15,9 +15,9 @@ export function addProcessOrder(graph: GraphBuilder, transactions: readonly Tran
 }
 
 /**
- * Real time in linear size: before a call that comes after new returns stands an auxiliary node, a barrier. What
- * returned leads to it, barriers lead on to the next, and a call is led to by the last barrier before it. All pairs
- * would be quadratic.
+ * Adds real-time order in linear space, where all pairs would be quadratic. An auxiliary barrier node
+ * precedes each call that follows new returns. Returned transactions lead to the barrier, each barrier leads
+ * to the next, and the last barrier before a call leads to that call.
  */
 export function addRealTimeOrder(graph: GraphBuilder, transactions: readonly Transaction[]): void {
   const calls = transactions.filter(({ outcome }) => outcome !== 'failed')

@@ -10,13 +10,13 @@ export interface Step {
 }
 
 export interface PathLimits {
-  /** At most so many edges; those through auxiliary nodes count once. */
+  /** The maximum number of edges. A path through auxiliary nodes counts as one. */
   readonly lengthMax: number
   /** Nodes in an order that every allowed edge goes along: what comes after the goal cannot lead to it. */
   readonly ranks?: Int32Array | undefined
 }
 
-/** Shortest paths in one graph, by breadth first; going on from an auxiliary node costs nothing. */
+/** Finds shortest paths in one graph by breadth-first search. Leaving an auxiliary node costs nothing. */
 export class PathFinder {
   readonly #graph: Graph
   readonly #effort: Effort
@@ -44,8 +44,8 @@ export class PathFinder {
     seen[from] = search
     let level = [from]
     for (let length = 0; level.length > 0 && length <= lengthMax; length++) {
-      // Grows while it is walked: what an auxiliary node leads to belongs to the same level, and is taken for that even
-      // where an edge that costs something leads there too.
+      // The level grows during the loop: an auxiliary node's targets belong to the same level, even if a
+      // regular edge also leads to them.
       for (let at = 0; at < level.length; at++) {
         const node = level[at]!
         const end = offsets[node + 1]!

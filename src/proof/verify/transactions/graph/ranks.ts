@@ -1,6 +1,9 @@
 import type { Graph } from './graph.ts'
 
-/** Numbers along the edges of an acyclic part of a graph, layer by layer (Kahn 1962); undefined if it has a cycle. */
+/**
+ * Ranks the nodes topologically over the allowed edges, layer by layer (Kahn 1962). Undefined if there is a
+ * cycle.
+ */
 export function ranksOf({ nodes, offsets, targets, kinds }: Graph, allowed: number): Int32Array | undefined {
   const incoming = new Int32Array(nodes)
   for (let edge = 0; edge < targets.length; edge++) {

@@ -1,8 +1,8 @@
 import type { Graph } from './graph.ts'
 
-/** Some nodes of a graph with the edges between them, numbered anew. */
+/** A subset of a graph's nodes, renumbered, with the edges between them. */
 export interface Subgraph extends Graph {
-  /** Of each node, which it is in the whole graph. */
+  /** Each node's number in the whole graph. */
   readonly names: Int32Array
 }
 

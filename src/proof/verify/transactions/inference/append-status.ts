@@ -13,7 +13,7 @@ export function lastLive(observed: ListObservations, order: KeyOrder): number {
   return -1
 }
 
-/** Whether an append comes after a read of so many elements. */
+/** Whether an append follows a read of `version` elements. */
 export function isMissed(place: number, version: number, { isWhole }: KeyOrder): boolean {
   return version >= 0 && (place < 0 ? isWhole : place >= version)
 }

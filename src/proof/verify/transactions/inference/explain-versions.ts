@@ -3,7 +3,7 @@ import type { Graph } from '../graph/graph.ts'
 import type { RegisterObservations } from './observe-registers.ts'
 import { FOLLOWS_READ, hasHappened, LINEARIZABLE, leaves, SEQUENTIAL } from './version-order.ts'
 
-/** Who made known that one version comes before another, and by which assumption. */
+/** The evidence and the assumption that order one version before another. */
 export interface VersionWitness {
   readonly assumption: 'writes-follow-reads' | 'sequential' | 'linearizable'
   /** The touch that had the earlier version, and the one that had the later. */
@@ -52,7 +52,7 @@ export function describeWitness(
   }
 }
 
-/** Versions of one component that come before each other in a circle: the shortest through its first. */
+/** Explains the shortest cycle of versions through a component's first version. */
 export function explainCyclicVersions(
   observed: RegisterObservations,
   graph: Graph,
@@ -127,7 +127,7 @@ function byOneClient(
   after: number,
 ): VersionWitness | undefined {
   const { touches, transactions } = observed
-  /** Of each process, its last touch of the key, when it left the earlier version. */
+  /** Each process's last touch of the key, if it left the earlier version. */
   const last = new Map<number | string, number>()
   const key = observed.versions.key[before]!
   for (let touch = 0; touch < touches.key.length; touch++) {
@@ -143,7 +143,10 @@ function byOneClient(
   return undefined
 }
 
-/** The first return of who had the earlier version, and the last call of who had the later. */
+/**
+ * The first return among the transactions with the earlier version, and the last call among those with the
+ * later one.
+ */
 function inRealTime(
   observed: RegisterObservations,
   before: number,

@@ -4,18 +4,18 @@ import type { GraphBuilder } from '../graph/graph.ts'
 import type { Findings } from './findings.ts'
 
 export interface SupposedOrder {
-  /** Whether to suppose an order of all versions, to see if it explains the history: false by default. */
+  /** Whether to assume a version order, to test if it explains the history (default false). */
   readonly supposesReturnOrder?: boolean
 }
 
-/** What can be told of the dependencies between the transactions of a history. */
+/** The dependencies that can be inferred between the transactions of a history. */
 export interface Inference {
   /** Nodes are the transactions by index, auxiliary nodes after them. */
   readonly graph: GraphBuilder
   readonly findings: Findings
-  /** Whether it is known in which order all that committed wrote each key. */
+  /** Whether the order of the committed writes of every key is known. */
   readonly isOrderKnown: boolean
-  /** Adds what follows by transitivity between transactions that are in cycles, where that makes them say more. */
+  /** Adds transitive edges between the transactions in cycles, where that reveals stricter anomalies. */
   readonly linkMissed?: (isMember: Uint8Array) => void
   /** Why there is an edge of this kind. */
   reasonFor(from: number, to: number, kind: DependencyKind): Reason | undefined

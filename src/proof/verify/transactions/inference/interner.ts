@@ -1,7 +1,7 @@
 import type { HistoryValue } from '../../history/event.ts'
 import { valueKey } from '../../history/value/value-key.ts'
 
-/** A map by what values hold. Numbers and texts, the usual keys, are looked up as they are. */
+/** A map keyed by deep equality. Numbers and strings, the usual keys, are looked up directly. */
 export class ValueMap<Item> {
   readonly #byPrimitive = new Map<HistoryValue, Item>()
   readonly #byText = new Map<string, Item>()

@@ -3,15 +3,16 @@ import type { GraphBuilder } from '../graph/graph.ts'
 import { isLive } from './append-status.ts'
 import type { ListObservations } from './observe-lists.ts'
 
-/** So many appends of others that a reader missed before its own are linked one by one. */
+/** The maximum number of missed appends before a reader's own that are linked directly. */
 const DIRECT_EDGES_MAX = 256
 
 /**
- * A read that misses an append misses all later ones too. Where one of those is visible to the reader, by what it read
- * or by its client, only an edge to it shows that: the way by the appends between would be taken for less.
+ * A read that misses an append also misses all later ones. If one of those is visible to the reader, through
+ * a read or its client's order, only a direct edge shows that: the path through the appends in between would
+ * look like a weaker anomaly.
  *
- * Among the members of components alone, where there are cycles at all. Of each key a chain of auxiliary nodes leads to
- * the appends from a place on, so that it is linear in size.
+ * Only members of components are linked. For each key, a chain of auxiliary nodes leads to each suffix of the
+ * appends, which keeps the size linear.
  */
 export function linkMissed(graph: GraphBuilder, observed: ListObservations, isMember: Uint8Array): void {
   const { reads, appends, keys } = observed

@@ -12,15 +12,15 @@ import { listReasons } from './list-reasons.ts'
 import { type KeyOrder, type ListObservations, observeLists } from './observe-lists.ts'
 
 /**
- * The dependencies of a history of appends and reads of lists (Elle, VLDB 2020, on traceability). Of each key:
+ * Infers the dependencies of a list-append history (Elle, VLDB 2020, on traceability). For each key:
  *
- * 1. ww: from the append of an element to that of the next; from the last one read to every append of a commit that
- *    nobody read, since that comes later.
- * 2. wr: from the append of the last element of a read to the reader.
- * 3. rw: from the reader to the append of the element after its last; from a reader of everything there was to every
- *    append of a commit that nobody read.
+ * - ww: from each element's append to the next one's, and from the last element read to every committed
+ *   append that was never read, which must be later.
+ * - wr: from the append of a read's last element to the reader.
+ * - rw: from the reader to the append after its last element, and from a reader of the longest list to every
+ *   committed append that was never read.
  *
- * Undefined when the effort is spent.
+ * Returns undefined if the budget is spent.
  */
 export function inferListAppend(
   transactions: readonly Transaction[],
@@ -111,7 +111,7 @@ function linkRead(
   else if (appends.transaction[next]! !== reader) graph.add(reader, appends.transaction[next]!, RW)
 }
 
-/** That a transaction read what ends with this append; -1 for nothing. */
+/** Links a transaction that read a list ending with this append; -1 for an empty list. */
 function linkLast(
   graph: GraphBuilder,
   observed: ListObservations,
@@ -134,7 +134,7 @@ function nextLive(observed: ListObservations, order: KeyOrder, version: number):
   return -1
 }
 
-/** Of each key the transactions that committed and appended what nobody read. */
+/** For each key, the committed transactions whose appends were never read. */
 function unreadAppenders(observed: ListObservations): readonly number[][] {
   const { transactions, appends, keys } = observed
   const wasRead = transactionsRead(observed)
@@ -150,7 +150,7 @@ function unreadAppenders(observed: ListObservations): readonly number[][] {
   return unread
 }
 
-/** Supposes that what nobody read was appended in the order in which the transactions returned. */
+/** Assumes that unread appends happened in the return order of their transactions. */
 function linkAsReturned(
   graph: GraphBuilder,
   transactions: readonly Transaction[],
@@ -206,7 +206,7 @@ function linkFractured(graph: GraphBuilder, { transactions, reads, appends, keys
   }
 }
 
-/** Of each transaction where its numbers begin; they stand together, in order. */
+/** For each transaction, the index of its first item. Items are sorted by transaction. */
 function firstOf(transactionOf: readonly number[], transactions: number): Int32Array {
   const first = new Int32Array(transactions + 1)
   let at = 0
@@ -217,7 +217,7 @@ function firstOf(transactionOf: readonly number[], transactions: number): Int32A
   return first
 }
 
-/** Of each transaction, whether somebody read what it appended: one of unknown outcome then committed. */
+/** For each transaction, whether one of its appends was read. If so, an unknown transaction has committed. */
 function transactionsRead({ transactions, appends }: ListObservations): Uint8Array {
   const wasRead = new Uint8Array(transactions.length)
   for (let append = 0; append < appends.element.length; append++) {
@@ -266,7 +266,7 @@ function addIntermediate(
 
 /** Lost updates and reads of the transaction's own later appends, from reads that an append follows. */
 function findUpdates({ reads, appends, keys, updates, findings, transactions }: ListObservations): void {
-  /** Of each key and version: the first commit that read and replaced it. */
+  /** For each key and version, the first committed transaction that read and replaced it. */
   const updaters = new Map<number, number>()
   const versionsMax = keys.reduce((most, { elements }) => Math.max(most, elements.length), 0) + 1
   for (let at = 0; at < updates.length; at += 2) {

@@ -3,7 +3,7 @@ import { isLive, isMissed, lastLive } from './append-status.ts'
 import type { Inference, Reason } from './inference.ts'
 import type { KeyOrder, ListObservations } from './observe-lists.ts'
 
-/** Finds out again what an edge came from, when somebody asks: to keep that for every edge would be most of the work. */
+/** Recomputes an edge's reason on demand, because storing it for every edge would dominate the cost. */
 export function listReasons(observed: ListObservations): Inference['reasonFor'] {
   return (from, to, kind) => {
     switch (kind) {
@@ -115,7 +115,7 @@ function previousLive(observed: ListObservations, order: KeyOrder, place: number
   return -1
 }
 
-/** The numbers whose transaction is this one: they stand together, in order. */
+/** The indexes of a transaction's items. Items are sorted by transaction. */
 export function numbersOf(transactions: readonly number[], transaction: number): number[] {
   let low = 0
   let high = transactions.length

@@ -13,9 +13,9 @@ import { KeyNumbers, ValueMap } from './interner.ts'
  */
 export interface KeyOrder {
   readonly key: HistoryValue
-  /** The longest read, up to the first element that stands there twice. */
+  /** The longest read, up to its first duplicate element. */
   elements: readonly HistoryValue[]
-  /** Who read it; -1 before anybody did. */
+  /** The transaction that read it; -1 if there is none yet. */
   reader: number
   /** The longest list that ended with the reader's own elements. */
   ownRead: OwnRead | undefined
@@ -34,7 +34,10 @@ interface OwnRead {
   readonly reader: number
 }
 
-/** Reads that tell of other transactions: of each the first of a key, unless it contradicts itself. Arrays side by side: there are very many. */
+/**
+ * The reads that depend on other transactions: each transaction's first read of a key, unless it contradicts
+ * itself. Stored as parallel arrays, because there are very many.
+ */
 export interface Reads {
   readonly transaction: number[]
   readonly key: number[]
@@ -45,7 +48,7 @@ export interface Reads {
   version: Int32Array
 }
 
-/** A read after an append of the transaction's own that does not show that append: what else it shows was read all the same. */
+/** A read that lacks its own transaction's earlier append. Its other elements still count as read. */
 export interface OddRead {
   readonly transaction: number
   readonly key: number
@@ -60,7 +63,7 @@ export interface Appends {
   readonly isIntermediate: boolean[]
   /** The number of what the transaction appended to the key before; -1 for nothing. */
   readonly previous: number[]
-  /** Place in the key's order from 0 on; -1 when nobody read it. */
+  /** The 0-based position in the key's order; -1 if it was never read. */
   place: Int32Array
 }
 
@@ -109,7 +112,8 @@ class ListObserver {
   }
   readonly #updates: number[] = []
 
-  // What the transaction at hand knows of a key, by the key's number; of older ones where `#since` is not its own.
+  // The current transaction's knowledge of each key, by key number. An entry is stale if `#since` names
+  // another transaction.
   readonly #since: number[] = []
   readonly #known: (readonly HistoryValue[] | undefined)[] = []
   readonly #ownFrom: number[] = []
@@ -193,7 +197,7 @@ class ListObserver {
     this.#known[key] = list
     if (known === undefined) {
       if (endsWith(list, own)) {
-        // What stands before its own elements was read from outside.
+        // The elements before its own come from other transactions.
         this.#addRead(transaction.index, key, list, own.length)
         if (isOwn) order.ownRead = longer(order.ownRead, { list, reader: transaction.index })
       } else {
@@ -256,7 +260,7 @@ class ListObserver {
 
   #placeAppends(order: KeyOrder): void {
     const { ownRead } = order
-    // What a transaction read of its own is what it installs, where that goes on from what others read.
+    // A transaction's read of its own appends extends the order, if it continues what others read.
     if (
       ownRead !== undefined &&
       ownRead.list.length > order.elements.length &&
@@ -327,7 +331,7 @@ class ListObserver {
       reads.version[read] = -1
       const hadDuplicates = !order.isWhole && isBeginning(order.elements, list)
       order.isWhole = false
-      // A read that goes on as the longest does behind an element that stands there twice is already told of.
+      // A read that matches the longest one past a duplicate element has already been reported.
       if (!hadDuplicates) this.#addIncompatible(order, reads.transaction[read]!, list)
     }
     return true
@@ -345,7 +349,7 @@ class ListObserver {
     this.#findGarbage(order, reader, list)
   }
 
-  /** Elements that nobody appended, but for those that the longest read has, too. */
+  /** Reports elements that were never appended, except those that the longest read also has. */
   #findGarbage(order: KeyOrder, reader: number, list: readonly HistoryValue[]): void {
     for (const element of list) {
       if (

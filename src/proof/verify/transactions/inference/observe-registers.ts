@@ -6,7 +6,7 @@ import type { Transaction } from '../transaction.ts'
 import { Findings } from './findings.ts'
 import { KeyNumbers, ValueMap } from './interner.ts'
 
-/** The versions of all keys, numbered. Arrays side by side: there are very many. */
+/** The numbered versions of all keys. Stored as parallel arrays, because there are very many. */
 export interface Versions {
   /** The key's number. */
   readonly key: number[]
@@ -17,13 +17,13 @@ export interface Versions {
   readonly isIntermediate: boolean[]
 }
 
-/** What one transaction has to do with one key, seen from outside. */
+/** A touch is one transaction's externally visible access to one key. */
 export interface Touches {
   readonly transaction: number[]
   readonly key: number[]
   /** Version that it read first, before any write of its own; -1 for none. */
   readonly read: number[]
-  /** Another that it read so, where it contradicts itself; else -1. */
+  /** A second, different version that it read, if it contradicts itself; otherwise -1. */
   readonly readAgain: number[]
   /** Version that it wrote last; -1 for none. */
   readonly written: number[]
@@ -40,12 +40,12 @@ export interface RegisterObservations {
   readonly transactions: readonly Transaction[]
   readonly keys: readonly HistoryValue[]
   readonly versions: Versions
-  /** Of each key its initial version. */
+  /** The initial version of each key. */
   readonly initialOf: readonly number[]
   readonly touches: Touches
   readonly oddReads: OddReads
   readonly findings: Findings
-  /** Of each transaction, whether a commit read what it wrote: one of unknown outcome then committed. */
+  /** For each transaction, whether a committed one read its write. If so, an unknown transaction has committed. */
   readonly wasRead: Uint8Array
 }
 

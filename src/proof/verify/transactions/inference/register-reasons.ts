@@ -5,7 +5,7 @@ import { numbersOf } from './list-reasons.ts'
 import { readsOf } from './observe-registers.ts'
 import type { VersionOrder } from './version-order.ts'
 
-/** Finds out again what an edge came from, when somebody asks. */
+/** Recomputes an edge's reason on demand. */
 export function registerReasons(order: VersionOrder): Inference['reasonFor'] {
   return (from, to, kind) => {
     switch (kind) {
@@ -93,7 +93,7 @@ function describe({ observed }: VersionOrder, version: number) {
 interface Why {
   /** A clause of its own, with the names of the two transactions put in. */
   explain(first: string, second: string): string
-  /** Whether the clause tells of the very writes of both transactions. */
+  /** Whether the clause describes the writes of both transactions. */
   readonly isOfWrites: boolean
 }
 

@@ -21,15 +21,15 @@ import {
 
 /** What is known of the registers besides the values that were read. */
 export interface RegisterOptions {
-  /** What a key holds before it is written: null, for absent, unless said. */
+  /** A key's value before its first write (default null, for absent). */
   readonly initial?: HistoryValue
-  /** Whether the initial value comes before all others: true unless said. */
+  /** Whether the initial value precedes all others (default true). */
   readonly initialState?: boolean
-  /** Whether what a transaction writes comes after what it read at the same key: true unless said. */
+  /** Whether a transaction's write follows the version that it read of the same key (default true). */
   readonly writesFollowReads?: boolean
-  /** Whether each key by itself is sequentially consistent: false unless said. */
+  /** Whether each key is individually sequentially consistent (default false). */
   readonly sequentialKeys?: boolean
-  /** Whether each key by itself is linearizable: false unless said. */
+  /** Whether each key is individually linearizable (default false). */
   readonly linearizableKeys?: boolean
 }
 
@@ -55,7 +55,7 @@ export function inferRegisters(
   for (let touch = 0; touch < touches.key.length; touch++) {
     for (const read of readsOf(observed, touch)) linkRead(graph, observed, touches.transaction[touch]!, read)
   }
-  // What was read after a write of one's own was read of somebody all the same.
+  // A read after the transaction's own write still depends on the writer of the value that it returned.
   const { oddReads } = observed
   for (const [at, read] of oddReads.version.entries()) {
     linkRead(graph, observed, oddReads.transaction[at]!, read)
@@ -148,7 +148,7 @@ function linkVersions(graph: GraphBuilder, order: VersionOrder): void {
   }
 }
 
-/** Who found a key in its initial state did so before all who wrote it. */
+/** A transaction that read a key's initial state precedes all writers of that key. */
 function linkInitial(
   graph: GraphBuilder,
   observed: RegisterObservations,
@@ -159,7 +159,7 @@ function linkInitial(
   for (let version = 0; version < versions.key.length; version++) {
     const writer = versions.writer[version]!
     if (writer < 0 || versions.isIntermediate[version]!) continue
-    // A transaction of unknown outcome of which nobody read anything may never have happened.
+    // An unknown transaction whose writes were never read may not have happened.
     const { outcome } = transactions[writer]!
     if (outcome === 'ok' || (outcome === 'unknown' && wasRead[writer] !== 0)) {
       writers[versions.key[version]!]!.push(writer)

@@ -8,8 +8,8 @@ export const SEQUENTIAL = 2
 export const LINEARIZABLE = 4
 
 /**
- * A transaction that reads a version and then writes one puts its own behind what it read. Nothing is assumed by that
- * where read committed is in question: the other order would be a cycle of read and write (G1c) by itself.
+ * Orders a transaction's write after the version that it read. This assumes nothing beyond read committed,
+ * because the opposite order would itself be a G1c cycle.
  */
 export function addWritesFollowReads(graph: GraphBuilder, { touches }: RegisterObservations): void {
   for (let touch = 0; touch < touches.key.length; touch++) {
@@ -18,10 +18,10 @@ export function addWritesFollowReads(graph: GraphBuilder, { touches }: RegisterO
   }
 }
 
-/** Assumes of each key that a client never comes upon an older version than before. */
+/** Assumes that a client never sees an older version of a key than it saw before. */
 export function addSequentialKeys(graph: GraphBuilder, observed: RegisterObservations): void {
   const { touches, transactions } = observed
-  /** Of each process, the last version that it had of each key. */
+  /** For each process, the last version that it saw of each key. */
   const last = new Map<number | string, Map<number, number>>()
   for (let touch = 0; touch < touches.key.length; touch++) {
     const transaction = transactions[touches.transaction[touch]!]!
@@ -35,7 +35,7 @@ export function addSequentialKeys(graph: GraphBuilder, observed: RegisterObserva
   }
 }
 
-/** Assumes of each key that nobody comes upon an older version than one that was there before the call. */
+/** Assumes that no transaction sees an older version of a key than one that existed before its call. */
 export function addLinearizableKeys(graph: GraphBuilder, observed: RegisterObservations): void {
   const { touches, keys } = observed
   const ofKey: number[][] = keys.map(() => [])
@@ -98,7 +98,7 @@ function addAfter(
   if (written >= 0 && written !== before) graph.add(before, written, reason)
 }
 
-/** The version that stands when the transaction is over. */
+/** The version that is current when the transaction ends. */
 export function leaves({ touches }: RegisterObservations, touch: number): number {
   return touches.written[touch]! >= 0 ? touches.written[touch]! : touches.read[touch]!
 }
@@ -115,9 +115,9 @@ export function hasHappened(
 /** What is known of the order of the versions of all keys. */
 export interface VersionOrder {
   readonly observed: RegisterObservations
-  /** Of versions; the initial ones have no edges. */
+  /** The graph of versions. Initial versions have no edges. */
   readonly graph: Graph
   readonly initialState: boolean
-  /** Of each key, whether its versions come before themselves, so that their order says nothing. */
+  /** For each key, whether its version order has a cycle, which makes it unusable. */
   readonly isCyclic: Uint8Array
 }
