@@ -107,3 +107,11 @@ test('a size beyond one commit is refused, and so is a result that does not matc
     await using _worker = await queue.workMany(() => [] as never, { size: 5, attempts: 1 })
     await expect((await queue.add(1)).result()).rejects.toThrow('one element for each job')
   }))
+
+test('a batch that has all the jobs that its key may run does not wait for more', () =>
+  inVirtualTime(async ({ start }) => {
+    const queue = start().dure.queue<number>('mails', { key: () => 'a', perKey: { concurrency: 2 } })
+    const added = await queue.addMany(numbers(6))
+    await using _worker = await queue.workMany(() => {}, { size: 10, waitMs: 3_000 })
+    await added.at(-1)!.result({ waitMs: 1_000 })
+  }))

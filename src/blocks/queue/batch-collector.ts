@@ -55,6 +55,8 @@ export class BatchCollector<Data, Result> {
   readonly #batches = new Set<Batch<Data, Result>>()
   /** The batch that takes further jobs, for each key. */
   readonly #open = new Map<string | undefined, Batch<Data, Result>>()
+  /** A batch of one key cannot grow beyond the key's concurrency limit, so it does not wait for more. */
+  readonly #keyedSize: number
   #running = 0
   #isFlushing = false
 
@@ -62,6 +64,7 @@ export class BatchCollector<Data, Result> {
     context: BlockContext,
     handler: BatchHandler<Data, Result>,
     { size, waitMs = 0, concurrency = 1 }: WorkManyOptions<Data>,
+    perKeyConcurrency = size,
   ) {
     if (!(Number.isInteger(size) && size >= 1 && size <= SIZE_MAX))
       refuseArgument(
@@ -72,6 +75,7 @@ export class BatchCollector<Data, Result> {
     this.#context = context
     this.#handler = handler
     this.#options = { size, waitMs, concurrency }
+    this.#keyedSize = Math.min(size, perKeyConcurrency)
   }
 
   /** Settles with the outcome of this job. A retry runs alone, so that one bad job cannot fail the others again. */
@@ -84,7 +88,8 @@ export class BatchCollector<Data, Result> {
     const outcome = withResolvers<Result>()
     batch.members.push({ job, control, outcome })
     batch.operations += operations
-    if (control.isRetry || batch.members.length === this.#options.size) this.#close(batch)
+    const size = job.key === undefined ? this.#options.size : this.#keyedSize
+    if (control.isRetry || batch.members.length === size) this.#close(batch)
     return outcome.promise
   }
 
@@ -184,6 +189,6 @@ function checkOutcomes<Result>(
   if (Array.isArray(outcomes) && outcomes.length === count && outcomes.every(isSettled)) return outcomes
   throw new DureError(
     'invalid',
-    `the handler of a batch of ${count} returned ${described(outcomes)}: return nothing if all jobs are done, or the result of Promise.allSettled with one element for each job`,
+    `the handler of a batch of ${count} returned ${described(outcomes)}, which is not an outcome for each job: return nothing if all jobs are done, or the result of Promise.allSettled (not Promise.all) with one element for each job`,
   )
 }

@@ -27,6 +27,7 @@ import {
   rowKey,
   type StoredJob,
 } from './job-rows.ts'
+import { refuseFilters } from './refuse-filters.ts'
 
 /** A job that has failed permanently. It is kept until it is replayed or discarded. */
 export interface DeadLetter<Data = unknown> extends BaseDeadLetter<Data> {
@@ -126,13 +127,11 @@ export async function resolveDeadLetters(
   options: CallOptions = {},
 ): Promise<number> {
   checkOptionNames(context, options, { call: `queue.${action}DeadLetters`, names: callNames })
-  // Ignoring a filter would replay or delete more than the caller asked for.
-  for (const name of ['after', 'limit', 'key', 'id'])
-    if (Reflect.get(options, name) !== undefined)
-      refuseArgument(
-        `queue.${action}DeadLetters applies to all dead letters, and has no option "${name}"`,
-        `select some with queue.deadLetters(), and call ${action}() on each`,
-      )
+  refuseFilters(
+    `queue.${action}DeadLetters`,
+    options,
+    `select some with queue.deadLetters(), and call ${action}() on each`,
+  )
   const call = { signal: options.signal, timeoutMs: options.timeoutMs }
   const reading = action === 'discard' ? { ...call, valueBytesMax: 0 } : call
   let count = 0

@@ -83,3 +83,11 @@ test('a retry keeps its data and its successor waits; a cancelled job frees the 
     await (await queue.add(3, { debounce })).result()
     expect(runs).toEqual([1, 1, 3])
   }))
+
+test('tenants that use the same debounce key are not merged', () =>
+  inVirtualTime(async ({ start }) => {
+    const queue = start().dure.queue<string, string>('index', { key: (tenant) => tenant })
+    const added = [await queue.add('a', { debounce }), await queue.add('b', { debounce })]
+    await using _worker = await queue.work(({ key, data }) => `${key} ${data}`)
+    expect(await Promise.all(added.map((job) => job.result()))).toEqual(['a a', 'b b'])
+  }))

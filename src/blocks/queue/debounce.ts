@@ -31,7 +31,13 @@ const debounceNames: Names<Debounce> = { key: true, delayMs: true, delayMsMax: t
 export function checkDebounce(debounce: Debounce): Debounce & { readonly delayMsMax: number } {
   checkNames('debounce', debounce, debounceNames, { maxWait: { meant: 'delayMsMax' } })
   const { key, delayMs, delayMsMax = DEFAULT_MAX_FACTOR * delayMs } = debounce
-  if (typeof key !== 'string' || key === '' || key.length > KEY_CHARACTERS_MAX || !key.isWellFormed())
+  if (
+    typeof key !== 'string' ||
+    key === '' ||
+    key.length > KEY_CHARACTERS_MAX ||
+    !key.isWellFormed() ||
+    key.includes('\0')
+  )
     refuseArgument(
       `debounce.key is ${described(key)}`,
       `use a string of 1 to ${KEY_CHARACTERS_MAX} characters`,

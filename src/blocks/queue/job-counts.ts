@@ -1,4 +1,4 @@
-import { utf8 } from '../../foundation/bytes.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore, ReadOptions, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { kindOf, LABEL_BYTES_MAX, partRange, positionOf, rowKey, withoutLabel } from './job-rows.ts'
@@ -29,7 +29,7 @@ interface ScanLimits {
 /** How many rows a scan for `jobs` jobs may read. Beside its jobs, a key has a row for its state and one for each slot. */
 export const rowsFor = (kind: string, jobs: number): number => (kind === 'group' ? 3 * jobs : jobs)
 
-/** Counts the jobs of a queue. With limits, it counts only the first ones. */
+/** Counts the jobs of a queue. With limits, it counts only the first ones, and may miss or repeat a job that changes its state. */
 export async function countJobs(
   { store, runtime }: BlockContext,
   queue: string,
@@ -37,7 +37,9 @@ export async function countJobs(
   { limit, bytesMax = Number.POSITIVE_INFINITY }: ScanLimits = {},
 ): Promise<JobCounts> {
   const tally = new JobTally(store, runtime.clock.wallMs(), options)
-  for (const kind of COUNTED_KINDS) {
+  const isWhole = limit === undefined && bytesMax === Number.POSITIVE_INFINITY
+  if (isWhole) await tallyUnfinished(store, queue, tally, options)
+  for (const kind of isWhole ? (['dead'] as const) : COUNTED_KINDS) {
     const valueBytesMax = kind === 'run' ? LABEL_BYTES_MAX : 0
     const rowsMax = limit === undefined ? undefined : rowsFor(kind, limit)
     let [jobs, sizeBytes] = [0, 0]
@@ -52,6 +54,28 @@ export async function countJobs(
     }
   }
   return { ...tally.counts, isPaused: (await store.get(rowKey(queue, 'halt'), options)).exists }
+}
+
+/** Reads the unfinished jobs from one snapshot, so that each counts once. */
+async function tallyUnfinished(
+  store: KeyValueStore,
+  queue: string,
+  tally: JobTally,
+  options: ReadOptions | undefined,
+): Promise<void> {
+  const running = partRange(queue, 'run')
+  const claims = new Map<string, StoredRow>()
+  const all = { from: rowKey(queue, 'group'), to: running.to }
+  for await (const row of store.range(all, { ...options, valueBytesMax: 0 })) {
+    const kind = kindOf(row.key)
+    if (kind === 'run') claims.set(text(row.key), row)
+    else if (kind === 'group' || kind === 'job') await tally.add(row)
+  }
+  if (claims.size === 0) return
+  // The labels show which claims belong to dead workers. A claim that has ended since the snapshot was running.
+  for await (const row of store.range(running, { ...options, valueBytesMax: LABEL_BYTES_MAX }))
+    if (claims.delete(text(row.key))) await tally.add(row)
+  tally.counts.running += claims.size
 }
 
 /** Accumulates the counts of one queue. `nowMs` decides which jobs are due. */

@@ -55,17 +55,14 @@ interface Dependencies<Data, Result> {
 /** How the handler ended. */
 type Outcome = { readonly value: EncodedOutcome } | { readonly error: unknown }
 
-function snooze(delayMs: number): never {
-  checkDelay('the argument of job.snooze', delayMs)
-  throw new Snooze(delayMs)
-}
-
 /** The mutable state of one attempt. */
 interface Attempt extends RunningJob {
   readonly claimed: ClaimedJob
   isConfirmed: boolean
   progress?: ProgressWriter
   hasEnded?: boolean
+  /** It takes effect even if the handler catches it. */
+  snooze?: Snooze
 }
 
 /** Runs the handler for a claimed job, and stores the outcome: a result, a retry or a dead letter. */
@@ -167,6 +164,7 @@ export class JobExecutor<Data, Result> {
         if (attempt.ended !== undefined) throw attempt.ended.reason
         return this.#encode(claimed, await task.run(job, control))
       })
+      if (attempt.snooze !== undefined && !attempt.isConfirmed) throw attempt.snooze
       outcome = { value }
       this.#closeBreaker()
     } catch (error) {
@@ -211,6 +209,11 @@ export class JobExecutor<Data, Result> {
       return attempt.progress.report(progress)
     }
     const fields = { id, key: group, attempt: begun, data: undefined as Data, progress: undefined as unknown }
+    const snooze = (delayMs: number): never => {
+      checkDelay('the argument of job.snooze', delayMs)
+      attempt.snooze = new Snooze(delayMs)
+      throw attempt.snooze
+    }
     return Object.assign(claim, fields, { report, snooze })
   }
 
@@ -233,7 +236,8 @@ export class JobExecutor<Data, Result> {
       ]
       return !attempt.isConfirmed && { operations }
     }
-    const requested = error instanceof Snooze ? error : await this.#policy.requestedAction(error, job)
+    const requested =
+      attempt.snooze ?? (error instanceof Snooze ? error : await this.#policy.requestedAction(error, job))
     return (
       !attempt.isConfirmed &&
       this.#failures.completionOf({ ...claimed, expiresAt: undefined }, error, requested)

@@ -22,7 +22,7 @@ export interface JobOptions {
   readonly runAt?: Date | number
   /** Drops the job if its first attempt has not started this long after it became due. */
   readonly expiresInMs?: number
-  /** Merges this add with others of the same debounce key. All callers get the id and the result of the job that covers them. */
+  /** Merges this add with others of the same key and debounce key. All callers get the id and the result of the job that covers them. */
   readonly debounce?: Debounce
   /** An integer from -9 to 9 (default 0). Jobs of a higher priority are claimed first. */
   readonly priority?: number
@@ -102,12 +102,15 @@ export function newJob(
     trace: currentTraceParent(),
     expiresAt: expiresInMs === undefined ? undefined : dueAt + expiresInMs,
     keepMs: keepMs || undefined,
-    debounce: debounce && { key: debounce.key, latestAt: addedAt + debounce.delayMsMax },
+    debounce: debounce && {
+      key: group === undefined ? debounce.key : `${debounce.key}\0${hashOf(group)}`,
+      latestAt: addedAt + debounce.delayMsMax,
+    },
   }
   // The data of a debounced job is in a row of its key until the job starts.
   const operations = enqueue(queue, debounce === undefined ? stored : { ...stored, data: new Uint8Array() })
   if (debounce !== undefined) {
-    const { always, create, unused } = debounceWrites(queue, stored, debounce.key)
+    const { always, create, unused } = debounceWrites(queue, stored, stored.debounce!.key)
     return { id, operations: [...operations, create], unused, always, stored }
   }
   if (!isOnce) return { id, operations, unused: undefined, stored }

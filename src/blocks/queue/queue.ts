@@ -41,7 +41,14 @@ import type { Job, Task, WorkOptions } from './job-handler.ts'
 import { nextMoment } from './job-id.ts'
 import { awaitResult } from './job-outcome.ts'
 import { partRange, rowKey } from './job-rows.ts'
-import { checkKeyOptions, type KeyOptions, keyOf, storeLimits, withKey } from './keys/key-limits.ts'
+import {
+  checkKeyOptions,
+  type KeyOptions,
+  keyOf,
+  storeLimits,
+  warnOfMissingKey,
+  withKey,
+} from './keys/key-limits.ts'
 import {
   addJobs,
   addJobsInSql,
@@ -54,6 +61,7 @@ import {
   newJob,
 } from './new-jobs.ts'
 import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
+import { refuseFilters } from './refuse-filters.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
 export interface QueueOptions<Data> extends KeyOptions<Data> {
@@ -73,6 +81,7 @@ export interface AddManyOptions<Data> extends Omit<AddOptions, 'idempotencyKey' 
   readonly idempotencyKey?: (data: Data) => string
 }
 
+const PAUSE_ADVICE = 'to hold back the jobs of one key, call job.snooze() in their handler'
 const addNames = { ...jobNames, ...callNames, tx: true } as const
 /**
  * Up to this many callers of `result` watch their own job. Further callers share one watch on all outcomes of the
@@ -304,7 +313,7 @@ export class Queue<Data, Result = void> {
   async workMany(handler: BatchHandler<Data, Result>, options: WorkManyOptions<Data>): Promise<Closable> {
     checkHandler(handler)
     checkWorkOptions(this.#context, 'queue.workMany', options, { size: true, waitMs: true })
-    const batches = new BatchCollector(this.#context, handler, options)
+    const batches = new BatchCollector(this.#context, handler, options, this.#keys.perKey?.concurrency)
     return this.#startWorker(
       { ...options },
       {
@@ -327,7 +336,11 @@ export class Queue<Data, Result = void> {
     const where = `queue ${queue}`
     await checkWriteAccess(this.#context, [rowKey(queue, 'end')])
     if (perKey !== undefined) await storeLimits(this.#context, { queue, where }, perKey)
-    const task = { queue, perKey, keepMs, keepsResults: true, read, ...running }
+    const run: typeof running.run = (job, control) => {
+      if (job.key === undefined) warnOfMissingKey(this.#context, where, this.#keys, job)
+      return running.run(job, control)
+    }
+    const task = { queue, perKey, keepMs, keepsResults: true, read, ...running, run }
     const worker = new Worker<Data, Result>(this.#context, this.#session, task, options)
     this.#workers.add(worker)
     return closable(this.#context, where, {
@@ -342,15 +355,18 @@ export class Queue<Data, Result = void> {
 
   /** Pauses the queue: once this resolves, no worker claims a job until `resume`. Jobs in flight continue. */
   async pause(options?: CallOptions): Promise<void> {
+    refuseFilters('queue.pause', options, PAUSE_ADVICE)
     await this.#context.store.put(rowKey(this.name, 'halt'), utf8('{}'), options)
   }
 
   async resume(options?: CallOptions): Promise<void> {
+    refuseFilters('queue.resume', options, PAUSE_ADVICE)
     await this.#context.store.delete(rowKey(this.name, 'halt'), options)
   }
 
   /** Counts the jobs by state. It reads the row key of every job, but no job data. */
-  count(options?: CallOptions): Promise<JobCounts> {
+  async count(options?: CallOptions): Promise<JobCounts> {
+    refuseFilters('queue.count', options, 'queue.list() selects jobs by key and state')
     return countJobs(this.#context, this.name, options)
   }
 
@@ -373,7 +389,12 @@ export class Queue<Data, Result = void> {
   }
 
   /** Cancels all waiting and delayed jobs, and returns how many. Running jobs and dead letters stay. */
-  clear(options?: CallOptions): Promise<number> {
+  async clear(options?: CallOptions): Promise<number> {
+    refuseFilters(
+      'queue.clear',
+      options,
+      'select jobs with queue.list(), and cancel each with queue.get(id).cancel()',
+    )
     return clearQueue(this.#access, options)
   }
 
@@ -381,7 +402,8 @@ export class Queue<Data, Result = void> {
    * Deletes everything that is stored for the queue: dead letters, results, idempotency keys, schedules and limits. Throws
    * `invalid` while it has jobs; `clear` removes those.
    */
-  remove(options?: CallOptions): Promise<void> {
+  async remove(options?: CallOptions): Promise<void> {
+    refuseFilters('queue.remove', options, 'to remove one job, call queue.get(id).cancel()')
     return removeQueue(this.#access, options)
   }
 

@@ -337,3 +337,64 @@ test.each([
     expect(await kindsIn(store)).toEqual([])
   }),
 )
+
+test.each(['clear', 'remove', 'pause', 'resume', 'count'] as const)(
+  '%s refuses a key instead of applying to all keys',
+  (call) =>
+    inVirtualTime(async ({ start }) => {
+      const queue = start().dure.queue('mails')
+      await queue.add(1, { key: 'b' })
+      await expect(queue[call]({ key: 'a' } as never)).rejects.toThrow(
+        `queue.${call} applies to the whole queue`,
+      )
+      expect(await queue.count()).toMatchObject({ waiting: 1, isPaused: false })
+    }),
+)
+
+test.each([undefined, 'a'])('a job with the key %s counts once while it keeps changing its state', (key) =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start()
+    const range = store.range.bind(store)
+    store.range = async function* (...args) {
+      await sleep(3)
+      yield* range(...args)
+    }
+    const queue = start().dure.queue('mails')
+    await queue.add(1, { key })
+    await using _worker = await queue.work((job) => sleep(5).then(() => job.snooze(6)))
+    for (let i = 0; i < 30; i++) {
+      const { waiting, delayed, running } = await dure.queue('mails').count()
+      expect(waiting + delayed + running).toBe(1)
+    }
+  }),
+)
+
+test('a snooze takes effect even if the handler catches it', () =>
+  inVirtualTime(async ({ start }) => {
+    const queue = start().dure.queue<null, number>('mails')
+    let runs = 0
+    await using _worker = await queue.work(async (job) => {
+      if (++runs === 1) await Promise.allSettled([(async () => job.snooze(1_000))()])
+      return runs
+    })
+    expect(await (await queue.add(null)).result()).toBe(2)
+  }))
+
+test('a worker keeps its limits after its queue was removed, and warns once about jobs that lack their key', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const logger = recordingLogger()
+    const queue = start({ logger }).dure.queue<string>('mails', {
+      key: (tenant) => tenant,
+      perKey: { concurrency: 1 },
+    })
+    await using _worker = await queue.work(() => sleep(1_000), { concurrency: 5 })
+    await (await queue.add('a')).result()
+    await sleep(10)
+    await queue.remove()
+    await queue.addMany(['a', 'a', 'a'])
+    await sleep(500)
+    expect((await queue.count()).running).toBe(1)
+    await start().dure.queue<string>('mails').addMany(['a', 'a'])
+    await sleep(500)
+    expect(logger.events()).toEqual(['job-without-key'])
+  }))

@@ -96,6 +96,26 @@ export async function withKey<Encoded>(
   return { data: await encoding, group }
 }
 
+/** Warns once if a job has no key although the worker's `key` function would give it one. */
+export function warnOfMissingKey<Data>(
+  context: BlockContext,
+  where: string,
+  { key }: KeyOptions<Data>,
+  { id, data }: { readonly id: string; readonly data: Data },
+): void {
+  try {
+    if (key?.(data) === undefined) return
+  } catch {
+    // The job has no key, and the function has none for it either.
+    return
+  }
+  logOf(context).warnOnce(
+    { event: 'job-without-key', where, job: id },
+    `${where}: job ${id} was added without a key, so perKey and round-robin do not apply to it: give the producer the same key function, or pass { key } to add`,
+    `job-without-key ${where}`,
+  )
+}
+
 /** The stored limits. A commit that starts keyed jobs compares `row`, so that no worker applies outdated limits. */
 export interface StoredLimits extends PerKey {
   readonly row: Comparison

@@ -1,6 +1,7 @@
 import { text } from '../../../foundation/bytes.ts'
 import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../../ports/key-value/lease.ts'
+import { absent } from '../../../ports/key-value/version.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import type { CircuitBreaker } from '../../core/circuit-breaker.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
@@ -12,7 +13,7 @@ import { nextMoment } from '../job-id.ts'
 import { putRunning, withoutRepeats } from '../job-moves.ts'
 import { type Holder, positionOf, type StoredJob } from '../job-rows.ts'
 import { putNotice, putTurn } from './group-rows.ts'
-import { describeLimits, type PerKey, readLimits, type StoredLimits } from './key-limits.ts'
+import { describeLimits, type PerKey, readLimits, type StoredLimits, storeLimits } from './key-limits.ts'
 import { type PlanInput, planTurns, type Visit } from './plan-turns.ts'
 import { readGroup } from './read-group.ts'
 
@@ -196,7 +197,12 @@ export class KeyScheduler {
 
   async #readLimits(): Promise<StoredLimits> {
     const { queue, where, perKey } = this.#dependencies
-    const limits = await readLimits(this.#context, queue)
+    let limits = await readLimits(this.#context, queue)
+    // The queue was removed while this worker was running.
+    if (perKey !== undefined && limits.row.version === absent) {
+      await storeLimits(this.#context, { queue, where }, perKey)
+      limits = await readLimits(this.#context, queue)
+    }
     if (perKey !== undefined && describeLimits(perKey) !== describeLimits(limits)) {
       logOf(this.#context).warn(
         { event: 'limits-changed', where },
