@@ -319,7 +319,11 @@ test('the documentation and `dure role list` show the roles that are tested here
   const documented = [...table.matchAll(/^\|[^|]+\| `([^`]+)` \|(?: `([^`]+)`)?/gm)].flatMap(
     ([, ...roles]) => roles,
   )
-  const tested = Object.keys(programs).map((roles) => roles.split(' ')[0]!)
+  // Further programs test the same roles under other names.
+  const repeated = ['worker:exports', 'writer:+saga/book']
+  const tested = Object.keys(programs)
+    .map((roles) => roles.split(' ')[0]!)
+    .filter((role) => !repeated.includes(role))
   expect(new Set(documented.filter(Boolean))).toEqual(new Set(tested))
   const { stdout } = await runInProcess(['role', 'list', '--json'])
   const listed = stdout

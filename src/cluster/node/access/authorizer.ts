@@ -369,7 +369,7 @@ function adviceFor(user: string, permission: RequiredPermission): string {
   const toRun = role.includes('reader:+')
     ? `; running the block takes ${role.replace('reader:', 'writer:')}`
     : ''
-  return `dure user change ${user} --role ${role}; that replaces its roles, so also repeat those that it has${toRun}`
+  return `dure user change ${user} --role ${role}, and repeat its other roles, which that command replaces${toRun}`
 }
 
 /** A role that grants the permission, quoted as a shell word. Undefined if no standard role does. */

@@ -6,7 +6,7 @@ test('the page has the table of the codes as they are', () => {
   const page = readFileSync('docs/maelstrom.md', 'utf8')
   const rows = protocolErrors.map(
     ({ code, name, isDefinite, meaning }) =>
-      `| ${code} | \`${name}\` | ${isDefinite ? 'yes' : 'no'} | ${meaning} |`,
+      `| ${code} | \`${name}\` | ${isDefinite ? 'Yes' : 'No'} | ${meaning} |`,
   )
   expect(page).toContain(rows.join('\n'))
 })

@@ -15,17 +15,17 @@ export interface ProtocolError {
  * ```
  */
 export const protocolErrors: readonly ProtocolError[] = [
-  error(0, 'timeout', false, 'no answer in time'),
-  error(1, 'node-not-found', true, 'the message was for a node that does not exist'),
-  error(10, 'not-supported', true, 'the program does not know this request'),
-  error(11, 'temporarily-unavailable', true, 'it cannot be done now, and was not done'),
-  error(12, 'malformed-request', true, 'the request makes no sense, and was not done'),
-  error(13, 'crash', false, 'something went wrong; whether it was done is not known'),
-  error(14, 'abort', true, 'something went wrong, and it was certainly not done'),
-  error(20, 'key-does-not-exist', true, 'there is no such key'),
-  error(21, 'key-already-exists', true, 'the key to be created is there already'),
-  error(22, 'precondition-failed', true, 'the value is not the one that was expected'),
-  error(30, 'txn-conflict', true, 'the transaction was given up because of another one'),
+  error(0, 'timeout', false, 'No response arrived in time'),
+  error(1, 'node-not-found', true, 'The destination node does not exist'),
+  error(10, 'not-supported', true, 'The program does not support this request'),
+  error(11, 'temporarily-unavailable', true, 'The operation cannot be performed now'),
+  error(12, 'malformed-request', true, 'The request is malformed'),
+  error(13, 'crash', false, 'A general failure with an unknown outcome'),
+  error(14, 'abort', true, 'A general failure without effect'),
+  error(20, 'key-does-not-exist', true, 'The key does not exist'),
+  error(21, 'key-already-exists', true, 'The key to be created already exists'),
+  error(22, 'precondition-failed', true, 'The value is not the expected one'),
+  error(30, 'txn-conflict', true, 'The transaction was aborted because of a conflict'),
 ]
 
 export function errorOf(code: unknown): ProtocolError {

@@ -14,7 +14,7 @@ const ANOMALIES = [
   'wrong-winner',
   'late-confirmation',
   'lost-change',
-  'reordered-runs',
+  'reordered-run',
   'used-attempt',
 ] as const
 
@@ -135,7 +135,7 @@ function checkDebounced(key: string, adds: Calls, log: readonly LogEntry[], repo
     const newer = runs.slice(0, at).find((earlier) => precedes(run, earlier))
     if (newer !== undefined)
       report(
-        'reordered-runs',
+        'reordered-run',
         `Under ${key}, a job confirmed ${run.value} after the later add ${newer.value}.`,
         run.call,
       )

@@ -82,7 +82,9 @@ export class ControlProcess {
 
   async debounce(value: number, timeoutMs: number): Promise<void> {
     const debounce = { key: debounceKeyOf(value), delayMs: DEBOUNCE_MS, delayMsMax: 2 * DEBOUNCE_MS }
-    const options = { debounce, key: value % 3 === 0 ? debounce.key : undefined }
+    // Only adds with the same key are merged, so all adds of a debounce key have one, or none has.
+    const hasKey = Math.floor(value / ADDS_PER_DEBOUNCE_KEY) % 3 === 0
+    const options = { debounce, key: hasKey ? debounce.key : undefined }
     if (this.#context.runtime.random.next() < 0.5) await this.#debounced.add(value, { ...options, timeoutMs })
     else await this.#transactions.run((tx) => tx.add(this.#debounced, value, options), { timeoutMs })
   }
