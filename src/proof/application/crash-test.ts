@@ -94,6 +94,11 @@ export async function crashTest<World = undefined, Result = unknown>(
         `only is ${JSON.stringify(only)}, but the scenario has no such run`,
         'remove it, because the scenario has changed',
       )
+    if (fault.kind === 'deploy' && test.deploy === undefined)
+      refuseArgument(
+        `only is ${JSON.stringify(only)}, which is a deploy, but there is no second version`,
+        'pass it as the option deploy',
+      )
     const faults = [...earlier.faults, fault]
     runs++
     const record = await runScenario(scenario, { faults, expected: earlier.record.shapes, writesMax })
@@ -173,7 +178,8 @@ function scenarioOf<World, Result>(test: CrashTest<World, Result>): Scenario<Wor
     refuseArgument(`faults is ${JSON.stringify(faults)}`, `list some of ${FAULTS.join(', ')}`)
   if (!(Number.isInteger(pairs) && pairs >= 0))
     refuseArgument(`pairs is ${described(pairs)}`, 'use an integer from 0')
-  if (![only].flat().every((number) => Number.isInteger(number) && number > 0))
+  const replayed = [only].flat()
+  if (replayed.length === 0 || !replayed.every((number) => Number.isInteger(number) && number > 0))
     refuseArgument(`only is ${JSON.stringify(only)}`, 'use the value that the failure named')
   checkDuration('settleMs', settleMs)
   checkDuration('timeoutMs', timeoutMs)

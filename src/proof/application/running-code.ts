@@ -32,6 +32,12 @@ export class RunningCode {
     return false
   }
 
+  /** Whether the calling code is part of a handler that has not returned. */
+  get includesCaller(): boolean {
+    const activity = current.getStore()
+    return activity !== undefined && this.#activities.has(activity)
+  }
+
   async track<Result>(run: () => Result | Promise<Result>, isStopped: () => boolean): Promise<Result> {
     const activity = { isStopped, activeAtMs: performance.now(), virtualWaits: 0 }
     this.#activities.add(activity)

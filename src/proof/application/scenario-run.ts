@@ -7,6 +7,7 @@ import { TestDure } from './test-dure.ts'
 import { TestProcess } from './test-process.ts'
 import { TestWorld, type VirtualTimeOptions } from './test-world.ts'
 import { Timeline } from './timeline.ts'
+import { withClock } from './virtual-date.ts'
 
 const RESTART_MS = 1_000
 /** A pause lasts this much longer than the lease, so that the replacement can take over and make progress. */
@@ -63,7 +64,7 @@ export async function runScenario<World, Result>(
   const world = new TestWorld(scenario)
   const run = new ScenarioRun(world, scenario, plan)
   try {
-    return await run.execute()
+    return await withClock(world.clock, () => run.execute())
   } finally {
     run.killAll()
     world.close()

@@ -2,11 +2,15 @@ import { Dure } from '../../app/dure.ts'
 import type { Queue } from '../../blocks/queue/queue.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type { Logger } from '../../foundation/logger.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { stderrLogger } from '../../runtime/node/stderr-logger.ts'
 import { TestProcess } from './test-process.ts'
 import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.ts'
 
+/** How long, in virtual time, closing waits by default for handlers before it aborts them. */
+const CLOSE_TIMEOUT_MS = 30_000
 /** Closing lets this much virtual time pass at most, in addition to its timeout. */
 const CLOSE_MS_MAX = 60_000
 
@@ -43,6 +47,7 @@ export class TestDure extends Dure {
   readonly #ownsClock: boolean
   /** Calls of `advance` run one after the other. */
   #advancing: Promise<unknown> = Promise.resolve()
+  #isClosed = false
 
   /** In a crash test, the test moves the clock. */
   constructor(world: TestWorld, process: TestProcess, role: 'owns the clock' | 'in a crash test') {
@@ -59,6 +64,9 @@ export class TestDure extends Dure {
   async advance(durationMs: number): Promise<void> {
     checkDuration('the argument of advance', durationMs)
     if (!this.#ownsClock) return this.#process.idleAfter(durationMs)
+    if (this.#isClosed) throw new DureError('closed', 'advance or drain was called after close; await it before the test ends')
+    if (this.#world.running.includesCaller)
+      refuseArgument('advance or drain was called in a handler, and would wait for that handler', 'use dure.sleep there')
     const advanced = this.#advancing.then(() => this.#world.runUntil(this.#world.clock.nowMs + durationMs))
     this.#advancing = advanced
     await advanced
@@ -90,16 +98,18 @@ export class TestDure extends Dure {
     return events
   }
 
-  /** Closes the workers and the store, and restores `Date`. Handlers that are still running get `timeoutMs` of virtual time. */
+  /** Closes the workers and the store, and restores `Date`. Handlers that are still running get `timeoutMs` of virtual time (default 30 s). */
   override async close(options?: { readonly timeoutMs?: number }): Promise<void> {
-    const closing = super.close(options)
-    if (!this.#ownsClock) return closing
+    if (!this.#ownsClock) return super.close(options)
+    const timeoutMs = options?.timeoutMs ?? CLOSE_TIMEOUT_MS
+    const closing = super.close({ ...options, timeoutMs })
+    this.#isClosed = true
     let hasEnded = false
     const end = (): boolean => (hasEnded = true)
     closing.then(end, end)
     try {
       await this.#world.runUntil(
-        this.#world.clock.nowMs + (options?.timeoutMs ?? 0) + CLOSE_MS_MAX,
+        this.#world.clock.nowMs + timeoutMs + CLOSE_MS_MAX,
         () => hasEnded,
       )
       if (hasEnded) await closing

@@ -56,7 +56,7 @@ export class TestProcess implements StoreOwner {
       timer: (delayMs, fire) => timerOf((own) => clock.timer(delayMs, own), fire),
       pollTimer: (delayMs, fire, dueInMs) => timerOf((own) => clock.pollTimer(delayMs, own, dueInMs), fire),
       backoffTimer: (_delayMs, fire) => timerOf((own) => clock.timer(0, own), fire),
-      soon: (run, isQuiet) => clock.soon(whenRunning(run), isQuiet),
+      soon: (run) => clock.soon(whenRunning(run)),
       observeHandler: async (handler, run) => {
         while (this.#stop !== undefined) await this.#stop.promise
         const ended = onHandler?.(handler)

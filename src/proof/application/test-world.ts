@@ -38,7 +38,7 @@ export class TestWorld {
   readonly #idleWaiters: (() => void)[] = []
 
   constructor({ now = DEFAULT_START, seed = 1, realWaitMs = DEFAULT_REAL_WAIT_MS }: VirtualTimeOptions) {
-    this.startMs = Math.floor(now.valueOf())
+    this.startMs = Math.floor(now?.valueOf())
     if (typeof now === 'string' || !(this.startMs >= 0 && Number.isFinite(this.startMs)))
       refuseArgument(`now is ${described(now)}`, 'pass a valid Date, or milliseconds since 1970')
     if (!Number.isSafeInteger(seed) || seed < 0)

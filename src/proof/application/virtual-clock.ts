@@ -50,10 +50,10 @@ export class VirtualClock {
     return this.#add({ atMs: this.nowMs + dueInMs, fire, postponedMs: delayMs })
   }
 
-  soon(run: () => void, isQuiet?: boolean): void {
+  /** Does not use `process.nextTick`, which the fake timers of Jest replace. */
+  soon(run: () => void): void {
     this.#pendingCallbacks++
-    const schedule = isQuiet ? process.nextTick : setImmediate
-    schedule(() => {
+    setImmediate(() => {
       this.#pendingCallbacks--
       run()
     })

@@ -8,20 +8,22 @@ interface Clock {
 const current = new AsyncLocalStorage<Clock>()
 /** The clocks that are in use. Code outside any handler gets the newest. */
 const clocks: Clock[] = []
-let replaced: DateConstructor | undefined
+let installed: { readonly replaced: DateConstructor; readonly virtual: DateConstructor } | undefined
 
 export const withClock = <Result>(clock: Clock, run: () => Result): Result => current.run(clock, run)
 
 /** Makes `Date.now()` and `new Date()` follow a clock, until the returned function is called. */
 export function installDate(clock: Clock): () => void {
-  if (clocks.push(clock) === 1) {
-    replaced = globalThis.Date
-    globalThis.Date = virtualDate(replaced)
+  clocks.push(clock)
+  if (globalThis.Date !== installed?.virtual) {
+    installed = { replaced: globalThis.Date, virtual: virtualDate(globalThis.Date) }
+    globalThis.Date = installed.virtual
   }
   return () => {
     if (!clocks.includes(clock)) return
     clocks.splice(clocks.indexOf(clock), 1)
-    if (clocks.length === 0) globalThis.Date = replaced!
+    // If the fake timers of a test framework have replaced or restored `Date` since, their choice stays.
+    if (clocks.length === 0 && globalThis.Date === installed?.virtual) globalThis.Date = installed.replaced
   }
 }
 

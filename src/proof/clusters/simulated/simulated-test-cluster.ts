@@ -119,11 +119,7 @@ export class SimulatedTestCluster implements TestCluster {
   }
 
   sleep(delayMs: number): Promise<void> {
-    return this.#pump.during(
-      new Promise((resolve) => {
-        this.#world.after(delayMs, resolve)
-      }),
-    )
+    return this.#pump.sleep(delayMs)
   }
 
   async run<Value>(body: () => Promise<Value>): Promise<Value> {

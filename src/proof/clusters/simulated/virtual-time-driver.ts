@@ -14,6 +14,8 @@ export class VirtualTimeDriver {
   /** How each call that is waited for is told that the world ended. */
   readonly #waiting = new Set<(reason: unknown) => void>()
   #isRunning = false
+  /** The end of the longest sleep. Time does not count as quiet before it. */
+  #sleepsUntilMs = 0
   /** When a call last began or ended. */
   #stirredMs = 0
   #ended: { readonly reason: unknown } | undefined
@@ -46,6 +48,13 @@ export class VirtualTimeDriver {
     })
   }
 
+  /** Resolves after `delayMs` of virtual time, however long that is. */
+  sleep(delayMs: number): Promise<void> {
+    const slept = new Promise<void>((resolve) => void this.#world.after(delayMs, resolve))
+    this.#sleepsUntilMs = Math.max(this.#sleepsUntilMs, this.#world.nowMs + delayMs)
+    return this.during(slept)
+  }
+
   /** Timers of the simulated world that let its time go on until they fire: what blocks wait by. */
   timerOf(runtime: Pick<Runtime, 'timer'>): Runtime['timer'] {
     return (delayMs, fire) => {
@@ -74,7 +83,7 @@ export class VirtualTimeDriver {
   async #run(): Promise<void> {
     this.#isRunning = true
     const isOver = (): boolean =>
-      this.#waiting.size === 0 || this.#world.nowMs - this.#stirredMs > QUIET_MS_MAX
+      this.#waiting.size === 0 || this.#world.nowMs - Math.max(this.#stirredMs, this.#sleepsUntilMs) > QUIET_MS_MAX
     try {
       while (!isOver()) await this.#world.runAwaiting(isOver, { withinMs: SLICE_MS })
     } catch (error) {

@@ -1,0 +1,212 @@
+import assert from 'node:assert'
+import { describe, expect, test } from 'vitest'
+import { type CrashTest, crashTest } from './crash-test.ts'
+import type { TestDure } from './test-dure.ts'
+
+const DAY = 86_400_000
+/** With this, a test hangs if the clock takes a wait for Dure to be real I/O. */
+const QUICK = { realWaitMs: DAY, pairs: 3 }
+const list = (): string[] => []
+
+const failureOf = <World, Result>(scenario: CrashTest<World, Result>): Promise<string> =>
+  crashTest(scenario).then(
+    () => 'it passed',
+    (error: Error) => error.message,
+  )
+const replayOption = (failure: string) => JSON.parse(/only: (.*) }$/.exec(failure)![1]!)
+
+/** One job, whose handler may run at most this many times. */
+const oneJob = (runsMax: number): CrashTest<string[], unknown> => ({
+  ...QUICK,
+  setup: list,
+  app: (dure, runs) => dure.queue('q').work(({ id }) => void runs.push(id)),
+  run: (dure) => dure.queue('q').add(1),
+  check: (_dure, runs) => assert(runs.length >= 1 && runs.length <= runsMax, `${runs.length} runs`),
+})
+
+describe('correct applications pass', () => {
+  test('a job, with four faults at each boundary and the pairs', async () => {
+    expect(await crashTest(oneJob(3))).toEqual({ boundaries: 2, runs: 1 + 2 * 4 + 3 })
+  })
+
+  test('a saga that sleeps, fails and is compensated', async () => {
+    const trip = (dure: TestDure, booked: Set<string>) =>
+      dure.saga('trip', async (steps) => {
+        await steps.step('room', ({ key }) => void booked.add(key), { undo: () => booked.clear() })
+        await steps.sleep('wait', 3 * DAY)
+        await steps.step('pay', () => Promise.reject(new Error('declined')), { attempts: 1 })
+      })
+    await crashTest({
+      ...QUICK,
+      faults: ['crash-before', 'crash-after', 'lose-response'],
+      setup: () => new Set<string>(),
+      app: (dure, booked) => trip(dure, booked).work(),
+      run: async (dure, booked) =>
+        (await trip(dure, booked).start(1, { id: 'a' })).result().catch((error) => error.code),
+      check: (_dure, booked, code) => expect([code, booked.size]).toEqual(['undone', 0]),
+    })
+  })
+
+  test('a schedule', async () => {
+    await crashTest({
+      ...QUICK,
+      setup: list,
+      app: (dure, days) =>
+        dure.schedule('daily', { cron: '0 9 * * *' }, () => void days.push(new Date().toISOString().slice(0, 10))),
+      run: (dure) => dure.advance(2 * DAY),
+      check: (_dure, days) => expect([...new Set(days)]).toEqual(['2030-01-01', '2030-01-02']),
+    })
+  })
+
+  test('a consumer group and a worker in two processes, each of which is crashed', async () => {
+    const restarted = new Set<string>()
+    const start = (started: string[], name: string): void => {
+      if (started.includes(name)) restarted.add(name)
+      started.push(name)
+    }
+    await crashTest({
+      ...QUICK,
+      setup: list,
+      app: {
+        consumer: (dure, started) => {
+          start(started, 'consumer')
+          return dure
+            .topic('t')
+            .subscribe('g', (event) => dure.transact((tx) => [tx.add(dure.queue('q'), 1), tx.confirm(event)]))
+        },
+        worker: (dure, started) => {
+          start(started, 'worker')
+          return dure
+            .queue('q')
+            .work((job) => dure.transact((tx) => [tx.publish(dure.topic('done'), 1), tx.confirm(job)]))
+        },
+      },
+      run: (dure) => dure.topic('t').publish(1),
+      check: async (dure) => expect(await dure.published(dure.topic('done'))).toEqual([1]),
+    })
+    expect([...restarted].sort()).toEqual(['consumer', 'worker'])
+  })
+})
+
+describe('a failure', () => {
+  test('names the fault, and only replays exactly that run', async () => {
+    const failure = await failureOf(oneJob(1))
+    expect(failure).toMatch(/^crash after the handler of q ran and before its result was stored: 2 runs\n/)
+    let runs = 0
+    const setup = (): string[] => (runs++, [])
+    expect(await failureOf({ ...oneJob(1), setup, only: replayOption(failure) })).toBe(failure)
+    expect(runs).toBe(2)
+  })
+
+  test('that needs two faults is found by pairs, and replayed', async () => {
+    await crashTest({ ...oneJob(2), pairs: 0 })
+    const failure = await failureOf({ ...oneJob(2), pairs: 1_000, faults: ['crash-before'] })
+    expect(failure).toMatch(/, and then crash .*: 3 runs\n/)
+    expect(await failureOf({ ...oneJob(2), only: replayOption(failure) })).toBe(failure)
+  })
+
+  test('has the error of the check as its cause, and leaves Date real', async () => {
+    const real = Date
+    await expect(crashTest(oneJob(0))).rejects.toMatchObject({
+      message: expect.stringContaining('the scenario fails without any fault: 1 runs'),
+      cause: expect.any(assert.AssertionError),
+    })
+    expect(Date).toBe(real)
+  })
+})
+
+test('deploy finds a second version that cannot continue the sagas of the first', async () => {
+  const trip = (dure: TestDure, names: readonly string[]) =>
+    dure.saga('trip', async (steps) => {
+      for (const name of names) await steps.step(name, () => name)
+    })
+  const deploying = (names: readonly string[]): CrashTest<undefined, unknown> => ({
+    ...QUICK,
+    faults: ['deploy'],
+    app: (dure) => trip(dure, ['room', 'pay']).work(),
+    deploy: (dure) => trip(dure, names).work(),
+    run: (dure) => trip(dure, []).start(1, { id: 'a' }),
+    check: async (dure) => assert.equal((await trip(dure, []).get('a').state())?.state, 'done'),
+  })
+  await crashTest(deploying(['room', 'pay', 'mail']))
+  expect(await failureOf(deploying(['hotel', 'pay']))).toMatch(/^deploy after the commit that records step "room"/)
+})
+
+test('a dead process has its signals aborted, and neither writes nor wakes up', async () => {
+  let crashes = 0
+  await crashTest({
+    ...QUICK,
+    faults: ['crash-before', 'crash-after'],
+    setup: () => ({ signals: [] as AbortSignal[], finished: [] as number[] }),
+    app: (dure, { signals, finished }) =>
+      dure.queue('q').work(async ({ signal }) => {
+        const run = signals.push(signal)
+        signal.addEventListener('abort', () => {
+          if (!finished.includes(run)) void dure.keyspace('k').put('from the dead', 1)
+        })
+        const slept = dure.sleep(5_000).then(() => finished.push(run))
+        await dure.keyspace('k').put('started', run)
+        await slept
+      }),
+    run: (dure) => dure.queue('q').add(1),
+    check: async (dure, { signals, finished }) => {
+      const interrupted = signals.filter((_, at) => !finished.includes(at + 1))
+      crashes += interrupted.length
+      expect(interrupted.filter(({ aborted }) => !aborted)).toEqual([])
+      expect((await dure.keyspace('k').get('from the dead')).exists).toBe(false)
+    },
+  })
+  expect(crashes).toBeGreaterThanOrEqual(2)
+})
+
+test('the writes of run and check get no faults, and concurrent tests have their own Date', async () => {
+  const at = (now: number) =>
+    crashTest({
+      ...oneJob(3),
+      now,
+      faults: ['lose-response'],
+      run: async (dure) => {
+        await dure.queue('q').add(1)
+        return Date.now()
+      },
+      check: async (dure, _runs, ranAtMs) => {
+        await dure.keyspace('k').put('checked', 1)
+        expect(ranAtMs).toBe(now)
+      },
+    })
+  expect(await Promise.all([at(0), at(DAY)])).toMatchObject([{ boundaries: 2 }, { boundaries: 2 }])
+})
+
+describe('a scenario that cannot be tested gets an error', () => {
+  let calls = 0
+  const cases: [string, Partial<CrashTest<string[], unknown>> | object][] = [
+    [
+      'the scenario is not deterministic',
+      { app: (dure: TestDure) => dure.queue('q').work(() => void dure.keyspace(`k${calls++}`).put('a', 1)) },
+    ],
+    ['run did not finish within', { run: async (dure: TestDure) => (await dure.queue('other').add(1)).result() }],
+    ['check did not finish within', { check: () => new Promise(() => {}), realWaitMs: 0 }],
+    [
+      'more than 1000 writes',
+      { app: (dure: TestDure) => dure.queue('q').work(async () => void (await dure.queue('q').add(1))) },
+    ],
+    ['app threw: no config', { app: () => Promise.reject(new Error('no config')) }],
+    ['run threw: no user', { run: () => Promise.reject(new Error('no user')) }],
+    ['app wrote nothing', { app: () => {}, check: () => {} }],
+    ['the scenario has no such run', { only: 99 }],
+    ['there is no second version', { only: 5 }],
+    ['only is []', { only: [] }],
+    ['only is 0', { only: 0 }],
+    ['faults is ["kill"]', { faults: ['kill'] }],
+    ['there is no second version', { faults: ['deploy'] }],
+    ['which app does not have', { deploy: { other: () => {} } }],
+    ['pairs is -1', { pairs: -1 }],
+    ['settleMs is', { settleMs: '1s' }],
+    ['check is undefined', { check: undefined }],
+    ['app is undefined', { app: undefined }],
+    ['"retries"', { retries: 1 }],
+  ]
+  test.for(cases)('%s', async ([message, change]) => {
+    expect(await failureOf({ ...oneJob(3), ...change })).toContain(message)
+  })
+})
