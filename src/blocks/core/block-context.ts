@@ -14,7 +14,7 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
    * as late as `dueInMs`, the first time at which the poll could find something new.
    */
   readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number) => Timer
-  /** Replaces `timer` for a backoff after a conflict. A clock that stands still fires it at once. */
+  /** Replaces `timer` for a wait that only saves work, such as a backoff after a conflict. A clock that stands still fires it at once. */
   readonly backoffTimer?: Runtime['timer']
   /** The name of this process, shown to operators as the holder of a lock. */
   readonly name?: string
@@ -52,7 +52,7 @@ export const pollTimers = (runtime: BlockRuntime, dueInMs = Number.POSITIVE_INFI
     ? runtime
     : { timer: (delayMs, fire) => runtime.pollTimer!(delayMs, fire, dueInMs) }
 
-/** The timers for a backoff after a conflict. See `BlockRuntime.backoffTimer`. */
+/** The timers for a wait that only saves work. See `BlockRuntime.backoffTimer`. */
 export const backoffTimers = (runtime: BlockRuntime): Timers =>
   runtime.backoffTimer === undefined ? runtime : { timer: runtime.backoffTimer }
 

@@ -115,21 +115,23 @@ describe('a failure', () => {
   })
 })
 
-test('deploy finds a second version that cannot continue the sagas of the first', async () => {
-  const trip = (dure: TestDure, names: readonly string[]) =>
+test('deploy finds that a renamed step runs again in the sagas of the first version', async () => {
+  const trip = (dure: TestDure, rooms: Set<string>, name = 'room') =>
     dure.saga('trip', async (steps) => {
-      for (const name of names) await steps.step(name, () => name)
+      await steps.step(name, ({ key }) => void rooms.add(key))
+      await steps.step('pay', () => {})
     })
-  const deploying = (names: readonly string[]): CrashTest<undefined, unknown> => ({
+  const deploying = (name: string): CrashTest<Set<string>, unknown> => ({
     ...QUICK,
     faults: ['deploy'],
-    app: (dure) => trip(dure, ['room', 'pay']).work(),
-    deploy: (dure) => trip(dure, names).work(),
-    run: (dure) => trip(dure, []).start(1, { id: 'a' }),
-    check: async (dure) => assert.equal((await trip(dure, []).get('a').state())?.state, 'done'),
+    setup: () => new Set(),
+    app: (dure, rooms) => trip(dure, rooms).work(),
+    deploy: (dure, rooms) => trip(dure, rooms, name).work(),
+    run: (dure, rooms) => trip(dure, rooms).start(1, { id: 'a' }),
+    check: (_dure, rooms) => assert.equal(rooms.size, 1),
   })
-  await crashTest(deploying(['room', 'pay', 'mail']))
-  expect(await failureOf(deploying(['hotel', 'pay']))).toMatch(/^deploy after the commit that records step "room"/)
+  await crashTest(deploying('room'))
+  expect(await failureOf(deploying('hotel'))).toMatch(/^deploy after the commit that records step "room"/)
 })
 
 test('a dead process has its signals aborted, and neither writes nor wakes up', async () => {
@@ -182,7 +184,7 @@ describe('a scenario that cannot be tested gets an error', () => {
   const cases: [string, Partial<CrashTest<string[], unknown>> | object][] = [
     [
       'the scenario is not deterministic',
-      { app: (dure: TestDure) => dure.queue('q').work(() => void dure.keyspace(`k${calls++}`).put('a', 1)) },
+      { app: (dure: TestDure) => dure.queue('q').work(() => void dure.keyspace(`k${calls++}`).put('a', 1)), check: () => {} },
     ],
     ['run did not finish within', { run: async (dure: TestDure) => (await dure.queue('other').add(1)).result() }],
     ['check did not finish within', { check: () => new Promise(() => {}), realWaitMs: 0 }],

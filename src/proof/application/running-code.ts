@@ -7,7 +7,7 @@ interface Activity {
   readonly isStopped: () => boolean
   /** The real time at which it last used Dure. */
   activeAtMs: number
-  /** Its open watches and virtual sleeps. */
+  /** Its open watches, polls, waits for a lock and virtual sleeps. */
   virtualWaits: number
 }
 

@@ -154,6 +154,14 @@ describe('advance runs what falls due', () => {
     expect(ends).toEqual([1, 2])
   })
 
+  test('results need no time, before and after the work has ended', async () => {
+    await using dure = await testDure(PATIENT)
+    const [queue, saga] = [dure.queue<number, number>('q'), dure.saga('s', (steps) => steps.step('a', () => 2))]
+    await Promise.all([queue.work(() => 1), saga.work()])
+    const [job, run] = [await queue.add(1), await saga.start(1, { id: 'a' })]
+    for (const _ of ['before', 'after']) expect([await job.result(), await run.result()]).toEqual([1, 2])
+  })
+
   test('conflicting transactions need no time', async () => {
     await using dure = await testDure(PATIENT)
     const counts = dure.keyspace<number>('counts')
@@ -180,8 +188,10 @@ describe('30 idle days fire few timers', () => {
       await dure.queue('q').work(() => dure.sleep(20 * DAY), { timeoutMs: 21 * DAY })
     },
     'result of a job': async (dure) => void (await dure.queue('q').add(1)).result().catch(ignore),
-    'watch of a job': async (dure) =>
-      void Array.fromAsync((await dure.queue('q').add(1)).watch()).catch(ignore),
+    'watch of a job': async (dure) => {
+      const { id } = await dure.queue('q').add(1)
+      void Array.fromAsync(dure.queue('q').get(id).watch()).catch(ignore)
+    },
     'stored schedule': async (dure) => {
       await dure.queue('q').schedules.put('a', { cron: '0 0 1 6 *' }, 1)
       await dure.queue('q').work(ignore)

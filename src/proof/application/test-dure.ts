@@ -1,4 +1,6 @@
 import { Dure } from '../../app/dure.ts'
+import type { Claim } from '../../blocks/core/claim/claim.ts'
+import type { LockOptions } from '../../blocks/lock/lock.ts'
 import type { Queue } from '../../blocks/queue/queue.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
 import { checkNames, type Names } from '../../foundation/check-names.ts'
@@ -6,6 +8,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Logger } from '../../foundation/logger.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { stderrLogger } from '../../runtime/node/stderr-logger.ts'
+import { beginVirtualWait } from './running-code.ts'
 import { TestProcess } from './test-process.ts'
 import { checkDuration, TestWorld, type VirtualTimeOptions } from './test-world.ts'
 
@@ -81,6 +84,21 @@ export class TestDure extends Dure {
   async sleep(durationMs: number): Promise<void> {
     checkDuration('the argument of sleep', durationMs)
     await this.#process.sleep(durationMs)
+  }
+
+  /** The same as `Dure.lock`. The clock does not take the wait for the lock to be real I/O. */
+  override lock<Result>(
+    names: string | readonly string[],
+    run: (lock: Claim) => Result | Promise<Result>,
+    options?: LockOptions,
+  ): Promise<Result> {
+    if (typeof run !== 'function') return super.lock(names, run, options)
+    const endWait = beginVirtualWait()
+    const holding = (lock: Claim): Result | Promise<Result> => {
+      endWait()
+      return run(lock)
+    }
+    return super.lock(names, holding, options).finally(endWait)
   }
 
   /** The data of the jobs that are waiting or delayed, by their due time. It runs none of them. */

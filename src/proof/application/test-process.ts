@@ -54,7 +54,22 @@ export class TestProcess implements StoreOwner {
       random: new SeededRandom(world.random.integer(0, 2 ** 31)),
       clock: { wallMs: () => clock.nowMs, monotonicMs: () => clock.nowMs - world.startMs },
       timer: (delayMs, fire) => timerOf((own) => clock.timer(delayMs, own), fire),
-      pollTimer: (delayMs, fire, dueInMs) => timerOf((own) => clock.pollTimer(delayMs, own, dueInMs), fire),
+      pollTimer: (delayMs, fire, dueInMs) => {
+        const endWait = beginVirtualWait()
+        const timer = timerOf(
+          (own) => clock.pollTimer(delayMs, own, dueInMs),
+          () => {
+            endWait()
+            fire()
+          },
+        )
+        return {
+          cancel: () => {
+            endWait()
+            timer.cancel()
+          },
+        }
+      },
       backoffTimer: (_delayMs, fire) => timerOf((own) => clock.timer(0, own), fire),
       soon: (run) => clock.soon(whenRunning(run)),
       observeHandler: async (handler, run) => {

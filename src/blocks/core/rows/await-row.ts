@@ -5,7 +5,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { KeyRange, ReadOptions, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../background-task.ts'
-import { aborted, type BlockContext, type BlockRuntime, unlessAborted } from '../block-context.ts'
+import { aborted, type BlockContext, type BlockRuntime, backoffTimers, unlessAborted } from '../block-context.ts'
 import { isTransient } from '../classify-error.ts'
 import { retry } from '../retry.ts'
 import type { Listener } from './shared-watch.ts'
@@ -139,7 +139,7 @@ function within<Value>(
       resolve(value)
     }
     const abandon = (): void => end()
-    const timer = runtime.timer(waitMs, abandon)
+    const timer = backoffTimers(runtime).timer(waitMs, abandon)
     signal.addEventListener('abort', abandon)
     work.then(end, abandon)
   })

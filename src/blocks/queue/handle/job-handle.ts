@@ -100,12 +100,14 @@ export class JobHandle<Data = unknown, Result = unknown> {
       else if (hasEnded(state.state)) return void (yield state)
       else if (!isDeepStrictEqual(state, previous)) yield state
       previous = state
-      const dueInMs =
-        state.state === 'delayed' ? state.dueAtMs! - context.runtime.clock.wallMs() : WATCH_POLL_MS
+      const nowMs = context.runtime.clock.wallMs()
+      const dueInMs = state.state === 'delayed' ? state.dueAtMs! - nowMs : Number.POSITIVE_INFINITY
+      const expiresInMs = (decodeLive(rows.live!).job.expiresAt ?? Number.POSITIVE_INFINITY) - nowMs
       const changed = new AbortController()
       const wait = {
         from,
         waitMs: Math.min(Math.max(dueInMs, 1), WATCH_POLL_MS),
+        dueInMs: expiresInMs < 0 ? dueInMs : Math.min(dueInMs, expiresInMs),
         signal,
         leaseSignal: changed.signal,
       }

@@ -1,0 +1,58 @@
+import { setTimeout as realSleep } from 'node:timers/promises'
+import { afterAll, beforeAll, describe, test } from 'vitest'
+import { type TestDure, testDure } from '../../src/entries/testing.ts'
+import { cases } from '../../src/ports/key-value/conformance/cases.ts'
+import { TestProcess } from '../../src/proof/application/test-process.ts'
+import { TestWorld } from '../../src/proof/application/test-world.ts'
+import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
+import { queueSuite } from '../blocks/queue-suite.ts'
+import { topicSuite } from '../blocks/topic-suite.ts'
+
+describe('the store of testDure passes the conformance cases', () => {
+  test.for(cases)('$name', async ({ run }) => {
+    const world = new TestWorld({})
+    const processes: TestProcess[] = []
+    const sleep = async (ms: number): Promise<void> => void (await world.runUntil(world.clock.nowMs + ms))
+    try {
+      await run({
+        prefix: 'case/',
+        open: async () => {
+          processes.push(new TestProcess(world, { name: 'client', logger: undefined }))
+          return processes.at(-1)!.store
+        },
+        clock: { nowMs: () => world.clock.nowMs, sleep },
+        abandon: async (store) => {
+          for (const lease of processes.find((each) => each.store === store)!.store.leases) {
+            lease.unpin(false)
+            lease.abandon()
+          }
+        },
+        disturb: () => sleep(3_000),
+        checkHistory: checkObservedHistory,
+      })
+    } finally {
+      world.close()
+    }
+  })
+})
+
+describe('testDure passes the suites of the blocks', () => {
+  const TICK_MS = 10
+  let dure: TestDure
+  let isOpen = true
+  let ticking: Promise<void>
+  beforeAll(async () => {
+    dure = await testDure({ realWaitMs: 0, logger: { warn() {}, error() {} } })
+    // The suites wait in real time, so the clock follows it.
+    ticking = (async () => {
+      while (isOpen) await Promise.all([dure.advance(TICK_MS), realSleep(TICK_MS)])
+    })()
+  })
+  afterAll(async () => {
+    isOpen = false
+    await ticking
+    await dure.close()
+  })
+  queueSuite(() => [dure, dure])
+  topicSuite(() => dure)
+})
