@@ -135,7 +135,7 @@ mistake('a row that says "sent" before the mail is sent', 'crash after the commi
   check: (_dure, mailer) => assert.deepEqual(mailer.calls, ['receipt']),
 }))
 
-mistake('a compensation that assumes its step happened', 'crash before the commit that writes stock/', (isFixed) => {
+mistake('a compensation that assumes its step happened', 'crash before the commit that', (isFixed) => {
   const order = (dure: TestDure) => {
     const [stock, holds] = [dure.keyspace<number>('stock'), dure.keyspace<boolean>('holds')]
     const hold = (isHeld: boolean) =>
@@ -147,9 +147,10 @@ mistake('a compensation that assumes its step happened', 'crash before the commi
           tx.put(stock, 'lamp', (await tx.get(stock, 'lamp')).value! + (isHeld ? -1 : 1))
         tx.put(holds, 'o-1', isHeld)
       })
-    return dure.saga('order', async (steps) => {
-      // The compensation also runs if the only attempt has an unknown outcome.
-      await steps.step('hold', () => hold(true), { undo: () => hold(false), attempts: 1 })
+    return dure.saga('order', async (steps, { offerEndsAtMs }: { offerEndsAtMs: number }) => {
+      const take = () => (Date.now() < offerEndsAtMs ? hold(true) : Promise.reject(new Error('too late')))
+      // The compensation also runs for a step that has failed, because an attempt may have had an effect.
+      await steps.step('hold', take, { undo: () => hold(false), attempts: 1 })
       await steps.step('pay', () => Promise.reject(new Error('declined')), { attempts: 1 })
     })
   }
@@ -157,7 +158,7 @@ mistake('a compensation that assumes its step happened', 'crash before the commi
     app: (dure) => order(dure).work(),
     run: async (dure) => {
       await dure.keyspace('stock').put('lamp', 10)
-      await order(dure).start({}, { id: 'o-1' })
+      await order(dure).start({ offerEndsAtMs: Date.now() + 500 }, { id: 'o-1' })
     },
     check: async (dure) => assert.equal((await dure.keyspace('stock').get('lamp')).value, 10),
   }

@@ -13,6 +13,7 @@ import { crashTest, type TestDure } from '../../src/entries/testing.ts'
 import { collect } from '../../src/proof/workloads/testing/collect.ts'
 
 const realWaitMs = 60_000
+const unavailable = (error: Error): Response => new Response(error.message, { status: 503 })
 
 afterEach(() => vi.unstubAllGlobals())
 
@@ -24,7 +25,7 @@ test('the shop charges each order once, and its search and history are complete'
     app: Object.fromEntries(
       Object.entries(services).map(([name, start]) => [
         name,
-        async (dure: TestDure, routes: Map<string, Hono>) => routes.set(name, (await start(dure)).app),
+        async (dure: TestDure, routes: Map<string, Hono>) => routes.set(name, (await start(dure)).app.onError(unavailable)),
       ]),
     ),
     run: async (dure, routes) => {

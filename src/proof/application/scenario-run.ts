@@ -81,7 +81,7 @@ class ScenarioRun<World, Result> {
   readonly #starts = new Map<string, number>()
   #apps: Scenario<World, Result>['apps']
   #outside!: World
-  #boundaries: Boundary[] = []
+  readonly #boundaries: Boundary[] = []
   #injected = 0
   #exits = 0
   /** When the latest fault is over: its process has restarted or resumed, and its leases have expired. */
@@ -187,7 +187,8 @@ class ScenarioRun<World, Result> {
     const { faults, expected, writesMax } = this.#plan
     const shape = `${this.#processes.get(process)} ${described.shape}`
     const index = this.#shapes.push(shape) - 1
-    if (this.#injected < faults.length && shape !== expected[index])
+    const lastFaultIndex = faults.at(-1)?.boundary.index ?? -1
+    if (index <= lastFaultIndex && shape !== expected[index])
       this.#diverged(`write ${index + 1} was "${shape}", and before it was "${expected[index]}"`)
     if (index === writesMax)
       this.#fail({
@@ -196,7 +197,6 @@ class ScenarioRun<World, Result> {
     const fault = faults.find(({ boundary }) => boundary.index === index)
     const inject = (): void => {
       this.#injected++
-      this.#boundaries = []
       this.#timeline.add(own.name, describeFault(fault!), true)
     }
     const after = own.returned
@@ -212,7 +212,8 @@ class ScenarioRun<World, Result> {
         if (hasChanged) {
           own.returned = undefined
           this.#timeline.add(own.name, described.text)
-          if (fault === undefined) this.#boundaries.push({ index, write: described, after })
+          // A write that was already in flight at the last fault cannot get a later one.
+          if (index > lastFaultIndex) this.#boundaries.push({ index, write: described, after })
         }
         if (fault === undefined || isEarly) return false
         inject()
@@ -224,6 +225,7 @@ class ScenarioRun<World, Result> {
   }
 
   #crash(process: TestProcess): void {
+    if (process.isDead) return
     this.#recoverIn(RESTART_MS + process.leaseMs)
     process.kill()
     this.#world.clock.timer(RESTART_MS, () => this.#start(this.#processes.get(process)!))
