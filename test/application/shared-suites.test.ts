@@ -5,7 +5,9 @@ import { cases } from '../../src/ports/key-value/conformance/cases.ts'
 import { TestProcess } from '../../src/proof/application/test-process.ts'
 import { TestWorld } from '../../src/proof/application/test-world.ts'
 import { checkObservedHistory } from '../../src/proof/conformance/check-observed-history.ts'
+import { limiterSuite } from '../blocks/limiter-suite.ts'
 import { queueSuite } from '../blocks/queue-suite.ts'
+import { scheduleSuite } from '../blocks/schedule-suite.ts'
 import { topicSuite } from '../blocks/topic-suite.ts'
 
 describe('the store of testDure passes the conformance cases', () => {
@@ -54,5 +56,7 @@ describe('testDure passes the suites of the blocks', () => {
     await dure.close()
   })
   queueSuite(() => [dure, dure])
+  limiterSuite(() => [dure, dure])
+  scheduleSuite(() => [dure, dure])
   topicSuite(() => dure)
 })

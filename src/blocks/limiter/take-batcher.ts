@@ -2,7 +2,7 @@ import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
-import { aborted, type BlockContext, pause } from '../core/block-context.ts'
+import { aborted, type BlockContext, backoffTimers, pause } from '../core/block-context.ts'
 import { collectCurrentTick } from '../core/scheduling.ts'
 import { encodeUsage, usageOf } from './limiter-rows.ts'
 import { type Allowance, decide, type Rate } from './sliding-window.ts'
@@ -86,7 +86,7 @@ export class TakeBatcher {
         for (const take of sent.length > 0 ? sent : batch) take.reject(error)
       }
       if (conflicts > 0 && waiting.size > 0)
-        await pause(runtime, backoffMs(CONFLICT_BACKOFF, conflicts - 1, runtime.random.next()))
+        await pause(backoffTimers(runtime), backoffMs(CONFLICT_BACKOFF, conflicts - 1, runtime.random.next()))
     }
     this.#waiting.delete(text(key))
   }

@@ -5,7 +5,7 @@ import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type { Comparison, KeyRange } from '../../ports/key-value/key-value-store.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { BackgroundTask } from '../core/background-task.ts'
-import { type BlockContext, pause } from '../core/block-context.ts'
+import { type BlockContext, backoffTimers, pause, pollTimers } from '../core/block-context.ts'
 import { reportTrouble } from '../core/monitor.ts'
 import type { OnTrouble } from '../core/trouble.ts'
 import { partRange } from '../queue/job-rows.ts'
@@ -68,7 +68,7 @@ class ScheduleRunner {
     }
     while (page.due.length > 0 && !signal.aborted) {
       if (!(await fireSchedules(this.#firing, page.due)))
-        return pause(runtime, backoffMs(CONFLICT_BACKOFF, this.#conflicts++, runtime.random.next()), signal)
+        return pause(backoffTimers(runtime), backoffMs(CONFLICT_BACKOFF, this.#conflicts++, runtime.random.next()), signal)
       this.#conflicts = 0
       this.#task.succeeded()
       if (page.due.length < SCHEDULES_PER_PAGE) return
@@ -102,7 +102,7 @@ class ScheduleRunner {
       const leftMs = nextMs - runtime.clock.wallMs()
       if (leftMs <= 0 || this.#signal.aborted) end()
       else if (Number.isFinite(leftMs))
-        timer = runtime.timer(Math.ceil(Math.min(leftMs, CLOCK_CHECK_MS)), arm)
+        timer = pollTimers(runtime, Math.ceil(leftMs)).timer(Math.ceil(Math.min(leftMs, CLOCK_CHECK_MS)), arm)
     }
     this.#signal.addEventListener('abort', end, { once: true })
     arm()

@@ -58,6 +58,19 @@ describe('correct applications pass', () => {
     })
   })
 
+  test('a stored schedule enqueues each occurrence once', async () => {
+    await crashTest({
+      ...QUICK,
+      setup: () => new Set<string>(),
+      app: (dure, ids) => dure.queue('q').work(({ id }) => void ids.add(id)),
+      run: async (dure) => {
+        await dure.queue('q').schedules.put('alice', { cron: '0 9 * * *' }, 1)
+        await dure.advance(2 * DAY)
+      },
+      check: (_dure, ids) => expect(ids.size).toBe(2),
+    })
+  })
+
   test('a consumer group and a worker in two processes, each of which is crashed', async () => {
     const restarted = new Set<string>()
     const start = (started: string[], name: string): void => {
