@@ -60,3 +60,32 @@ test('a member that closes during an outage stops releasing slots when its lease
   await member.close()
   expect(attempted).toEqual([owner.key, owner.key])
 })
+
+test('members that share a session do not keep fencing off the joins of each other', async () => {
+  const { clock, timer } = nodeTime
+  for (let offset = 0; offset < 20; offset++) {
+    await using store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
+    const context = { store, runtime: nodeTime }
+    const session = new ClaimSession(context)
+    // As after a rewrite of the fencing row whose response was lost.
+    const { lease, fencingRow } = await session.open()
+    await store.put(fencingRow.key, Uint8Array.of(), { lease })
+    const put = store.put.bind(store)
+    let rewrites = 0
+    store.put = (...call) =>
+      ++rewrites > 20 ? Promise.reject(new DureError('timeout', 'enough')) : put(...call)
+    const assigned = vi.fn(async () => {})
+    const events = { assigned, revoke: async () => {}, replay: () => {} }
+    const members: Membership[] = []
+    for (const group of ['a', 'b', 'c']) {
+      members.push(new Membership(context, session, new GroupRows('orders', group), events))
+      for (let microtasks = 0; microtasks < offset; microtasks++) await undefined
+    }
+    await vi.waitUntil(() => assigned.mock.calls.length === 3 || rewrites > 20, {
+      interval: 1,
+      timeout: 30_000,
+    })
+    await Promise.all(members.map((member) => member.close()))
+    expect(rewrites).toBeLessThan(20)
+  }
+})

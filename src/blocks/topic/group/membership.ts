@@ -199,11 +199,12 @@ export class Membership {
     const { lease, fencingRow } = session
     const key = this.#rows.member(this.#id)
     const value = utf8(this.#context.runtime.name ?? '')
-    const { committed } = await this.#claim(session, {
+    const result = await this.#claim(session, {
       comparisons: [fencingRow],
       operations: [{ kind: 'put', key, value, lease }],
     })
-    if (!committed) await this.#session.fence(await this.#session.open())
+    // Fencing a newer session would fail the joins of the other members that share it, which would do the same in turn.
+    if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
   }
 
   async #acquire(slots: readonly number[], session: Session): Promise<void> {
