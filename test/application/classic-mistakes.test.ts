@@ -17,15 +17,14 @@ class Provider {
   }
 }
 
-const provider = () => new Provider()
-
 /** `fault` is how the failure starts, which also shows that the mistake passes without faults. */
-function mistake<World, Result>(
+function mistake(
   name: string,
   fault: string,
-  scenario: (isFixed: boolean) => CrashTest<World, Result>,
+  scenario: (isFixed: boolean) => Omit<CrashTest<Provider, unknown>, 'setup'>,
 ): void {
-  const run = (isFixed: boolean) => crashTest({ realWaitMs: DAY, ...scenario(isFixed) })
+  const run = (isFixed: boolean) =>
+    crashTest({ realWaitMs: DAY, setup: () => new Provider(), ...scenario(isFixed) })
   describe(name, () => {
     test('is detected', async () => {
       const outcome = await run(false).then(
@@ -41,7 +40,6 @@ function mistake<World, Result>(
 }
 
 mistake('a charge without an idempotency key', 'crash after the handler of charges ran', (isFixed) => ({
-  setup: provider,
   app: (dure, bank) => dure.queue('charges').work((job) => bank.call('charge', isFixed ? job.id : undefined)),
   run: (dure) => dure.queue('charges').add({ cents: 500 }),
   check: (_dure, bank) => assert.deepEqual(bank.calls, ['charge']),
@@ -53,7 +51,6 @@ mistake('an idempotency key that is generated in each attempt', 'crash after ste
       steps.step('pay', ({ key }) => bank.call('charge', isFixed ? key : crypto.randomUUID())),
     )
   return {
-    setup: provider,
     app: (dure, bank) => checkout(dure, bank).work(),
     run: (dure, bank) => checkout(dure, bank).start({}, { id: 'o-1' }),
     check: (_dure, bank) => assert.deepEqual(bank.calls, ['charge']),
@@ -68,7 +65,6 @@ mistake('a side effect outside a step', 'crash after step "create" ran', (isFixe
       await steps.step('create', () => 'account')
     })
   return {
-    setup: provider,
     app: (dure, mailer) => signUp(dure, mailer).work(),
     run: (dure, mailer) => signUp(dure, mailer).start({}, { id: 'alice' }),
     check: (_dure, mailer) => assert.deepEqual(mailer.calls, ['welcome']),
@@ -82,7 +78,6 @@ mistake('a clock that is read outside a step', 'crash after step "invoice" ran',
       await steps.step('invoice', () => ledger.call('invoice', `invoice-${number}`))
     })
   return {
-    setup: provider,
     app: (dure, ledger) => billing(dure, ledger).work(),
     run: (dure, ledger) => billing(dure, ledger).start({}, { id: 'o-1' }),
     check: (_dure, ledger) => assert.deepEqual(ledger.calls, ['invoice']),
@@ -102,38 +97,45 @@ mistake('a write without tx.confirm', 'crash after the commit that writes balanc
   check: async (dure) => assert.equal((await dure.keyspace('balances').get('alice')).value, 100),
 }))
 
-mistake('a dual write of a row and its event', 'crash after the commit that writes orders/o-1', (isFixed) => ({
-  app: (dure) =>
-    dure.queue<string>('checkouts').work(async ({ data: id }) => {
-      const [orders, placed] = [dure.keyspace('orders'), dure.topic('placed')]
-      if (isFixed) {
-        return dure.transact(async (tx) => {
-          if ((await tx.get(orders, id)).exists) return
-          tx.put(orders, id, 'placed')
-          tx.publish(placed, id)
-        })
-      }
-      if ((await orders.get(id)).exists) return
-      await orders.put(id, 'placed')
-      await placed.publish(id)
-    }),
-  run: (dure) => dure.queue('checkouts').add('o-1'),
-  check: async (dure) => assert.deepEqual(await dure.published(dure.topic('placed')), ['o-1']),
-}))
+mistake(
+  'a dual write of a row and its event',
+  'crash after the commit that writes orders/o-1',
+  (isFixed) => ({
+    app: (dure) =>
+      dure.queue<string>('checkouts').work(async ({ data: id }) => {
+        const [orders, placed] = [dure.keyspace('orders'), dure.topic('placed')]
+        if (isFixed) {
+          return dure.transact(async (tx) => {
+            if ((await tx.get(orders, id)).exists) return
+            tx.put(orders, id, 'placed')
+            tx.publish(placed, id)
+          })
+        }
+        if ((await orders.get(id)).exists) return
+        await orders.put(id, 'placed')
+        await placed.publish(id)
+      }),
+    run: (dure) => dure.queue('checkouts').add('o-1'),
+    check: async (dure) => assert.deepEqual(await dure.published(dure.topic('placed')), ['o-1']),
+  }),
+)
 
-mistake('a row that says "sent" before the mail is sent', 'crash after the commit that writes sent/', (isFixed) => ({
-  setup: provider,
-  app: (dure, mailer) =>
-    dure.queue<string>('receipts').work(async ({ data: id }) => {
-      const sent = dure.keyspace('sent')
-      if ((await sent.get(id)).exists) return
-      if (isFixed) mailer.call('receipt', id)
-      await sent.put(id, true)
-      if (!isFixed) mailer.call('receipt', id)
-    }),
-  run: (dure) => dure.queue('receipts').add('o-1'),
-  check: (_dure, mailer) => assert.deepEqual(mailer.calls, ['receipt']),
-}))
+mistake(
+  'a row that says "sent" before the mail is sent',
+  'crash after the commit that writes sent/',
+  (isFixed) => ({
+    app: (dure, mailer) =>
+      dure.queue<string>('receipts').work(async ({ data: id }) => {
+        const sent = dure.keyspace('sent')
+        if ((await sent.get(id)).exists) return
+        if (isFixed) mailer.call('receipt', id)
+        await sent.put(id, true)
+        if (!isFixed) mailer.call('receipt', id)
+      }),
+    run: (dure) => dure.queue('receipts').add('o-1'),
+    check: (_dure, mailer) => assert.deepEqual(mailer.calls, ['receipt']),
+  }),
+)
 
 mistake('a compensation that assumes its step happened', 'crash before the commit that', (isFixed) => {
   const order = (dure: TestDure) => {
@@ -178,12 +180,16 @@ mistake('an unfenced lock', 'pause past the lease before the commit that writes 
     assert.deepEqual((await dure.keyspace<string[]>('lists').get('guests')).value?.sort(), ['alice', 'bob']),
 }))
 
-mistake('a schedule that enqueues without an idempotency key', 'crash after the commit that enqueues', (isFixed) => ({
-  app: (dure) =>
-    dure.schedule('invoices', { cron: '0 9 * * *' }, async () => {
-      const day = new Date().toISOString().slice(0, 10)
-      await dure.queue('invoices').add(day, isFixed ? { idempotencyKey: day } : {})
-    }),
-  run: (dure) => dure.advance(DAY),
-  check: async (dure) => assert.deepEqual(await dure.enqueued(dure.queue('invoices')), ['2030-01-01']),
-}))
+mistake(
+  'a schedule that enqueues without an idempotency key',
+  'crash after the commit that enqueues',
+  (isFixed) => ({
+    app: (dure) =>
+      dure.schedule('invoices', { cron: '0 9 * * *' }, async () => {
+        const day = new Date().toISOString().slice(0, 10)
+        await dure.queue('invoices').add(day, isFixed ? { idempotencyKey: day } : {})
+      }),
+    run: (dure) => dure.advance(DAY),
+    check: async (dure) => assert.deepEqual(await dure.enqueued(dure.queue('invoices')), ['2030-01-01']),
+  }),
+)

@@ -18,14 +18,20 @@ const unavailable = (error: Error): Response => new Response(error.message, { st
 afterEach(() => vi.unstubAllGlobals())
 
 test('the shop charges each order once, and its search and history are complete', async () => {
-  const services = { user: userService, order: orderService, payment: paymentService, history: historyService }
+  const services = {
+    user: userService,
+    order: orderService,
+    payment: paymentService,
+    history: historyService,
+  }
   const { boundaries } = await crashTest({
     realWaitMs,
     setup: () => new Map<string, Hono>(),
     app: Object.fromEntries(
       Object.entries(services).map(([name, start]) => [
         name,
-        async (dure: TestDure, routes: Map<string, Hono>) => routes.set(name, (await start(dure)).app.onError(unavailable)),
+        async (dure: TestDure, routes: Map<string, Hono>) =>
+          routes.set(name, (await start(dure)).app.onError(unavailable)),
       ]),
     ),
     run: async (dure, routes) => {
@@ -75,7 +81,9 @@ describe.for([
       app: (dure) => tripOf(dure).work(),
       run: async (dure) => {
         const routes = new Map(services.map((name) => [name, bookingService(dure, name, () => name)]))
-        vi.stubGlobal('fetch', (url: string, init: RequestInit) => routes.get(new URL(url).host)!.request(url, init))
+        vi.stubGlobal('fetch', (url: string, init: RequestInit) =>
+          routes.get(new URL(url).host)!.request(url, init),
+        )
         for (const name of services) await addressesOf(dure).put(name, `http://${name}`)
         await tripOf(dure).start(trip, { id: 'alice' })
       },

@@ -1,11 +1,11 @@
 /**
  * `crashTest` on the features of the example `saas` that run without SQL: mails, webhooks, digests (with a fixed count of
- * documents), payments, and the onboarding that is never verified. `test/engines` has the others, on PostgreSQL.
+ * documents), payments, and the onboarding that is never verified. `test/examples/saas.test.ts` runs the whole example on PostgreSQL.
  */
 import { join } from 'node:path'
+import { Hono } from 'hono'
 import { rolldown } from 'rolldown'
 import { afterEach, expect, test, vi } from 'vitest'
-import { Hono } from 'hono'
 import { type AppProcess, type CrashTest, crashTest, type TestDure } from '../../src/entries/testing.ts'
 
 type Features = typeof import('../../examples/saas/features/digests.ts') &
@@ -27,7 +27,11 @@ async function compile(): Promise<(dure: TestDure) => Features> {
     input: 'features',
     external: (id) => /^(hono|zod|drizzle-orm)|connections\.ts$|schema\.ts$|src\/entries/.test(id),
     plugins: [
-      { name: 'entry', resolveId: (id) => (id === 'features' ? id : null), load: (id) => (id === 'features' ? entry : null) },
+      {
+        name: 'entry',
+        resolveId: (id) => (id === 'features' ? id : null),
+        load: (id) => (id === 'features' ? entry : null),
+      },
     ],
   })
   const [{ code }] = (await bundle.generate({ format: 'cjs' })).output
@@ -68,7 +72,11 @@ function setup(): World {
 }
 afterEach(() => vi.unstubAllGlobals())
 
-const expectEffects = (expected: readonly string[], app: AppProcess<World>, run: CrashTest<World, unknown>['run']) =>
+const expectEffects = (
+  expected: readonly string[],
+  app: AppProcess<World>,
+  run: CrashTest<World, unknown>['run'],
+) =>
   crashTest({
     realWaitMs: 60_000,
     setup,
@@ -76,12 +84,17 @@ const expectEffects = (expected: readonly string[], app: AppProcess<World>, run:
     run,
     // Deleting a bucket twice is harmless.
     check: (_dure, { effects }) =>
-      expect(effects.filter((path, at) => path !== '/buckets/delete' || path !== effects[at - 1])).toEqual(expected),
+      expect(effects.filter((path, at) => path !== '/buckets/delete' || path !== effects[at - 1])).toEqual(
+        expected,
+      ),
   })
 
 const routesOf = (routes: object): Hono =>
   new Hono()
-    .use((context, next) => (context.set('tenant' as never, tenant as never), next()))
+    .use((context, next) => {
+      context.set('tenant' as never, tenant as never)
+      return next()
+    })
     .route('/', routes as Hono)
     .onError((error) => new Response(error.message, { status: 503 }))
 
@@ -89,7 +102,10 @@ test('the webhooks of a tenant arrive in order', () =>
   expectEffects(
     ['/1', '/2'],
     (dure) => load(dure).workOnWebhooks(),
-    (dure) => load(dure).webhooks.addMany([1, 2].map((n) => ({ tenantId: 't-1', url: `http://hooks/${n}`, event: {} }))),
+    (dure) =>
+      load(dure).webhooks.addMany(
+        [1, 2].map((n) => ({ tenantId: 't-1', url: `http://hooks/${n}`, event: {} })),
+      ),
   ))
 
 test('a daily digest is mailed once', () =>

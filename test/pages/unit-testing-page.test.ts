@@ -23,7 +23,9 @@ describe.concurrent('unit tests under node:test', () => {
   })
 
   test('with the fix both pass, and no native module is loaded', async () => {
-    const [before, after] = inGuide('diff').split('\n').map((line) => line.slice(1))
+    const [before, after] = inGuide('diff')
+      .split('\n')
+      .map((line) => line.slice(1))
     const probe = `process.on('exit', () => console.log('native:', process.report.getReport().sharedObjects.filter((path) => path.endsWith('.node'))))`
     const output = await runProgram('trial.test.mjs', `${inGuide('js').replace(before!, after!)}\n${probe}`)
     expect(output).toMatch(/pass 2\n.*fail 0\n/)

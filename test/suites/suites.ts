@@ -69,6 +69,7 @@ const programSuites: readonly Suite[] = [
       'src/cli/service/service-commands.test.ts',
       'src/proof/clusters/start-test-cluster.test.ts',
       'test/application/examples.test.ts',
+      'test/application/saas.test.ts',
       'test/application/shared-suites.test.ts',
       'test/conformance/remote-engine.test.ts',
       'test/launch',

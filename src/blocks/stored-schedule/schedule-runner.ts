@@ -68,7 +68,11 @@ class ScheduleRunner {
     }
     while (page.due.length > 0 && !signal.aborted) {
       if (!(await fireSchedules(this.#firing, page.due)))
-        return pause(backoffTimers(runtime), backoffMs(CONFLICT_BACKOFF, this.#conflicts++, runtime.random.next()), signal)
+        return pause(
+          backoffTimers(runtime),
+          backoffMs(CONFLICT_BACKOFF, this.#conflicts++, runtime.random.next()),
+          signal,
+        )
       this.#conflicts = 0
       this.#task.succeeded()
       if (page.due.length < SCHEDULES_PER_PAGE) return

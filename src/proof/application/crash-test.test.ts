@@ -1,5 +1,5 @@
 import assert from 'node:assert'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import { type CrashTest, crashTest } from './crash-test.ts'
 import type { TestDure } from './test-dure.ts'
 
@@ -52,7 +52,11 @@ describe('correct applications pass', () => {
       ...QUICK,
       setup: list,
       app: (dure, days) =>
-        dure.schedule('daily', { cron: '0 9 * * *' }, () => void days.push(new Date().toISOString().slice(0, 10))),
+        dure.schedule(
+          'daily',
+          { cron: '0 9 * * *' },
+          () => void days.push(new Date().toISOString().slice(0, 10)),
+        ),
       run: (dure) => dure.advance(2 * DAY),
       check: (_dure, days) => expect([...new Set(days)]).toEqual(['2030-01-01', '2030-01-02']),
     })
@@ -91,7 +95,7 @@ describe('correct applications pass', () => {
           start(started, 'worker')
           return dure
             .queue('q')
-            .work((job) => dure.transact((tx) => [tx.publish(dure.topic('done'), 1), tx.confirm(job)]))
+            .work((job) => dure.transact((tx) => void [tx.publish(dure.topic('done'), 1), tx.confirm(job)]))
         },
       },
       run: (dure) => dure.topic('t').publish(1),
@@ -105,10 +109,9 @@ describe('a failure', () => {
   test('names the fault, and only replays exactly that run', async () => {
     const failure = await failureOf(oneJob(1))
     expect(failure).toMatch(/^crash after the handler of q ran and before its result was stored: 2 runs\n/)
-    let runs = 0
-    const setup = (): string[] => (runs++, [])
+    const setup = vi.fn(list)
     expect(await failureOf({ ...oneJob(1), setup, only: replayOption(failure) })).toBe(failure)
-    expect(runs).toBe(2)
+    expect(setup).toHaveBeenCalledTimes(2)
   })
 
   test('that needs two faults is found by pairs, and replayed', async () => {
@@ -197,13 +200,28 @@ describe('a scenario that cannot be tested gets an error', () => {
   const cases: [string, Partial<CrashTest<string[], unknown>> | object][] = [
     [
       'the scenario is not deterministic',
-      { app: (dure: TestDure) => dure.queue('q').work(() => void dure.keyspace(`k${calls++}`).put('a', 1)), check: () => {} },
+      {
+        app: (dure: TestDure) => dure.queue('q').work(() => void dure.keyspace(`k${calls++}`).put('a', 1)),
+        check: () => {},
+      },
     ],
-    ['run did not finish within', { run: async (dure: TestDure) => (await dure.queue('other').add(1)).result() }],
+    [
+      'run did not finish within',
+      { run: async (dure: TestDure) => (await dure.queue('other').add(1)).result() },
+    ],
     ['check did not finish within', { check: () => new Promise(() => {}), realWaitMs: 0 }],
     [
       'more than 1000 writes',
       { app: (dure: TestDure) => dure.queue('q').work(async () => void (await dure.queue('q').add(1))) },
+    ],
+    [
+      'while no time passed, the last from run',
+      {
+        run: async (dure: TestDure) => {
+          const flags = dure.keyspace('flags')
+          while (!(await flags.get('ready')).exists);
+        },
+      },
     ],
     ['app threw: no config', { app: () => Promise.reject(new Error('no config')) }],
     ['run threw: no user', { run: () => Promise.reject(new Error('no user')) }],

@@ -25,6 +25,8 @@ export interface StoreOwner {
   /** Undefined while the process runs. Otherwise it resolves when the process continues, which a dead one never does. */
   readonly stopped: Promise<void> | undefined
   readonly intercept: ((write: Write) => Interception) | undefined
+  /** Called for each request. It may kill the process. */
+  readonly onRequest: (() => void) | undefined
 }
 
 /** The connection of one test process to the shared in-memory store. No request or response passes while the process is stopped. */
@@ -175,6 +177,7 @@ export class ProcessStore implements Port.KeyValueStore {
     const owner = this.#owner
     while (owner.stopped !== undefined) await owner.stopped
     markActive()
+    owner.onRequest?.()
     try {
       return await request()
     } finally {

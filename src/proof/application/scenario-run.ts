@@ -12,6 +12,8 @@ import { withClock } from './virtual-date.ts'
 const RESTART_MS = 1_000
 /** A pause lasts this much longer than the lease, so that the replacement can take over and make progress. */
 const PAUSE_MARGIN_MS = 20_000
+/** The store has no latency, so a loop of requests that never sleeps would stop the clock and the event loop. */
+const REQUESTS_PER_INSTANT_MAX = 50_000
 
 /** Starts one process of the application: its workers, consumers and schedules. It is called again after each crash. */
 export type AppProcess<World> = (dure: TestDure, world: World) => unknown
@@ -86,6 +88,7 @@ class ScenarioRun<World, Result> {
   #exits = 0
   /** When the latest fault is over: its process has restarted or resumed, and its leases have expired. */
   #recoveredAtMs = 0
+  #requests = { atMs: 0, count: 0 }
   #isChecking = false
   #failure: RunFailure | undefined
 
@@ -100,7 +103,11 @@ class ScenarioRun<World, Result> {
   async execute(): Promise<RunRecord> {
     const { setup, run, check, settleMs } = this.#scenario
     const { clock } = this.#world
-    const process = new TestProcess(this.#world, { name: 'test', logger: this.#loggerOf('test') })
+    const process = new TestProcess(this.#world, {
+      name: 'test',
+      logger: this.#loggerOf('test'),
+      onRequest: () => this.#countRequest('run or check'),
+    })
     const dure = new TestDure(this.#world, process, 'in a crash test')
     this.#processes.set(process, '')
     this.#outside = await setup()
@@ -163,6 +170,7 @@ class ScenarioRun<World, Result> {
         this.#timeline.add(name, `runs ${handler}`)
         return () => (own.returned = handler)
       },
+      onRequest: () => this.#countRequest(app),
       intercept: (write) => this.#intercept(process, own, write),
     })
     this.#processes.set(process, app)
@@ -222,6 +230,16 @@ class ScenarioRun<World, Result> {
         return fault.kind === 'lose-response'
       },
     }
+  }
+
+  #countRequest(caller: string): void {
+    const atMs = this.#world.clock.nowMs
+    if (this.#requests.atMs !== atMs) this.#requests = { atMs, count: 0 }
+    if (++this.#requests.count <= REQUESTS_PER_INSTANT_MAX) return
+    this.#fail({
+      problem: `the store got more than ${REQUESTS_PER_INSTANT_MAX} requests while no time passed, the last from ${caller}: a loop that polls must await dure.sleep(…)`,
+    })
+    this.killAll()
   }
 
   #crash(process: TestProcess): void {

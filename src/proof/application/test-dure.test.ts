@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import { setTimeout as realSleep } from 'node:timers/promises'
 import { describe, expect, test, vi } from 'vitest'
+import { collect } from '../workloads/testing/collect.ts'
 import { TestDure, testDure } from './test-dure.ts'
 import { TestProcess } from './test-process.ts'
 import { TestWorld } from './test-world.ts'
@@ -156,7 +157,10 @@ describe('advance runs what falls due', () => {
 
   test('results need no time, before and after the work has ended', async () => {
     await using dure = await testDure(PATIENT)
-    const [queue, saga] = [dure.queue<number, number>('q'), dure.saga('s', (steps) => steps.step('a', () => 2))]
+    const [queue, saga] = [
+      dure.queue<number, number>('q'),
+      dure.saga('s', (steps) => steps.step('a', () => 2)),
+    ]
     await Promise.all([queue.work(() => 1), saga.work()])
     const [job, run] = [await queue.add(1), await saga.start(1, { id: 'a' })]
     for (const _ of ['before', 'after']) expect([await job.result(), await run.result()]).toEqual([1, 2])
@@ -190,7 +194,7 @@ describe('30 idle days fire few timers', () => {
     'result of a job': async (dure) => void (await dure.queue('q').add(1)).result().catch(ignore),
     'watch of a job': async (dure) => {
       const { id } = await dure.queue('q').add(1)
-      void Array.fromAsync(dure.queue('q').get(id).watch()).catch(ignore)
+      void collect(dure.queue('q').get(id).watch()).catch(ignore)
     },
     'stored schedule': async (dure) => {
       await dure.queue('q').schedules.put('a', { cron: '0 0 1 6 *' }, 1)
@@ -210,7 +214,7 @@ describe('30 idle days fire few timers', () => {
       await Promise.all([parent.work(), sleeper(dure).work(), parent.start(1, { id: 'a' })])
     },
     election: (dure) => [1, 2].map(() => dure.elect('e', () => dure.sleep(100 * DAY))),
-    lock: (dure) => [1, 2].map(() => void dure.lock('l', () => dure.sleep(100 * DAY)).catch(ignore)),
+    lock: (dure) => [1, 2].map(() => dure.lock('l', () => dure.sleep(100 * DAY)).catch(ignore)),
     projection: (dure) => dure.projection('p', { from: dure.topic('t'), version: 1, handle: ignore }).run(),
   }
 
@@ -243,7 +247,11 @@ describe('real time', () => {
     const [real, fromMs] = [Date, performance.now()]
     const dure = await testDure({ now: 5_000 })
     await dure.advance(DAY)
-    expect([Date.now(), new Date().getTime(), new Date(7).getTime()]).toEqual([DAY + 5_000, DAY + 5_000, 7])
+    expect([Date.now(), Date.parse(new Date().toISOString()), new Date(7).getTime()]).toEqual([
+      DAY + 5_000,
+      DAY + 5_000,
+      7,
+    ])
     expect(new Date()).toBeInstanceOf(real)
     expect(performance.now() - fromMs).toBeLessThan(DAY)
     await dure.close()
@@ -284,7 +292,11 @@ describe('real time', () => {
   test('close aborts a handler that hangs, and restores Date', async () => {
     const [real, signals] = [Date, [] as AbortSignal[]]
     const dure = await testDure(IMPATIENT)
-    await dure.queue('q').work(({ signal }) => (signals.push(signal), never()), { timeoutMs: DAY })
+    const hang = ({ signal }: { readonly signal: AbortSignal }): Promise<never> => {
+      signals.push(signal)
+      return never()
+    }
+    await dure.queue('q').work(hang, { timeoutMs: DAY })
     await dure.queue('q').add(1)
     await dure.drain()
     await dure.close()

@@ -67,9 +67,13 @@ export class TestDure extends Dure {
   async advance(durationMs: number): Promise<void> {
     checkDuration('the argument of advance', durationMs)
     if (!this.#ownsClock) return this.#process.idleAfter(durationMs)
-    if (this.#isClosed) throw new DureError('closed', 'advance or drain was called after close; await it before the test ends')
+    if (this.#isClosed)
+      throw new DureError('closed', 'advance or drain was called after close; await it before the test ends')
     if (this.#world.running.includesCaller)
-      refuseArgument('advance or drain was called in a handler, and would wait for that handler', 'use dure.sleep there')
+      refuseArgument(
+        'advance or drain was called in a handler, and would wait for that handler',
+        'use dure.sleep there',
+      )
     const advanced = this.#advancing.then(() => this.#world.runUntil(this.#world.clock.nowMs + durationMs))
     this.#advancing = advanced
     await advanced
@@ -126,10 +130,7 @@ export class TestDure extends Dure {
     const end = (): boolean => (hasEnded = true)
     closing.then(end, end)
     try {
-      await this.#world.runUntil(
-        this.#world.clock.nowMs + timeoutMs + CLOSE_MS_MAX,
-        () => hasEnded,
-      )
+      await this.#world.runUntil(this.#world.clock.nowMs + timeoutMs + CLOSE_MS_MAX, () => hasEnded)
       if (hasEnded) await closing
     } finally {
       this.#world.close()

@@ -14,6 +14,7 @@ export interface ProcessOptions {
   readonly name: string
   readonly logger: Logger | undefined
   readonly intercept?: StoreOwner['intercept']
+  readonly onRequest?: StoreOwner['onRequest']
   /** Called when a handler starts. The function that it returns is called when the handler has ended. */
   readonly onHandler?: (handler: SpanDescriptor) => () => void
 }
@@ -23,11 +24,12 @@ export class TestProcess implements StoreOwner {
   readonly runtime: BlockRuntime
   readonly store: ProcessStore
   readonly intercept: StoreOwner['intercept']
+  readonly onRequest: StoreOwner['onRequest']
   readonly #world: TestWorld
   #stop: Resolvers<void> | undefined
   #isDead = false
 
-  constructor(world: TestWorld, { name, logger, intercept, onHandler }: ProcessOptions) {
+  constructor(world: TestWorld, { name, logger, intercept, onRequest, onHandler }: ProcessOptions) {
     const { clock } = world
     const whenRunning = (fire: () => void) => (): void => {
       if (this.#stop === undefined) withClock(clock, fire)
@@ -46,6 +48,7 @@ export class TestProcess implements StoreOwner {
     }
     this.#world = world
     this.intercept = intercept
+    this.onRequest = onRequest
     this.store = new ProcessStore(world.model, this)
     this.runtime = {
       name,

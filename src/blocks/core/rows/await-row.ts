@@ -5,7 +5,13 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { KeyRange, ReadOptions, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { BackgroundTask } from '../background-task.ts'
-import { aborted, type BlockContext, type BlockRuntime, backoffTimers, unlessAborted } from '../block-context.ts'
+import {
+  aborted,
+  type BlockContext,
+  type BlockRuntime,
+  backoffTimers,
+  unlessAborted,
+} from '../block-context.ts'
 import { isTransient } from '../classify-error.ts'
 import { retry } from '../retry.ts'
 import type { Listener } from './shared-watch.ts'

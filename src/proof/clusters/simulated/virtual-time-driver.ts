@@ -83,7 +83,8 @@ export class VirtualTimeDriver {
   async #run(): Promise<void> {
     this.#isRunning = true
     const isOver = (): boolean =>
-      this.#waiting.size === 0 || this.#world.nowMs - Math.max(this.#stirredMs, this.#sleepsUntilMs) > QUIET_MS_MAX
+      this.#waiting.size === 0 ||
+      this.#world.nowMs - Math.max(this.#stirredMs, this.#sleepsUntilMs) > QUIET_MS_MAX
     try {
       while (!isOver()) await this.#world.runAwaiting(isOver, { withinMs: SLICE_MS })
     } catch (error) {
