@@ -102,7 +102,8 @@ export class JobHandle<Data = unknown, Result = unknown> {
       previous = state
       const nowMs = context.runtime.clock.wallMs()
       const dueInMs = state.state === 'delayed' ? state.dueAtMs! - nowMs : Number.POSITIVE_INFINITY
-      const expiresInMs = (decodeLive(rows.live!).job.expiresAt ?? Number.POSITIVE_INFINITY) - nowMs
+      const expiresAt = rows.live && decodeLive(rows.live).job.expiresAt
+      const expiresInMs = (expiresAt ?? Number.POSITIVE_INFINITY) - nowMs
       const changed = new AbortController()
       const wait = {
         from,
