@@ -4,15 +4,15 @@ import { runCrashCycles } from './testing/crash-cycles.ts'
 import { syncCallSites } from './testing/sync-call-sites.ts'
 
 /**
- * Removes each sync of the storage in turn and sees that something breaks: that data is lost, or, where a sync comes early
- * so that no later one has to carry its bytes, that a batch has to.
+ * Removes each storage sync in turn and checks that something breaks: either data is lost or, for a sync that
+ * only spares later ones its bytes, a batch has to sync them.
  */
 const sites = syncCallSites(join(import.meta.dirname, '../..'))
-/** Enough to come to every sync several times. */
+/** Enough seeds to reach every sync several times. */
 const SEEDS = 40
-/** Without one of the syncs something breaks in these. Where a change of the storage moved that, it is searched for. */
+/** Seeds that detect a removed sync. If a storage change invalidates them, the test searches for others. */
 const CONVICTING = [1, 2, 7, 24, 47, 57, 211]
-/** A removed sync that does no harm in so many is one that nothing needs. */
+/** A sync whose removal does no harm in this many seeds is unnecessary. */
 const SEEDS_MAX = 1_500
 
 const seen = new Set<string>()

@@ -12,7 +12,7 @@ export class RealTestCluster implements TestCluster {
   readonly underTest: ClusterUnderTest
   readonly #cluster: ProcessCluster
   readonly #clients = new Set<Dure>()
-  /** The logs go with the directory; somebody may still ask. */
+  /** The logs are removed with the directory, but the report may be requested later. */
   #lastReport: string | undefined
 
   static async start(nodes: number): Promise<RealTestCluster> {

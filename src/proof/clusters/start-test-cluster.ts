@@ -27,8 +27,8 @@ const NODES_MAX = 9
  * })
  * ```
  *
- * With `simulated: true` virtual time goes on while anything of Dure is awaited, and stands still otherwise: the same test
- * takes milliseconds, and a seed repeats it.
+ * With `simulated: true`, virtual time advances while a Dure call is awaited, and is frozen otherwise. The
+ * same test then takes milliseconds, and a seed reproduces it.
  */
 export async function testCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkNames('the options of a test cluster', options, optionNames)
@@ -50,7 +50,7 @@ export async function testCluster(options: TestClusterOptions = {}): Promise<Tes
   return cluster
 }
 
-/** Each kind is loaded when it is asked for. */
+/** Each implementation is imported on demand. */
 async function begin(nodes: number, { simulated, seed }: TestClusterOptions): Promise<TestCluster> {
   if (simulated) {
     const { SimulatedTestCluster } = await import('./simulated/simulated-test-cluster.ts')

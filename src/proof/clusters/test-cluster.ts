@@ -2,25 +2,24 @@ import type { Dure } from '../../app/dure.ts'
 import type { ClusterUnderTest } from '../chaos/nemesis/cluster-under-test.ts'
 
 export interface TestClusterOptions {
-  /** 3 unless said, at most 9. */
+  /** The number of nodes (default 3, at most 9). */
   readonly nodes?: number
-  /** All of it in this thread, on virtual time, instead of real processes. */
+  /** Runs the cluster in this thread on virtual time, instead of as real processes. */
   readonly simulated?: boolean
-  /** Of a simulated cluster; drawn unless said, and told when something fails. */
+  /** The seed of a simulated cluster. By default it is random, and is printed on failure. */
   readonly seed?: number
   /**
-   * Called with a function that prints what the cluster has to say: its seed, its last events, its logs. That of the test
-   * context of vitest is one.
+   * Registers a function that prints the cluster's seed, last events and logs. Pass `onTestFailed` from
+   * vitest's test context.
    */
   readonly onTestFailed?: (report: () => void) => unknown
 }
 
 /**
- * A cluster for one test, with the faults that a network, machines and people cause. The same for real processes and for
- * simulated ones.
+ * A cluster for one test, with methods that inject faults. The interface is the same for real and simulated
+ * clusters.
  *
- * Nodes are 1, 2, 3 …; what is asked of a node that does not exist, or of one that is not in the state for it, throws
- * `invalid`.
+ * Nodes are numbered from 1. A method throws `invalid` if the node does not exist or is in the wrong state.
  */
 export interface TestCluster extends AsyncDisposable {
   readonly nodes: readonly number[]
@@ -30,26 +29,26 @@ export interface TestCluster extends AsyncDisposable {
   readonly addresses: readonly string[]
   /** For `faults` of `testService`. A simulated cluster throws `unsupported`: services live in real time. */
   readonly underTest: ClusterUnderTest
-  /** A client of the whole cluster, or of one node alone. Closed with the cluster at the latest. */
+  /** Opens a client of the whole cluster, or of one node. It is closed with the cluster at the latest. */
   open(options?: { readonly node?: number }): Promise<Dure>
   /** The node that leads, among these or all; waits until there is one. */
   leader(options?: { readonly among?: readonly number[]; readonly timeoutMs?: number }): Promise<number>
-  /** Ends a node at once, as a power cut would. */
+  /** Kills a node immediately, as a power failure would. */
   kill(node: number): Promise<void>
   /** Starts a node that was killed. */
   start(node: number): Promise<void>
-  /** It keeps its memory and its connections, and does nothing. */
+  /** Freezes a node, which keeps its memory and connections. */
   pause(node: number): Promise<void>
   resume(node: number): Promise<void>
-  /** Nodes of different groups neither hear nor reach one another; a node in no group is alone. Clients reach all. */
+  /** Partitions the nodes into groups; a node in no group is isolated. Clients still reach all nodes. */
   partition(groups: readonly (readonly number[])[]): Promise<void>
-  /** Mends the network. */
+  /** Ends all network partitions. */
   heal(): Promise<void>
-  /** Of the cluster's time: virtual time takes none of yours. */
+  /** Sleeps on the cluster's clock. Virtual time passes without a real wait. */
   sleep(delayMs: number): Promise<void>
   /**
-   * Runs a part of a test, and prints the report when it throws. A simulated cluster's time goes on until it ends, also while it
-   * awaits something that is not Dure's.
+   * Runs part of a test, and prints the report if it throws. A simulated cluster's time advances until it
+   * ends, even while it awaits something other than Dure.
    */
   run<Value>(body: () => Promise<Value>): Promise<Value>
   /** What `run` prints. */

@@ -9,15 +9,16 @@ import type { RecordedHistory } from '../verify/history/recorded-history.ts'
 import type { HistoryChunks } from '../verify/history/text/decode-chunks.ts'
 
 /**
- * Reads a history that any of the known tools recorded: a file by its path or URL, or chunks of bytes or text.
+ * Reads a history that any supported tool recorded, from a file path, a URL, or chunks of bytes or text.
  *
  * ```ts
  * const history = readHistory('history.edn')
  * const other = readHistory('history.txt', { format: 'porcupine' })
  * ```
  *
- * The form is told by how the text begins and by the file's name; `format` decides where that is not enough. Throws a
- * `HistoryError` with line and column where the text is no history, a `DureError` when the file cannot be read.
+ * The format is detected from the start of the text and the file name; set `format` if that is not enough.
+ * Throws a `HistoryError` with line and column for an invalid history, and a `DureError` if the file cannot
+ * be read.
  */
 export function readHistory(file: string | URL | HistoryChunks, options: ParseOptions = {}): RecordedHistory {
   const { chunks, fileName } = contentOf(file)
@@ -25,8 +26,8 @@ export function readHistory(file: string | URL | HistoryChunks, options: ParseOp
 }
 
 /**
- * The same, event by event: for histories that are passed on or counted, and need not be held. The file is open until the
- * walk through the events ends, or is left.
+ * Reads a history event by event, without holding it in memory. The file stays open until the iteration ends
+ * or is abandoned.
  *
  * ```ts
  * for (const event of readEvents('history.edn').events) count(event.type)

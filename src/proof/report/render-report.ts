@@ -16,15 +16,15 @@ import type { PackedAnomaly } from './view/packed-history.ts'
 const MARKED_MAX = 1_000
 
 /**
- * One run as a page for a person: one file of HTML, which needs nothing from anywhere and works offline.
+ * Renders one run as a self-contained HTML page that works offline.
  *
  * ```ts
  * await writeFile('index.html', renderReport(record, run.result))
  * ```
  *
- * `checked` is what the checker said, where it is at hand: the witness of a linearizability check and the cycles of
- * transactions are drawn from it, which the record keeps as text alone. Whatever a history holds is shown as text; none
- * of it can become a part of the page.
+ * `checked` is the checker's full result, if available. Linearizability witnesses and transaction cycles are
+ * drawn from it, because the record keeps them only as text. All history content is escaped, so it cannot
+ * inject HTML.
  */
 export function renderReport(record: TestRecord, checked?: CheckResult): string {
   const { events } = record.history
@@ -67,7 +67,7 @@ ${body.text}
 `
 }
 
-/** Base64 and our own script: neither can hold the end of its element. */
+/** Neither base64 nor the report's own script can contain the closing tag of its element. */
 function inline(script: string): Html {
   return new Html(script)
 }

@@ -5,7 +5,7 @@ import type { ReportOperation } from './history/report-operation.ts'
 /** What every section of a report looks at. */
 export interface ReportSubject {
   readonly record: TestRecord
-  /** What the checker said, with more than the record keeps; undefined where that is not at hand. */
+  /** The checker's full result, which has more than the record; undefined if it is not available. */
   readonly checked: CheckResult | undefined
   readonly operations: readonly ReportOperation[]
   /** When the first event was; all times that a page shows count from here. */

@@ -11,8 +11,8 @@ import { testResults } from './test-results.ts'
 import { writeReport } from './write-report.ts'
 
 /**
- * Judges a recorded run again, and writes its results and its report anew: after a better checker, or where a run died
- * before it came to its verdict: that one shows what is wrong in it, and nothing more.
+ * Checks a recorded run again, and rewrites its results and report. Use it after a checker has improved, or
+ * if a run died before its verdict. An incomplete run can show violations, but cannot be valid.
  */
 export async function recheckRun(directory: RunDirectory, signal: AbortSignal): Promise<FinishedTest> {
   const setup = directory.readSetup()
@@ -47,7 +47,7 @@ export async function recheckRun(directory: RunDirectory, signal: AbortSignal): 
     ),
     unfinished: judged.unfinished,
   })
-  // What only the run itself could count, such as messages, stays as it was.
+  // Keep the statistics that only the run itself could collect, such as message counts.
   const results = { ...before, ...testResults({ ...judged, ...concluded }) }
   directory.writeResults(results)
   const record = { setup, results, history }
@@ -55,7 +55,7 @@ export async function recheckRun(directory: RunDirectory, signal: AbortSignal): 
   return { record, result, directory }
 }
 
-/** A service of somebody's own may be called as a workload of ours is, and means something else. */
+/** A user's own service test may have the same name as a built-in workload. */
 function requireOurs({ checkCommand, name }: TestSetup, directory: RunDirectory): void {
   if (checkCommand?.startsWith('dure test --check') === true) return
   const advice = checkCommand ?? `dure check ${directory.at('history.jsonl')} --model …`

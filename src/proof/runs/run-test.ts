@@ -20,13 +20,13 @@ import { writeReport } from './write-report.ts'
 export interface RunHooks {
   readonly onPhase?: (phase: 'start' | TestPhase) => void
   readonly onEvent?: (event: HistoryEvent) => void
-  /** The first Ctrl-C: the load ends, everything is undone, and what was seen is judged. */
+  /** The first Ctrl-C: ends the load, undoes all faults, and checks the history so far. */
   readonly interrupted: AbortSignal
-  /** The second: processes that were started here end at once. */
+  /** The second Ctrl-C: immediately kills the processes that were started here. */
   readonly killed: AbortSignal
-  /** Of a user of the cluster that is tested; it is recorded nowhere. */
+  /** A user's token for the tested cluster. It is never recorded. */
   readonly token?: string | undefined
-  /** A store in place of another one: for tests of the test. */
+  /** Wraps each store, for tests of this runner. */
   readonly wrapStore?: (store: KeyValueStore) => KeyValueStore
 }
 
@@ -38,8 +38,8 @@ export interface FinishedTest {
 }
 
 /**
- * One run from its first node to its report, recorded in its directory as it goes. Errors: those of an engine that does
- * not begin; a run that breaks off later is judged by what was seen until then.
+ * Runs one test from starting the nodes to writing the report, recording it in its directory. Throws if the
+ * engine does not start. A run that fails later is checked on its history so far.
  */
 export async function recordTest(
   plan: TestPlan,
@@ -125,14 +125,14 @@ async function load(
   const events: HistoryEvent[] = []
   const judge = async (): Promise<CheckResult> => {
     await files.close()
-    // Ctrl-C before the check asks for it; during the check it ends it.
+    // A Ctrl-C before the check starts the check, and one during the check aborts it.
     const signal = interrupted.aborted ? killed : interrupted
     return checkInThread(directory.at('history.jsonl'), plan.workload.name, signal)
   }
   try {
     const options = {
       workload: plan.workload,
-      // A cluster that was there before has the rows of earlier runs, of the same seed too.
+      // An existing cluster may have rows from earlier runs, even with the same seed.
       prefix: `test/${plan.workload.name}/${Date.now().toString(36)}/`,
       workers: plan.workers,
       ratePerSecond: plan.ratePerSecond,
@@ -166,7 +166,7 @@ async function load(
   }
 }
 
-/** A run that did not come to its end shows nothing more than what is wrong in it. */
+/** An incomplete run can show violations, but cannot be valid. */
 async function brokenOff(
   error: unknown,
   events: readonly HistoryEvent[],
@@ -186,7 +186,7 @@ async function brokenOff(
   }
 }
 
-/** Of ours, and not of what was tested. */
+/** Whether the error is a bug in the test runner rather than in the tested system. */
 const isMistake = (error: Error): boolean =>
   !(error instanceof DureError) && Object.getPrototypeOf(error) !== Error.prototype
 

@@ -2,7 +2,7 @@ import type { FaultKind } from '../chaos/nemesis/cluster-under-test.ts'
 import type { EngineName } from '../clusters/engines/tested-engine.ts'
 import type { Workload } from '../workloads/workload.ts'
 
-/** One run, as a person asked for it. */
+/** The user's options for one run. */
 export interface TestPlan {
   readonly name: string
   readonly workload: Workload
@@ -15,7 +15,7 @@ export interface TestPlan {
   /** Calls a second, of all workers together. */
   readonly ratePerSecond: number
   readonly timeLimitMs: number
-  /** Of one call. */
+  /** The timeout of one call. */
   readonly timeoutMs: number
   readonly faultKinds: readonly FaultKind[]
   readonly faultIntervalMs: number
@@ -24,7 +24,7 @@ export interface TestPlan {
   readonly store: string
 }
 
-/** A line to paste that asks for the same: the same load and the same faults, at times that no two runs share. */
+/** A command that repeats the run with the same load and faults, although the timing will differ. */
 export function replayCommand(plan: TestPlan): string {
   const { workload, engine, endpoints, faultKinds, store } = plan
   const words: readonly (readonly [name: string, value: string | number, isUsual: boolean])[] = [
@@ -53,7 +53,7 @@ export function replayCommand(plan: TestPlan): string {
 
 export const defaultName = (workload: Workload, engine: EngineName): string => `${workload.name}-${engine}`
 
-/** A short run has short faults: each kind must have struck, and be over, before its end. */
+/** A short run needs short faults, so that each kind begins and ends within it. */
 export const defaultFaultIntervalMs = (timeLimitMs: number): number =>
   Math.min(defaults.faultIntervalMs, timeLimitMs / INTERVALS_PER_RUN)
 

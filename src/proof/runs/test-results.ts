@@ -16,7 +16,7 @@ export interface CheckedRun {
   readonly finalFrom?: number | undefined
 }
 
-/** What came of a run, as it is recorded. Nodes that end by themselves are no pass, whatever clients saw. */
+/** The recorded results of a run. A node that exited unexpectedly prevents a pass, whatever the clients saw. */
 export function testResults(judged: CheckedRun): TestResults {
   const { verdict, summary, result, events, surprises, isInterrupted, files, unfinished, finalFrom } = judged
   const spans = faultSpans(events)

@@ -7,7 +7,7 @@ import { BrokenInvariant } from './invariants/invariant.ts'
 
 export const watchInvariant = 'a watch shows every change of its range, in order, once'
 
-/** Holds what one watch is given against what was committed, change by change. */
+/** Checks each change that one watch receives against the committed changes. */
 export class CheckedWatch {
   readonly #checker: WatchChecker
   /** Changes seen. */
@@ -23,7 +23,7 @@ export class CheckedWatch {
     this.upTo(upTo)
   }
 
-  /** It says that there was nothing else up to here. */
+  /** Checks the watch's claim that there were no other changes up to this position. */
   upTo(place: FeedPosition): void {
     require(this.#checker.reached(place))
   }

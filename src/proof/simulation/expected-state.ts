@@ -17,7 +17,7 @@ const LONG_TTL_MS = 5 * 60_000
 export interface ExpectedRow {
   readonly version: number
   readonly value: string
-  /** By log time; `Infinity` for never. */
+  /** In log time; `Infinity` for never. */
   readonly expiresAtMs: number
   readonly lease: LeaseId | undefined
 }
@@ -28,39 +28,39 @@ interface ExpectedLease {
   readonly keys: Set<string>
 }
 
-/** What else one entry did, for whoever wants to know. */
+/** Callbacks for the lease and expiry events of an entry. */
 export interface StepEvents {
-  /** Nobody may use it any more: its time is over by log time. Once for each lease, and not for one that was ended. */
+  /** The lease has expired by log time. Called once per lease, and not for one that was ended explicitly. */
   leaseExpired(lease: LeaseId): void
   leaseEnded(lease: LeaseId): void
   leaseGranted(lease: LeaseId, command: Extract<Command, { kind: 'grant-lease' }>): void
-  /** A key's time to live is over. */
+  /** A key's TTL has expired. */
   keyExpired(key: string, row: ExpectedRow): void
 }
 
-/** An entry did what it should not have, or did not what it should. */
+/** An entry's effects differ from the expected ones. */
 export class UnexpectedStep extends Error {
   override readonly name = 'UnexpectedStep'
 }
 
 /**
- * What the state machine must come to, written once more and simpler: rows, leases and times in maps, and everything that
- * is due looked for in all of them. It is told each command in order with its result and the changes of its entry, and
- * throws when they are not what follows from the command. Whether a command is a retry it takes from the result.
+ * A simple reference implementation of the state machine, which keeps rows, leases and times in maps and
+ * scans them all for expiry. It receives each command in order with its result and changes, and throws if
+ * they do not follow from the command. It learns from the result whether a command is a retry.
  */
 export class ExpectedState {
   readonly rows = new Map<string, ExpectedRow>()
   readonly leases = new Map<LeaseId, ExpectedLease>()
   logTimeMs = 0
-  /** The last number of each sequence. It stays when the rows go. */
+  /** The last number of each sequence, which outlives the rows. */
   readonly #counts = new Map<string, number>()
   readonly #expiredPerEntryMax: number
   readonly #events: StepEvents
-  /** Keys with a time to live that may end in a run. */
+  /** Keys whose TTL may expire during a run. */
   readonly #timed = new Set<string>()
-  /** Leases that are over for all who ask, and still have keys. */
+  /** Expired leases that still have keys. */
   readonly #over = new Set<LeaseId>()
-  /** Leases that went with the last entries and may still have to be counted against the bound of the next. */
+  /** Leases removed by recent entries, which may still count against the next entry's bound. */
   #carried = 0
 
   constructor(expiredPerEntryMax: number, events: StepEvents) {
@@ -68,7 +68,7 @@ export class ExpectedState {
     this.#events = events
   }
 
-  /** Whether nothing is left that goes by itself in this run. */
+  /** Whether nothing is left that can expire in this run. */
   get isStill(): boolean {
     return this.#timed.size === 0 && this.leases.size === 0
   }
@@ -142,7 +142,7 @@ export class ExpectedState {
       const isDue = this.#isDue(row)
       const isEnded = row.lease !== undefined && row.lease === ending
       if (!isDue && !isEnded) throw new UnexpectedStep(`entry ${index} removed ${key} before its time`)
-      // A lease that is over may be gone by its time just before it is ended.
+      // An expired lease may be removed by expiry just before it is ended.
       if (isDue) expired++
       if (isDue && row.lease === undefined) this.#events.keyExpired(key, row)
       this.#drop(key, row)
@@ -172,7 +172,7 @@ export class ExpectedState {
     return this.logTimeMs > (lease === undefined ? expiresAtMs : this.leases.get(lease)!.expiresAtMs)
   }
 
-  /** What appends come to: each value is put under the last of the next numbers of its sequence. */
+  /** Converts appends to puts, each under the last of the next numbers of its sequence. */
   #numbered(
     index: number,
     { operations }: CommitCommand,
@@ -285,7 +285,7 @@ export class ExpectedState {
   }
 }
 
-/** Operations that changed something, as the result says: the changes are held against this. */
+/** The operations that changed something according to the result. The changes are checked against them. */
 function effective<Each extends CommandOperation>(
   operations: readonly Each[],
   { existed }: Extract<CommandResult, { kind: 'committed' }>,

@@ -8,9 +8,9 @@ import type { Invariant } from './invariants/invariant.ts'
 const FOR_MS = { min: 200, max: 2_000 }
 
 /**
- * Cuts a leader off from its peers at the very moment in which its successor, told to stand, asks for votes. Voters
- * answer at once although they hear a leader, so another one leads long before this one can notice: whatever it still
- * answers by itself is stale. It watches like an invariant and never complains.
+ * Partitions a leader from its peers just when its successor requests votes in a leadership transfer. Voters
+ * grant those votes immediately, so a new leader exists long before the old one can notice, and anything that
+ * the old one still serves locally is stale. It uses the invariant hooks, but never fails.
  */
 export class HandoverPartition implements Invariant {
   readonly name = 'handover cut'
@@ -45,7 +45,7 @@ export class HandoverPartition implements Invariant {
     for (const other of this.#world.processes) {
       if (other.nodeId !== 0 && other !== leader) this.#world.network.cut(leader, other)
     }
-    // Mends every cut there is: the nemesis makes others.
+    // This heals every partition, but the nemesis creates new ones.
     this.#world.after(this.#random.between(FOR_MS.min, FOR_MS.max), () => this.#world.network.heal())
   }
 }

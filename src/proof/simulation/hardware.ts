@@ -13,9 +13,9 @@ import type { SimulatedCluster, SimulatedNode } from './simulated-cluster.ts'
 const DOWN_MS = { min: 50, max: 3_000 }
 
 /**
- * What happens to machines rather than to processes: a disk that hangs without an error, a machine that comes back with
- * an empty disk, and a bit that flips under a log in the middle of what was synced. One machine at most loses data, so
- * that every acknowledged write survives elsewhere, as the protocol promises.
+ * Injects machine faults: a disk that hangs without an error, a machine that returns with an empty disk, and
+ * a bit flip in the synced middle of a log. At most one machine loses data, so every acknowledged write must
+ * survive elsewhere.
  */
 export class Hardware {
   readonly counts = { hangs: 0, lostNodes: 0 }
@@ -45,7 +45,7 @@ export class Hardware {
     const { alive } = this.#cluster
     const leaders = alive.filter(({ node }) => node?.groups[0]?.raft.role === 'leader')
     const node = random.pick(leaders.length > 0 && random.next() < 0.5 ? leaders : alive)
-    // When all is mended, disks are, too.
+    // The hang ends with the fault phase at the latest.
     const lengthMs = Math.min(random.between(forMs.min, forMs.max), this.#untilMs - this.#world.nowMs)
     this.counts.hangs++
     this.#world.diskFaultStruck()
@@ -53,7 +53,7 @@ export class Hardware {
     node.process.disk.stall(lengthMs)
   }
 
-  /** Stops one machine, does it, and starts the machine again. */
+  /** Stops one machine, damages it, and restarts it. */
   #once(
     atMs: number,
     random: SeededRandom,
@@ -85,7 +85,10 @@ export class Hardware {
   }
 }
 
-/** Flips a bit of a batch that was synced: another one follows it. False when the log is too short for that. */
+/**
+ * Flips a bit in a batch that is known to be synced because another follows it. Returns false if the log is
+ * too short.
+ */
 function rotLog({ process: { disk } }: SimulatedNode, random: SeededRandom): boolean {
   const found: { readonly path: string; readonly at: number; readonly sizeBytes: number }[] = []
   const sequences = disk
@@ -106,7 +109,7 @@ function rotLog({ process: { disk } }: SimulatedNode, random: SeededRandom): boo
       at = batch.endBytes
     }
   }
-  // Of the newest segment only, and not its last: older ones may be given up already.
+  // Use only the newest segment, because older ones may be obsolete, and not its last batch.
   const newest = found.filter(({ path }) => path === found.at(-1)!.path).slice(0, -1)
   if (newest.length === 0) return false
   const { path, at, sizeBytes } = random.pick(newest)

@@ -4,12 +4,12 @@ import type { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import type { Invariant } from './invariants/invariant.ts'
 
-/** In election timeouts: up to the one in which the candidate has stood again. */
+/** In election timeouts: long enough for the candidate to campaign again. */
 const TIMEOUTS_MAX = 2.5
 
 /**
- * Holds back what voters answer to a candidate until it may have stood again: a vote of an earlier term arrives in a
- * later one. It watches like an invariant and never complains.
+ * Delays vote responses until the candidate may have campaigned again, so that a vote from an earlier term
+ * arrives in a later one. It uses the invariant hooks, but never fails.
  */
 export class LateVotes implements Invariant {
   readonly name = 'late votes'
@@ -30,7 +30,7 @@ export class LateVotes implements Invariant {
 
   sent(node: NodeId, group: GroupId, message: Message): void {
     if (message.type !== 'vote-request' || message.preVote) return
-    // One decision for all that it asks.
+    // Decide once for all requests of a candidacy.
     const candidacy = `${node}/${group}/${message.term}`
     if (candidacy === this.#candidacy) return
     this.#candidacy = candidacy

@@ -8,15 +8,15 @@ import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import type { OperatorPlan } from './scenario.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
-/** With fewer voters one crash would stop the cluster, and nothing would be learned until it is back. */
+/** With fewer voters, one crash would stop the cluster, and the run would test nothing until the node returns. */
 const VOTERS_MIN = 3
 const SETTLE_EVERY_MS = 200
 /** An empty change leaves a joint membership. */
 const LEAVE: MembershipChange = { transition: 'auto', steps: [] }
 
 /**
- * Somebody who runs the cluster, and is in a hurry: hands leadership over, adds, removes and swaps members while other
- * things go wrong, replaces machines that lost their data. At the end brings everybody back in.
+ * Simulates an impatient operator who transfers leadership, adds, removes and swaps members during other
+ * faults, and replaces machines that lost their data. At the end it adds all nodes back.
  */
 export class Operator {
   readonly counts = { transfers: 0, membershipChanges: 0 }
@@ -67,12 +67,12 @@ export class Operator {
     if (leader === undefined) return
     const { membership } = leader.raft
     this.#propose(leader, this.#draw(membership, random))
-    // Impatient: the second must wait for the first.
+    // Sometimes propose a second change, which must wait for the first.
     if (random.next() < 0.3) this.#propose(leader, this.#draw(membership, random))
   }
 
   #draw(membership: Membership, random: SeededRandom): MembershipChange | undefined {
-    // One that leaves by itself is left alone: that it does is part of the promise.
+    // Do not interfere with an automatic exit from joint consensus, which is part of the guarantee.
     if (isJoint(membership)) return membership.autoLeave ? undefined : LEAVE
     const { voters } = membership
     const alive = this.#cluster.alive.map(({ id }) => id)
@@ -124,7 +124,7 @@ export class Operator {
     leader.changeMembership(withAddresses(change), nobodyAsks())
   }
 
-  /** Of the newest term, when it can be asked at all. */
+  /** The leader of the newest term, if it can take requests. */
   #leader(): Group | undefined {
     let newest: Group | undefined
     for (const { node, process } of this.#cluster.alive) {
@@ -137,7 +137,7 @@ export class Operator {
   }
 }
 
-/** As an operator would say: also where those who come listen. */
+/** Adds the addresses of joining members, as an operator's request would. */
 export function withAddresses(change: MembershipChange): MembershipChange {
   const coming = change.steps.filter(({ kind }) => kind !== 'remove')
   if (coming.length === 0) return change

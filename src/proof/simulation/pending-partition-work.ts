@@ -4,7 +4,7 @@ import { decodeDrained, drainedKey } from '../../protocols/partitions/drained-no
 import { hasMembers, type Partition } from '../../protocols/partitions/partition-map.ts'
 import { differingRow, rowsOf } from './invariants/exact-successors.ts'
 
-/** What the partitions of a healed cluster still have to do; undefined when they have come to rest. */
+/** Describes the work that the partitions of a healed cluster still have to do; undefined if there is none. */
 export function pendingPartitionWork(nodes: readonly EmbeddedNode[]): string | undefined {
   const { stateMachine } = nodes[0]!.groups[0]!
   const { maps } = stateMachine.keyspaces

@@ -39,9 +39,9 @@ import { TargetedCrashes } from './targeted-crashes.ts'
 export interface SeedReport {
   readonly seed: number
   readonly verdict: 'valid' | 'invalid' | 'unknown'
-  /** Of an invalid one: what broke, the last events, and how to see it again. */
+  /** For an invalid seed: what broke, the last events, and how to reproduce it. */
   readonly failure: string | undefined
-  /** Of an invalid one: the name of what broke. */
+  /** For an invalid seed: the name of what broke. */
   readonly broken: string | undefined
   readonly traceHash: string
   readonly virtualMs: number
@@ -54,7 +54,7 @@ export interface SeedReport {
   readonly marks: Partial<Record<MarkName, number>>
 }
 
-/** What is done to a cluster beyond what a nemesis does to processes, links and clocks. */
+/** The counts of cluster faults other than the nemesis's process, link and clock faults. */
 export type ClusterFaultCounts = {
   readonly diskFaults: number
   readonly ambushes: number
@@ -70,8 +70,8 @@ const LIVENESS_MS_MAX = 30_000
 const REST_MS_MAX = 600_000
 
 /**
- * One simulated cluster from its first boot to its verdict: a fault phase with clients and the nemesis, then a
- * liveness phase in which everything is mended and must make progress, then the check of the history.
+ * Runs one simulated cluster from boot to verdict: a fault phase with clients and the nemesis, a liveness
+ * phase in which all faults are repaired and the cluster must make progress, and the check of the history.
  */
 export function runSeed(seed: number, options: ScenarioOptions = scenarioDefaults): SeedReport {
   return withoutStacks(() => {
@@ -109,7 +109,7 @@ export async function runWorkloadSeed(
   return step.value
 }
 
-/** What a life waits for; it is told whether that came to hold in time. */
+/** A condition that a run waits for. The run is resumed with whether it held in time. */
 interface Wait {
   readonly world: Simulation
   readonly until: () => boolean
@@ -122,7 +122,7 @@ type MakeLoad = (world: Simulation, scenario: Scenario, churn: Churn) => SeedLoa
 const standingLoad: MakeLoad = (world, scenario, churn) =>
   new MixedLoad(world, scenario, (version) => churn.acknowledged.write(version))
 
-/** A report holds no stack, and the errors that clients are told are many. */
+/** Disables stack traces: reports do not use them, and clients receive many errors. */
 function withoutStacks<Value>(run: () => Value): Value {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
@@ -224,8 +224,8 @@ function* lifeOf(
 }
 
 /**
- * No invariant, but it sees the moment: between a snapshot in the table and the log that is reset for it lies one sync,
- * too short for a crash to fall into by chance.
+ * Uses the invariant hooks to crash a node between installing a snapshot and resetting its log. That window
+ * is one sync, too short for random crashes to hit.
  */
 function crashAfterInstall(
   world: Simulation,
@@ -244,7 +244,7 @@ function crashAfterInstall(
   }
 }
 
-/** Everything is mended: each client must get answers, all nodes must come to the same state. */
+/** The liveness phase: with all faults repaired, every client must get responses and all nodes must converge. */
 function* live(
   world: Simulation,
   cluster: SimulatedCluster,
@@ -264,7 +264,7 @@ function* live(
   }
   load.end()
   churn.end()
-  // One that is over for all who ask may wait for the next entry to be removed.
+  // An expired lease may not be removed until the next entry.
   const hasNoLeases = () => cluster.alive.every(({ node }) => node!.groups[0]!.stateMachine.leaseCount === 0)
   const isSame = () =>
     load.isOver && cluster.isConverged && operator.isSettled && churn.isOver && hasNoLeases()
@@ -280,7 +280,7 @@ function* live(
 function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wait, void, boolean> {
   const untilMs = world.nowMs + REST_MS_MAX
   for (;;) {
-    // A table can still fail, and then its node starts again.
+    // A table can still fail, which restarts its node.
     const nodes = cluster.alive.flatMap(({ node }) => node ?? [])
     const unrest = nodes.length < cluster.alive.length ? 'a node is down' : pendingPartitionWork(nodes)
     if (unrest === undefined) return

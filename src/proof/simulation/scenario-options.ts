@@ -1,11 +1,11 @@
-/** What whoever runs seeds may choose; the seed draws the rest. */
+/** The options that the caller chooses. The seed determines everything else. */
 export interface ScenarioOptions {
   readonly nodeCount: number
   readonly faultPhaseMs: number
   readonly operationsPerSecond: number
-  /** Kinds of faults that are switched off, for seeing what finds a bug. */
+  /** Fault kinds to switch off, to find out which of them trigger a bug. */
   readonly without?: readonly FaultKind[]
-  /** The name of a workload that takes the place of the usual load, and of watches and leases beside it. */
+  /** The name of a workload that replaces the default load, including its watches and leases. */
   readonly workload?: string
 }
 
@@ -27,7 +27,7 @@ export const faultKinds = [
   'hang',
   'wipe',
   'rot',
-  // No faults, and left out all the same to see what a bug needs.
+  // These are not faults, but can be switched off to narrow down a bug.
   'watch',
   'lease',
 ] as const

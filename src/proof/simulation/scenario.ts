@@ -18,27 +18,27 @@ export interface Scenario {
   readonly nodeCount: number
   readonly clientCount: number
   readonly faultPhaseMs: number
-  /** The fault phase goes on until so much has happened … */
+  /** The fault phase continues until this much has happened … */
   readonly atLeast: Minimum
   /** … but no longer than this. */
   readonly faultPhaseMsMax: number
   readonly faults: FaultPlan
-  /** Crashes some of the nodes that have just installed a snapshot, before their logs know of it. */
+  /** The probability of crashing a node that has just installed a snapshot, before its log is reset. */
   readonly crashAfterInstall: number
   readonly keyCount: number
   readonly thinkMs: number
   readonly raft: NonNullable<NodeOptions['raft']>
   readonly storage: NonNullable<NodeOptions['storage']>
   readonly tablesFail: boolean
-  /** See `ClusterPlan`: the nodes begin as a release before ours, and every crash updates one. */
+  /** See `ClusterPlan`: the nodes start as an earlier release, and every crash upgrades one. */
   readonly firstProtocolVersion: number | undefined
   /** Half of the clients stay with one node each, wherever the leader is. */
   readonly hasPinnedClients: boolean
   readonly operator: OperatorPlan
   readonly hardware: HardwarePlan
-  /** Of a crash at each delicate moment (a vote, an election, a log that is cut). */
+  /** The probability of a crash at each critical moment (a vote, an election, a log truncation). */
   readonly ambushProbability: number
-  /** That a candidate gets its answers only when it may have stood again. */
+  /** The probability that a candidate's votes are delayed until it may have campaigned again. */
   readonly lateVotesProbability: number
   readonly watchers: readonly WatcherPlan[]
   readonly expiry: ExpiryPlan
@@ -48,11 +48,11 @@ export interface Scenario {
 export interface OperatorPlan {
   readonly transferEveryMs: number
   readonly membershipEveryMs: number
-  /** That a leader is cut off from its peers while it hands over. */
+  /** The probability that a leader is partitioned from its peers during a leadership transfer. */
   readonly cutOffProbability: number
 }
 
-/** What happens to machines; 0 for never. */
+/** The machine faults. A value of 0 disables a fault. */
 export interface HardwarePlan {
   readonly hangEveryMs: number
   readonly hangForMs: Span
@@ -69,15 +69,16 @@ export interface Minimum {
   readonly diskFaults: number
 }
 
-/** Of each minute of the standing check. */
+/** The minimum activity in each minute of the standard check. */
 export const standingMinimum: Minimum = { operations: 1_000, crashes: 3, partitions: 2, diskFaults: 1 }
 
 /** Longer than an idle session lives; log time must not follow. */
 const LEAP_MS_MAX = 2 * 60 * 60_000
 
 /**
- * Draws a scenario: which faults and how strong, and our own constants too, because a bug may hide behind a usual
- * value (as FoundationDB does with its knobs). Every run has crashes, cuts and a faulty disk; the rest varies.
+ * Draws a scenario: the faults and their strength, and also Dure's own constants, because a usual value may
+ * hide a bug (as FoundationDB does with its knobs). Every run has crashes, partitions and a faulty disk; the
+ * rest varies.
  */
 export function drawScenario(seed: number, options: ScenarioOptions = scenarioDefaults): Scenario {
   const off: readonly FaultKind[] = [
@@ -86,7 +87,7 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
   ]
   const random = new SeededRandom(seed).fork('scenario')
   const clientCount = random.integer(4, 24)
-  // Now and then long ones: what an old leader may do until it notices, it has more time for.
+  // Occasionally use long timeouts, which give a deposed leader more time to act before it notices.
   const electionTimeoutMs = random.next() < 0.8 ? random.integer(150, 600) : random.integer(600, 2_000)
   const small = random.next() < 0.7
   const durableProgressTimeoutMs = new SeededRandom(seed).fork('hang').integer(2_000, 5_000)
@@ -95,9 +96,10 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
     eventful(swarmFaults(random, { disturbedMax: random.integer(1, 2) }), random),
     options.without ?? [],
   )
-  // Whoever was away for a moment needs a snapshot.
+  // With constant truncation, a node that is briefly away needs a snapshot.
   const cutsAllTheTime = random.next() < 0.3
-  // Without another majority a machine that lost its data cannot be replaced, and nothing was promised of it.
+  // A machine that lost its data can be replaced only if a majority remains, so smaller clusters guarantee
+  // nothing here.
   const mayLoseOne = options.nodeCount > 2
   const mishaps = drawMishaps(
     new SeededRandom(seed).fork('mishaps'),
@@ -137,18 +139,21 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
       new SeededRandom(seed).fork('upgrade').next() < 0.3 ? PROTOCOL_VERSION_MIN : undefined,
     tablesFail: !off.includes('disk'),
     ...drawChurn(new SeededRandom(seed).fork('churn'), off),
-    // None may stay with a machine that is lost.
+    // No client may be pinned to a machine that will be lost.
     hasPinnedClients: mishaps.hardware.wipeAtMs + mishaps.hardware.rotAtMs === 0,
     ...mishaps,
   }
 }
 
-/** The largest entry of the workload is kept by the smallest feed: what is dropped at once cannot be looked at. */
+/**
+ * The smallest feed still holds the workload's largest entry, because an entry that is dropped immediately
+ * cannot be checked.
+ */
 const FEED_BYTES_MIN = 8_192
 /** The `flows` workload fills whole commits with jobs. */
 const FLOWS_FEED_BYTES_MIN = 49_152
 
-/** Often so small that they are met: log time does not leap with a clock, and a run lasts for a minute or some. */
+/** Often small enough to be reached, because log time does not jump with a clock and a run lasts only minutes. */
 function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateMachineBounds {
   const bytesMin = workload === 'flows' ? FLOWS_FEED_BYTES_MIN : FEED_BYTES_MIN
   const hasSmallFeed = random.next() < 0.7
@@ -163,7 +168,7 @@ function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateM
   }
 }
 
-/** All are drawn, whatever is switched off, so that the others stay as they were. */
+/** All values are drawn even if their fault is switched off, so that the others stay the same. */
 function drawMishaps(
   random: SeededRandom,
   faultPhaseMs: number,
@@ -191,7 +196,7 @@ function drawMishaps(
   }
 }
 
-/** A fault that is switched off cannot be waited for, and a run shorter than a minute promises nothing. */
+/** There is no minimum for a fault that is switched off, or for a run shorter than a minute. */
 function minimum({ faultPhaseMs }: ScenarioOptions, isOff: (kind: FaultKind) => boolean): Minimum {
   if (faultPhaseMs < 60_000) return { operations: 0, crashes: 0, partitions: 0, diskFaults: 0 }
   const { operations, crashes, partitions, diskFaults } = standingMinimum
@@ -203,7 +208,10 @@ function minimum({ faultPhaseMs }: ScenarioOptions, isOff: (kind: FaultKind) => 
   }
 }
 
-/** Crashes, cuts and something wrong with disks in every minute; now and then a clock that jumps past every expiry. */
+/**
+ * Ensures crashes, partitions and disk faults in every minute, and occasionally a clock jump past every
+ * expiry.
+ */
 function eventful(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const leaps = random.next() < 0.3
   const leapEveryMs = random.between(4_000, 12_000)
@@ -254,7 +262,7 @@ function without(plan: FaultPlan, kinds: readonly FaultKind[]): FaultPlan {
       case 'rot':
       case 'watch':
       case 'lease':
-        // No part of the plan of the world: see `drawMishaps`.
+        // These are not part of the world's fault plan; see `drawMishaps`.
         break
     }
   }

@@ -18,11 +18,11 @@ export interface SimulatedNode {
   readonly id: NodeId
   readonly process: SimulatedProcess
   readonly tables: DurableTables
-  /** While it is up and recovered. */
+  /** Set while the node is up and recovered. */
   node: EmbeddedNode | undefined
-  /** It begins with nothing and is sent everything; else it begins as the founders did. */
+  /** Whether it starts empty and receives all state from the cluster. Otherwise it starts like a founder. */
   readonly joins: boolean
-  /** It has opened its directory: from now on an empty one means that it forgot. */
+  /** Whether it has opened its directory. From then on, an empty directory means data loss. */
   hasOpened: boolean
   /** Its disk was wiped or damaged: it must not start, and does not belong to the cluster any more. */
   lostItsData: boolean
@@ -31,21 +31,21 @@ export interface SimulatedNode {
   refused: DureError | undefined
 }
 
-/** What a cluster is made of: a `Scenario` is one, and so is what a single test asks for. */
+/** The configuration of a cluster, from a `Scenario` or from a single test. */
 export interface ClusterPlan extends Pick<Scenario, 'nodeCount' | 'raft' | 'storage'> {
   readonly groupCount?: number
   /** For a second cluster in the same simulation: the ids of its nodes begin after this one. */
   readonly idsAfter?: number
-  /** What can go wrong with tables; drawn for each incarnation unless given. */
+  /** The table faults. By default they are drawn for each incarnation. */
   readonly tableFaults?: TableFaults
-  /** Whether one that is drawn may fail to be written, true unless said. */
+  /** Whether drawn table faults may include write failures (default true). */
   readonly tablesFail?: boolean
   /**
-   * The protocol version that the first nodes know in their first life, as a release before ours; who starts again was
-   * updated.
+   * The protocol version of the founders' first incarnation, which simulates an earlier release. A restart
+   * upgrades the node.
    */
   readonly firstProtocolVersion?: number | undefined
-  /** Stands between a node and its world: to count what it sends, or to hold some of it back. */
+  /** Wraps a node's runtime, to count or delay its messages. */
   readonly wrapRuntime?: (runtime: Runtime, id: NodeId) => Runtime
 }
 
@@ -55,7 +55,7 @@ export class SimulatedCluster {
   readonly #plan: ClusterPlan
   readonly #invariants: readonly Invariant[]
   readonly #nodes: SimulatedNode[] = []
-  /** Whom a membership left out once: nobody waits for them before the protocol version is raised. */
+  /** Nodes that a membership has ever excluded. The protocol version may be raised without waiting for them. */
   readonly #leftOut = new Set<NodeId>()
 
   constructor(world: Simulation, plan: ClusterPlan, invariants: readonly Invariant[]) {
@@ -70,7 +70,7 @@ export class SimulatedCluster {
     return this.#nodes
   }
 
-  /** Those whose data is whole. */
+  /** The nodes whose data is intact. */
   get alive(): readonly SimulatedNode[] {
     return this.#nodes.filter(({ lostItsData }) => !lostItsData)
   }
@@ -84,8 +84,9 @@ export class SimulatedCluster {
   }
 
   /**
-   * Starts one more node. It knows the founders only and waits until a leader adds it. As a founder it may be made a voter
-   * at once; one that begins `empty` learns even who the members were, and is made a learner first.
+   * Starts another node, which knows only the founders and waits for a leader to add it. A node that starts
+   * like a founder can become a voter immediately. An `empty` one must first learn the membership, as a
+   * learner.
    */
   join(options: { readonly empty?: boolean } = {}): SimulatedNode {
     const node = this.#addNode(options.empty ?? false)
@@ -114,7 +115,7 @@ export class SimulatedCluster {
     return node
   }
 
-  /** All whose data is whole are up, recovered, and have applied the same. */
+  /** Whether all nodes with intact data are up, recovered, and at the same applied index. */
   get isConverged(): boolean {
     const applied = this.alive.map(({ node }) => node?.groups[0]?.appliedIndex)
     return applied[0] !== undefined && applied.every((index) => index === applied[0])
@@ -137,7 +138,7 @@ export class SimulatedCluster {
           ...(simulated.joins ? [{ node: simulated.id, address: `node/${simulated.id}` }] : []),
         ],
         join: simulated.joins,
-        // The directory is made once; a node that finds it empty later must not begin anew.
+        // Initialize the directory only once. A node that finds it empty later must not start over.
         initialize: !simulated.hasOpened,
         groupCount,
         ...(isOld && { protocolVersion: firstProtocolVersion }),
@@ -159,7 +160,7 @@ export class SimulatedCluster {
     )
   }
 
-  /** Whether it runs a release before ours, in its first life. */
+  /** Whether the node runs an earlier release, which only its first incarnation does. */
   #isOld({ id, process }: SimulatedNode): boolean {
     const { nodeCount, firstProtocolVersion } = this.#plan
     return firstProtocolVersion !== undefined && id <= nodeCount && process.incarnations === 1
@@ -188,7 +189,7 @@ export class SimulatedCluster {
     if (reason instanceof DiskError || reason.cause instanceof DiskError) return
     if (simulated !== undefined && reason instanceof DureError) {
       if (simulated.lostItsData && reason.code === 'corrupt') return
-      // It starts again updated, as its message asks.
+      // It restarts upgraded, as its error message advises.
       if (reason.code === 'data-directory' && this.#isOld(simulated) && this.#leftOut.has(simulated.id))
         return
     }
@@ -216,7 +217,7 @@ export class SimulatedCluster {
   }
 
   #observer(node: NodeId): NodeObserver {
-    // Looked up once: invariants are many, each another class, and called after every event.
+    // Look the hooks up once: there are many invariants of different classes, and they run after every event.
     const stepped = this.#hooks('stepped')
     const sent = this.#hooks('sent')
     const persisted = this.#hooks('persisted')
@@ -243,7 +244,7 @@ export class SimulatedCluster {
         },
       }),
       hosted: (group) => {
-        // With partitions, any node may settle transactions, and that code awaits.
+        // With partitions, any node may resolve transactions, and that code uses promises.
         for (const { process } of this.#nodes) process.usesPromises = true
         this.#reloaded(node, group)
       },
@@ -258,7 +259,10 @@ export class SimulatedCluster {
 
 type Hooks = Required<Pick<Invariant, 'stepped' | 'sent' | 'persisted' | 'applied' | 'changed' | 'installed'>>
 
-/** Mostly quick, sometimes a stall; snapshots of several chunks out of small tables; now and then a failed flush. */
+/**
+ * Mostly fast tables with occasional stalls and failed flushes, and chunks small enough that snapshots have
+ * several.
+ */
 function drawTableFaults(runtime: Runtime, mayFail: boolean): TableFaults {
   const { random } = runtime
   const chunkBytes = random.integer(64, 2_048)

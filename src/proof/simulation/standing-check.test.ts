@@ -23,8 +23,8 @@ describe('the standing check', { timeout: 1_800_000 }, () => {
     console.log(describeSeeds(seeds))
     const keeper = new TallyKeeper()
     for (const seed of seeds) keeper.add(standingRun(seed))
-    // One seed alone need not come everywhere. A path that many seeds missed by chance gets a few more; one that nothing
-    // leads to any more stays at zero.
+    // One seed need not reach every path. A path that the seeds missed by chance gets a few more seeds; an
+    // unreachable one stays at zero.
     const isWhole = seeds.length >= FIXED.length + FRESH
     for (let more = 0; isWhole && more < MORE_MAX && keeper.tally.unreached.length > 0; more++) {
       const [seed] = testSeeds(undefined, [])
@@ -54,7 +54,7 @@ describe('the standing check', { timeout: 1_800_000 }, () => {
   })
 })
 
-/** One seed, and that it was hard enough. */
+/** Runs one seed, and checks that it had enough faults. */
 function standingRun(seed: number): SeedReport {
   const report = runSeed(seed)
   expect(report.verdict, report.failure).toBe('valid')

@@ -1,7 +1,7 @@
 import { type MarkName, markNames, rareMarks } from '../../foundation/marks.ts'
 import type { SeedReport } from './run-seed.ts'
 
-/** So many must have been on every path, however rare. */
+/** With this many seeds, even rare paths must have been reached. */
 const MANY_SEEDS = 200
 
 export const noFaultCounts: SeedReport['faults'] = {
@@ -23,7 +23,7 @@ export const noFaultCounts: SeedReport['faults'] = {
   keysExpired: 0,
 }
 
-/** What many seeds come to. */
+/** The totals of many seeds. */
 export interface Tally {
   readonly seeds: number
   readonly valid: number

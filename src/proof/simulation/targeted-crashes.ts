@@ -5,13 +5,13 @@ import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import type { Invariant } from './invariants/invariant.ts'
 import { PerReplica } from './invariants/per-replica.ts'
 
-/** Soon enough to meet what a moment set off: a vote on its way to the disk, the first entries of a term. */
+/** Short enough to interrupt what the event started, such as persisting a vote or the first entries of a term. */
 const WITHIN_MS = 20
 const DOWN_MS_MAX = 400
 
 /**
- * Crashes a node at a delicate moment: it has just voted, won, or cut its log. Crashes at any time seldom meet these.
- * It watches like an invariant and never complains.
+ * Crashes a node at a critical moment: just after it has voted, won an election or truncated its log. Random
+ * crashes rarely hit these. It uses the invariant hooks, but never fails.
  */
 export class TargetedCrashes implements Invariant {
   readonly name = 'ambush'

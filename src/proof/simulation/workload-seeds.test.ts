@@ -21,7 +21,7 @@ describe.for(cases)('simulated clusters under the workload $name', ({ name, work
     console.log(`${name}: ${describeSeeds(seeds)}`)
     for (const seed of seeds) {
       const report = await runWorkloadSeed(seed, { ...options, workload: name }, workload)
-      // A short run may say too little; it must say nothing wrong.
+      // A short run may be inconclusive, but must not be invalid.
       expect(report.verdict, `seed ${seed}: ${report.failure}`).not.toBe('invalid')
       expect(report.acknowledged).toBeGreaterThan(0)
     }

@@ -2,34 +2,34 @@ import { Worker } from 'node:worker_threads'
 import { DureError } from '../../foundation/errors.ts'
 import type { CheckResult } from '../verify/verdict/verdict.ts'
 
-/** A history in memory takes a multiple of its text: so much for each byte of it, and for what Node itself takes. */
+/** The memory of a history per byte of its text, and Node's own overhead. */
 const BYTES_PER_TEXT_BYTE = 24
 const OWN_BYTES = 256 << 20
 const MIB = 1 << 20
-/** A checker that keeps to its budget by itself gets so long for its witness. */
+/** The time after the deadline in which a checker may still build its witness. */
 const GRACE_MS = 10_000
 
 export interface ThreadRequest {
   /** What the thread runs. */
   readonly worker: URL
   readonly job: unknown
-  /** Memory in the job that changes hands. */
+  /** The job's buffers that are transferred instead of copied. */
   readonly transfer?: readonly ArrayBuffer[]
   readonly limits: { readonly memoryBytes: number; readonly deadlineMs: number }
-  /** Of the history as text. */
+  /** The size of the history as text. */
   readonly textBytes: number
-  /** What stands for an answer when the thread outgrew its memory or its time. */
+  /** Builds the result if the thread exceeds its memory or time. */
   readonly spent: (result: CheckResult, what: 'time' | 'memory') => unknown
   readonly graceMs?: number
 }
 
 /**
- * Puts one question about a history to a thread, so that Ctrl-C is heard and time goes on meanwhile. Resolves with the
- * first message that the thread sends, or with what `spent` makes of the verdict `unknown`. Errors: `aborted` when
- * `signal` fires.
+ * Runs one job on a history in a worker thread, so that Ctrl-C and timers keep working. Resolves with the
+ * thread's first message, or with what `spent` returns for the verdict `unknown`. Throws `aborted` if
+ * `signal` aborts.
  *
- * A checker keeps to its budget by itself where it searches. A thread that outgrows its memory all the same ends alone,
- * and one that goes on long after its deadline is ended.
+ * A searching checker enforces its own budget. If a thread still runs out of memory, only the thread ends,
+ * and a thread that runs long past its deadline is terminated.
  */
 export function callThread<Answer>(question: ThreadRequest, signal: AbortSignal): Promise<Answer> {
   const { worker, job, transfer = [], limits, textBytes, spent, graceMs = GRACE_MS } = question

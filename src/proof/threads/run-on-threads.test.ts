@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { runOnThreads } from './run-on-threads.ts'
 
-/** Squares what it is told, and refuses what is negative. */
+/** Squares its input, and rejects negative numbers. */
 const program = new URL(
   `data:text/javascript,${encodeURIComponent(`
     import { parentPort, workerData } from 'node:worker_threads'

@@ -1,11 +1,11 @@
 import { Worker } from 'node:worker_threads'
 
 export interface ThreadsOptions<Job, Answer> {
-  /** How many at most: each is started for the first job that no other takes. */
+  /** The maximum number of threads. One is started when no other is free for a job. */
   readonly threads: number
-  /** The next job; undefined when there is none now. Asked again after each answer, which may bring new ones. */
+  /** Returns the next job, or undefined if there is none now. It is called again after each result. */
   readonly next: () => Job | undefined
-  /** False to stop: what is under way in other threads is left. */
+  /** Return false to stop, which abandons the jobs in flight on other threads. */
   readonly onAnswer: (answer: Answer) => boolean
   /** Handed to each thread as it starts, as `workerData`. */
   readonly data?: unknown
@@ -13,7 +13,8 @@ export interface ThreadsOptions<Job, Answer> {
 }
 
 /**
- * Hands jobs to threads of one program, one job at a time each; answers come as they are ready, in any order.
+ * Distributes jobs over worker threads of one program, one job per thread at a time. Results arrive in any
+ * order.
  *
  * ```ts
  * await runOnThreads(new URL(`./seed-worker${extname(import.meta.url)}`, import.meta.url), {
@@ -23,7 +24,7 @@ export interface ThreadsOptions<Job, Answer> {
  * })
  * ```
  *
- * Ends when all jobs are answered, when `onAnswer` says false, or when `signal` fires. Rejects when a thread fails.
+ * Resolves when all jobs are done, `onAnswer` returns false, or `signal` aborts. Rejects if a thread fails.
  */
 export function runOnThreads<Job, Answer>(
   program: URL,

@@ -1,40 +1,43 @@
 /**
- * A cluster that faults can be done to: simulated, of our own processes, or of an outside engine.
+ * A cluster that a nemesis can inject faults into: simulated, Dure's own processes, or an external engine.
  *
- * Nodes are known by a name. What a cluster cannot do it leaves out of `abilities`, and is never asked for.
+ * Nodes are identified by name. A fault that is not in `abilities` is never requested.
  */
 export interface ClusterUnderTest {
   readonly nodes: readonly string[]
   readonly abilities: ReadonlySet<FaultKind>
   /** Undefined when none is known. */
   leader(): Promise<string | undefined>
-  /** Ends a node at once, as a power cut would. */
+  /** Kills a node immediately, as a power failure would. */
   kill(node: string): Promise<void>
-  /** Starts a node that was killed; settles once it serves, or can do no more than that. */
+  /** Restarts a killed node. Resolves once it serves requests, or is as ready as it can be. */
   start(node: string): Promise<void>
-  /** It keeps its memory and its connections, and does nothing. */
+  /** Freezes a node, which keeps its memory and connections. */
   pause(node: string): Promise<void>
   resume(node: string): Promise<void>
-  /** What is sent along these is lost, and along no others: replaces what was cut before. Clients reach all nodes. */
+  /**
+   * Drops all messages on exactly these links, replacing any previous partition. Clients still reach all
+   * nodes.
+   */
   cut(cuts: readonly Cut[]): Promise<void>
-  /** What happens to messages between nodes; undefined mends all links. */
+  /** Degrades the links between nodes. Undefined restores them. */
   disturb?(disturbance: LinkDisturbance | undefined): Promise<void>
-  /** What `disturb` can do; all of it unless said. */
+  /** The disturbances that `disturb` supports (default all). */
   readonly disturbances?: ReadonlySet<keyof LinkDisturbance>
-  /** A node leaves the cluster for good; answers with its name. */
+  /** Removes a node permanently, and returns its name. */
   removeMember?(): Promise<string>
-  /** A new node joins; answers with its name. */
+  /** Adds a new node, and returns its name. */
   addMember?(): Promise<string>
 }
 
-/** From one node to another, that way alone. */
+/** A link that is cut in one direction. */
 export interface Cut {
   readonly from: string
   readonly to: string
 }
 
 export interface LinkDisturbance {
-  /** Whose messages suffer, on their way to the others; those of all nodes unless said. */
+  /** The nodes whose outgoing messages are affected (default all). */
   readonly nodes?: readonly string[]
   readonly lossProbability?: number
   readonly duplicateProbability?: number

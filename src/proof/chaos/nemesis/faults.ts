@@ -3,24 +3,24 @@ import type { Random } from '../../../runtime/random.ts'
 import type { ClusterUnderTest, FaultKind, LinkDisturbance } from './cluster-under-test.ts'
 import { drawPartition, type PartitionShape, partitionShapes } from './partition-shape.ts'
 
-/** Whom kills and pauses strike, and whose messages suffer. */
+/** The possible targets of kills, pauses and packet faults. */
 const targets = ['one', 'minority', 'majority', 'leader', 'all'] as const
 
-/** Those that a fault holds now, so that no other takes them. */
+/** The nodes that a fault currently affects, which other faults must not pick. */
 export interface Victims {
   readonly killed: Set<string>
   readonly paused: Set<string>
 }
 
 export interface Fault {
-  /** For a person: `3`, `1,2 | 3,4,5`. */
+  /** A description for reports: `3`, `1,2 | 3,4,5`. */
   readonly described: string
-  /** Something of it could not be done; the rest was, and `undo` undoes that. */
+  /** Set if part of the fault could not be injected. `undo` reverts the rest. */
   readonly error?: string
   undo(): Promise<void>
 }
 
-/** Undefined when there is nobody left to do it to. */
+/** Returns undefined if no node is available for the fault. */
 export async function beginFault(
   kind: FaultKind,
   cluster: ClusterUnderTest,
@@ -102,10 +102,10 @@ const leastNodes: Partial<Record<PartitionShape, number>> = { 'majority-ring': 4
 async function partition(cluster: ClusterUnderTest, random: Random): Promise<Fault | undefined> {
   const count = cluster.nodes.length
   if (count < 2) return undefined
-  // Of three nodes in a ring each reaches all others, and a bridge between two has nobody on one side.
+  // A ring of three nodes is fully connected, and a bridge among two nodes has an empty side.
   const possible = partitionShapes.filter((shape) => count >= (leastNodes[shape] ?? 2))
   const shape = oneOf(possible, random)
-  // Where the leader is on the small side there must be an election.
+  // Putting the leader on the minority side forces an election.
   const leader = random.next() < 0.5 ? await cluster.leader().catch(() => undefined) : undefined
   const { cuts, described } = drawPartition(shape, cluster.nodes, random, leader)
   return begun(
@@ -128,7 +128,7 @@ async function disturb(cluster: ClusterUnderTest, random: Random, victims: Victi
     drawn.filter((each) => Object.keys(each).every(can)),
     random,
   )
-  // Nobody's messages can suffer while all are dead or paused: then it is for those that come back.
+  // If all nodes are dead or paused, the fault applies to all of them when they return.
   const chosen = can('nodes') ? await choose(cluster, random, victims) : []
   const isForAll = chosen.length === 0 || chosen.length === cluster.nodes.length
   return begun(
@@ -165,7 +165,7 @@ async function replaceMember(cluster: ClusterUnderTest): Promise<Fault> {
   return { ...fault, described: fault.error === undefined ? `without ${removed}` : 'nobody' }
 }
 
-/** What could not be begun is undone all the same: part of it may have been done. */
+/** A fault that failed to start is still undone, because part of it may have taken effect. */
 async function begun(
   described: string,
   begin: () => Promise<void>,

@@ -10,7 +10,7 @@ import {
 } from './cluster-under-test.ts'
 import { type FaultNote, Nemesis } from './nemesis.ts'
 
-/** Nodes that note what is done to them, and refuse what makes no sense. */
+/** Fake nodes that record their faults, and reject impossible ones. */
 class Puppets implements ClusterUnderTest {
   readonly nodes = ['1', '2', '3', '4', '5']
   readonly abilities = new Set(faultKinds)

@@ -5,30 +5,30 @@ import { beginFault, type Fault, type Victims } from './faults.ts'
 
 export interface NemesisOptions {
   readonly kinds: readonly FaultKind[]
-  /** From the end of a fault of a kind to its next one, about. */
+  /** The approximate time from the end of a fault to the next one of its kind. */
   readonly everyMs: number
   /** How long a fault lasts, about. */
   readonly forMs: number
   readonly random: Random
-  /** Told what was done, when it was done. */
+  /** Called when a fault begins or ends. */
   readonly onFault: (note: FaultNote) => void
 }
 
 const LOOKS_PER_INTERVAL = 10
 
-/** What a history says of the nemesis. */
+/** A nemesis event in a history. */
 export interface FaultNote {
   readonly phase: 'begin' | 'end'
   readonly kind: FaultKind
-  /** For a person: `3`, `1,2 | 3,4,5`. */
+  /** A description for reports: `3`, `1,2 | 3,4,5`. */
   readonly described: string
   /** Set when it could not be done. */
   readonly error?: string
 }
 
 /**
- * Does faults to a cluster, each begun, kept up for a while and undone. Kinds take turns by themselves, so that a node is
- * killed now and then while the network is cut.
+ * Injects faults into a cluster, keeps each for a while, and undoes it. Each kind runs independently, so
+ * faults overlap: a node may be killed during a partition.
  *
  * ```ts
  * const nemesis = new Nemesis(runtime, cluster, { kinds: ['kill', 'partition'], everyMs: 5_000, forMs: 5_000, random, onFault })
@@ -37,7 +37,7 @@ export interface FaultNote {
  * await over
  * ```
  *
- * When it is stopped it undoes what is left, in the middle of a fault too.
+ * Stopping the nemesis undoes all active faults.
  */
 export class Nemesis {
   readonly #runtime: Runtime
@@ -55,7 +55,8 @@ export class Nemesis {
 
   /** Resolves once everything is undone; rejects when something could not be. */
   async run(): Promise<void> {
-    // A kind whose fault cannot be undone ends there; the others go on, and all are undone before this is told.
+    // A kind whose fault cannot be undone stops. The others continue, and the error is thrown after all are
+    // undone.
     const ended = await Promise.allSettled(this.#options.kinds.map((kind) => this.#repeat(kind)))
     const failed = ended.find((result) => result.status === 'rejected')
     if (failed !== undefined) throw failed.reason
@@ -77,7 +78,7 @@ export class Nemesis {
     }
   }
 
-  /** While other faults have all nodes it waits for one that is free. Undefined once it is stopped. */
+  /** Waits for a free node if other faults occupy all of them. Returns undefined once the nemesis is stopped. */
   async #beginSoon(kind: FaultKind): Promise<Fault | undefined> {
     while (!this.#isStopped) {
       const fault = await this.#begin(kind)

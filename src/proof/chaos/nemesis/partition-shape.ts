@@ -2,14 +2,14 @@ import type { Random } from '../../../runtime/random.ts'
 import type { Cut } from './cluster-under-test.ts'
 
 /**
- * How a network comes apart:
+ * The shapes of a network partition:
  *
  * - `halves`: two parts, one of them a majority;
- * - `isolate-one`: one node alone;
- * - `minority-third`: a third of the nodes, no majority, away from the rest;
- * - `majority-ring`: every node reaches a majority, and no two the same one;
- * - `bridge`: two halves that one node alone connects;
- * - `one-way`: one part hears the other and is not heard.
+ * - `isolate-one`: one isolated node;
+ * - `minority-third`: a third of the nodes, separated from the rest;
+ * - `majority-ring`: every node reaches a majority, and no two reach the same one;
+ * - `bridge`: two halves that only one node connects;
+ * - `one-way`: messages pass between the two parts in only one direction.
  */
 export const partitionShapes = [
   'halves',
@@ -24,12 +24,12 @@ export type PartitionShape = (typeof partitionShapes)[number]
 export interface Partition {
   readonly shape: PartitionShape
   readonly cuts: readonly Cut[]
-  /** For a person: `1,2 | 3,4,5`. */
+  /** A description for reports: `1,2 | 3,4,5`. */
   readonly described: string
 }
 
 /**
- * Cuts of a shape, with nodes drawn for their places; `first`, where it is given, is on the smaller side.
+ * Draws the cuts of a shape, with nodes in random positions. `first`, if given, is on the smaller side.
  *
  * ```ts
  * drawPartition('halves', ['1', '2', '3', '4', '5'], random).described // '2,4 | 1,3,5'
@@ -55,7 +55,7 @@ export function drawPartition(
     }
     case 'one-way': {
       const parts = [order.slice(0, minority), order.slice(minority)] as const
-      // The smaller part is heard and hears nothing, or hears all and is not heard.
+      // The smaller part can either only send or only receive.
       const [heard, hearing] = random.next() < 0.5 ? parts : ([parts[1], parts[0]] as const)
       return { shape, cuts: oneWay(hearing, heard), described: `${names(heard)} → ${names(hearing)}` }
     }
@@ -80,7 +80,7 @@ function apart(shape: PartitionShape, left: readonly string[], right: readonly s
 function majorityRing(circle: readonly string[]): Partition {
   const count = circle.length
   const majority = Math.floor(count / 2) + 1
-  // The same number to each side, so that whom one reaches reaches it too.
+  // The same reach in both directions, so that connectivity is symmetric.
   const reach = Math.ceil((majority - 1) / 2)
   const distance = (i: number, j: number) => Math.min((i - j + count) % count, (j - i + count) % count)
   const cuts = circle.flatMap((from, i) =>

@@ -11,11 +11,11 @@ const GROUPS = 2
 const LIVES = 5
 const SEGMENT_BYTES = 8_192
 const EARLY_STEPS = 12
-/** Of the lives that do their work to the end, those whose rows then turn out to differ from other members'. */
+/** The fraction of completed runs after which the replica is marked as differing from the other members. */
 const DIFFERENT_SHARE = 0.3
 const owner = { clusterId: 'crash', nodeId: nodeId(1) }
 
-/** What is known of the log from outside: for each group the last index and term, and where it begins. */
+/** The log's observable state: each group's base, last index and term. */
 type State = ReadonlyMap<number, { readonly base: number; readonly last: number; readonly text: string }>
 
 interface Life {
@@ -24,7 +24,7 @@ interface Life {
 }
 
 export interface CrashCyclesReport {
-  /** Where syncs were asked for. */
+  /** The call sites that requested a sync. */
   readonly syncsSeen: ReadonlyMap<string, number>
   /** What was lost, or made the node refuse to start; undefined when nothing was. */
   readonly lost: string | undefined
@@ -33,9 +33,10 @@ export interface CrashCyclesReport {
 }
 
 /**
- * A node's storage through several lives on one disk: it takes its directory, recovers its log, says what it found, appends
- * for a while, and is killed or loses power at any step. In the next life everything must be there that was
- * acknowledged, or that an earlier life has found and may have answered with; and a directory that was taken is taken.
+ * Runs a node's storage through several crashes on one disk. Each incarnation claims its directory, recovers
+ * its log, reports what it found, appends for a while, and is killed or loses power at a random step. The
+ * next one must find everything that was acknowledged or that an earlier one recovered, and a claimed
+ * directory must stay claimed.
  */
 export async function runCrashCycles(seed: number, removedSync?: string): Promise<CrashCyclesReport> {
   const random = new SeededRandom(seed)
@@ -58,13 +59,16 @@ export async function runCrashCycles(seed: number, removedSync?: string): Promis
   }
 }
 
-/** Killed early and then without power early: every pair of steps in turn, as a directory is made in few of them. */
+/**
+ * An early kill followed by an early power loss. Every pair of steps is tried, because creating a directory
+ * takes few steps.
+ */
 const firstLives = (pair: number): readonly Life[] => [
   { steps: 1 + (pair % EARLY_STEPS), crash: 'kill' },
   { steps: 1 + (Math.floor(pair / EARLY_STEPS) % EARLY_STEPS), crash: 'power' },
 ]
 
-/** Short lives end while they recover, long ones after the log has rolled. */
+/** Short runs crash during recovery, and long ones after the log has rolled. */
 const drawLife = (random: SeededRandom): Life => ({
   steps: random.next() < 0.5 ? random.integer(1, 60) : random.integer(60, 600),
   crash: random.next() < 0.4 ? 'kill' : 'power',
@@ -72,11 +76,11 @@ const drawLife = (random: SeededRandom): Life => ({
 
 class StoredNode {
   readonly #random: SeededRandom
-  /** It has started once: from then on it must never be told that it forgot. */
+  /** Once the node has started, it must never be refused as `forgotten`. */
   #hasStarted = false
-  /** It was told once that the directory is its own. */
+  /** Whether a claim of the directory was ever acknowledged. */
   #hasClaimed = false
-  /** Whether it was told to be a different copy: while that is written down, both may be found. */
+  /** Whether the replica was marked as different. While the mark is being written, either state may be found. */
   #isDifferent: 'no' | 'perhaps' | 'yes' = 'no'
   /** What the log may hold after each record that was issued; those before `#sure` are no longer possible. */
   #states: State[] = [new Map()]
@@ -87,7 +91,10 @@ class StoredNode {
     this.#random = random
   }
 
-  /** Resolves with what went wrong, or once it has done its work; never when its disk ends before that. */
+  /**
+   * Resolves with the problem, or with undefined when its work is done. Never resolves if the disk crashes
+   * first.
+   */
   async live(disk: Disk): Promise<string | undefined> {
     let failed: (problem: string) => void = () => {}
     const aborted = new Promise<string>((resolve) => (failed = resolve))

@@ -2,26 +2,26 @@ import { type Disk, type DiskCallback, DiskError, type DiskFile } from '../../..
 import type { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { CrashFile } from './crash-file.ts'
 
-/** A directory's names: as they are seen, and as they are on the medium. */
+/** A directory's entries, as the process sees them and as they are on disk. */
 class CrashDirectory {
   names = new Map<string, Node>()
   durable = new Map<string, Node>()
-  /** Not synced, oldest first; each is lost or kept as a whole, whatever becomes of the others. */
+  /** Unsynced changes, oldest first. Each is lost or kept atomically, independently of the others. */
   changes: (readonly (readonly [name: string, node: Node | undefined])[])[] = []
 }
 
 type Node = CrashFile | CrashDirectory
 
 /**
- * - `kill`: the process ends and the machine goes on: the operating system's cache stays, and stays unsynced.
- * - `power`: what was not synced is lost, or kept, or some of it, sector by sector and name by name.
+ * - `kill`: only the process ends. The operating system's cache survives, still unsynced.
+ * - `power`: each unsynced sector and directory entry is independently lost or kept.
  */
 export type Crash = 'kill' | 'power'
 
 /**
- * A disk in memory for a program that is ended again and again, at a chosen step, in either way. Unlike the simulator's
- * it knows the difference between the two, promises nothing about the order in which names become durable, and takes
- * directories for names too: as much as POSIX lets go wrong.
+ * An in-memory disk for a program that is repeatedly killed or loses power at a chosen step. Unlike the
+ * simulator's disk, it distinguishes the two, makes directory entries durable in any order, and treats
+ * directories as entries too. It allows everything that POSIX allows to go wrong.
  */
 export class CrashDisk {
   readonly #random: SeededRandom
@@ -31,7 +31,7 @@ export class CrashDisk {
   #queue: (() => void)[] = []
   #isRunning = false
   #onCrash: () => void = () => {}
-  /** Where syncs were asked for, and how often; `removedSync` among them does nothing. */
+  /** The call sites that requested a sync, with counts. The one in `removedSync` does nothing. */
   readonly syncsSeen = new Map<string, number>()
   removedSync: string | undefined
   /** A synced write that had to carry more than its own bytes. */
@@ -41,7 +41,7 @@ export class CrashDisk {
     this.#random = random
   }
 
-  /** A new life, which ends by itself after so many steps; resolves then. */
+  /** Starts an incarnation that ends after `steps` steps, when `ended` resolves. */
   begin(steps: number): { readonly disk: Disk; readonly ended: Promise<void> } {
     this.#life++
     this.#stepsLeft = steps
@@ -50,7 +50,7 @@ export class CrashDisk {
     return { disk: this.#diskOf(this.#life), ended }
   }
 
-  /** The machine's part of a crash; the process's part came with the end of its life. */
+  /** Applies a crash to the disk. The process has already ended. */
   crash(kind: Crash): void {
     this.#end()
     if (kind === 'kill') return
@@ -173,7 +173,7 @@ export class CrashDisk {
           },
           (error) => {
             if (error !== undefined || !counts) return done(error)
-            // What an earlier process left in the cache is not ours: one descriptor that syncs its own writes leaves it.
+            // A descriptor that syncs its own writes does not sync what an earlier process left in the cache.
             step(() => file.sync(life), done)
           },
         )
@@ -218,10 +218,10 @@ function losePower(directory: CrashDirectory, keeps: () => boolean): void {
 const missing = (action: string, path: string): DiskError =>
   new DiskError('missing', path, `cannot ${action} ${path}: there is no such file or directory`)
 
-/** By place in the code that runs, which a test runner has transformed: to look a place up in the source takes long. */
+/** Cached by position in the transformed code, because mapping a position to the source is slow. */
 const sites = new Map<string, string>()
 
-/** The line of `src/cluster/storage` that asked. */
+/** The line in `src/cluster/storage` that made the call. */
 function callSite(): string {
   const { prepareStackTrace } = Error
   Error.prepareStackTrace = (_, frames) => frames

@@ -1,10 +1,13 @@
 const SECTOR_BYTES = 512
 
-/** The bytes of one file: as they are seen, as they are on the medium, and which sectors differ since whose write. */
+/**
+ * The bytes of one file, as the process sees them and as they are on disk, with the writer of each unsynced
+ * sector.
+ */
 export class CrashFile {
   #seen = new Uint8Array(0)
   #durable = new Uint8Array(0)
-  /** Sectors that were not synced, with the life that wrote them last. */
+  /** The unsynced sectors, each with the incarnation that last wrote it. */
   readonly #unsynced = new Map<number, number>()
 
   get sizeBytes(): number {
@@ -32,7 +35,7 @@ export class CrashFile {
     this.#seen = resized(this.#seen, size)
   }
 
-  /** Of everything, or of what one life wrote. */
+  /** Syncs all sectors, or only those that one incarnation wrote. */
   sync(life?: number): void {
     for (const [at, writer] of this.#unsynced) {
       if (life !== undefined && writer !== life) continue

@@ -1,7 +1,7 @@
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 import { refuseFaults, withoutFaults } from './without-faults.ts'
 
-/** One of our own, which takes faults; or one that is there already: it is loaded and judged, and nothing is done to it. */
+/** Starts a local etcd that accepts faults, or connects to an existing one, which is tested without faults. */
 export async function openEtcd(options: EngineOptions): Promise<TestedEngine> {
   const { endpoints, faultKinds, workers } = options
   if (endpoints === undefined) {

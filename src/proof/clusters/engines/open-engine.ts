@@ -1,7 +1,7 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { EngineName, EngineOptions, TestedEngine } from './tested-engine.ts'
 
-/** Each is loaded when it is asked for. */
+/** Each engine is imported on demand. */
 export async function openEngine(name: EngineName, options: EngineOptions): Promise<TestedEngine> {
   switch (name) {
     case 'embedded': {

@@ -10,20 +10,19 @@ import {
 import type { ProcessCluster } from '../processes/process-cluster.ts'
 import { waitFor } from '../wait-for.ts'
 
-/** Nobody leads for a while, often: then nobody is the answer. */
+/** There is often no leader for a while, so give up quickly and report none. */
 const LEADER_TIMEOUT_MS = 500
-/** A change of members is tried for so long, through other faults. */
+/** How long a membership change is retried during other faults. */
 const REMOVE_TIMEOUT_MS = 10_000
 const ADD_TIMEOUT_MS = 60_000
 const ATTEMPT_TIMEOUT_MS = 5_000
-/** A node that is removed hears of it and ends by itself; one that is cut off does not. */
+/** A removed node exits when it learns of its removal, unless it is partitioned. */
 const END_BY_ITSELF_MS = 2_000
 
 /**
- * Real processes of ours as a cluster that faults can be done to: signals, `/v1/faults` between the nodes, and changes of
- * members while it runs.
+ * Injects faults into real Dure processes, with signals, `/v1/faults` and live membership changes.
  *
- * A node that is gone by the time something is done to it, because it was removed or ended by itself, is let be.
+ * A fault for a node that has been removed or has exited is ignored.
  */
 export class ProcessesUnderTest implements ClusterUnderTest {
   /** Windows cannot pause a process. */
@@ -39,7 +38,7 @@ export class ProcessesUnderTest implements ClusterUnderTest {
     this.#count = processes.nodes.length
   }
 
-  /** A node that joins is one of them once it votes: until then nothing is done to it. */
+  /** A joining node is listed, and can receive faults, only once it is a voter. */
   get nodes(): readonly string[] {
     return this.#processes.nodes.filter((node) => node !== this.#joining).map(String)
   }
@@ -84,7 +83,7 @@ export class ProcessesUnderTest implements ClusterUnderTest {
     await this.#processes.disturb(peerFaults, nodes?.map(Number))
   }
 
-  /** One that runs, the leader too. */
+  /** Removes a running node, which may be the leader. */
   async removeMember(): Promise<string> {
     const running = this.#processes.nodes.filter((node) => this.#processes.isRunning(node))
     if (running.length === 0) throw new DureError('unavailable', 'no node runs that could be removed')
@@ -96,7 +95,10 @@ export class ProcessesUnderTest implements ClusterUnderTest {
     return String(node)
   }
 
-  /** Until there are as many as in the beginning. A removal of unknown outcome may have happened: the cluster knows. */
+  /**
+   * Restores the initial member count. A removal with an unknown outcome may have happened, so ask the
+   * cluster.
+   */
   async addMember(): Promise<string> {
     const members = await this.#membersNow()
     for (const node of this.#processes.nodes) {
@@ -127,7 +129,7 @@ export class ProcessesUnderTest implements ClusterUnderTest {
     })
   }
 
-  /** Repeated without harm: what is so already stays so. */
+  /** Membership changes are idempotent, so retrying is safe. */
   async #untilDone(what: string, attempt: () => Promise<void>): Promise<void> {
     await waitFor(what, ADD_TIMEOUT_MS, async () => {
       await attempt()

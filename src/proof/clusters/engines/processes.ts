@@ -8,10 +8,11 @@ import { ProcessesUnderTest } from './processes-under-test.ts'
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 
 /**
- * Nodes of ours as real processes on loopback: their data in a temporary directory, their logs with the run.
+ * Runs Dure nodes as real processes on loopback, with their data in a temporary directory and their logs in
+ * the run's.
  *
- * Every second worker speaks to one node alone, whatever becomes of it, as a client behind a load balancer would: only so
- * does anybody ask a leader that was left behind. The others go where the leader is. While members change all do.
+ * Every second worker is pinned to one node, like a client behind a load balancer, so that a deposed leader
+ * also receives requests. The others follow the leader, as all do if the membership changes.
  */
 export async function openProcesses(options: EngineOptions): Promise<TestedEngine> {
   const { nodes, workers, faultKinds, directory, random, onSurprise } = options
@@ -48,7 +49,7 @@ export async function openProcesses(options: EngineOptions): Promise<TestedEngin
     storeOf: (worker) => stores[worker]!,
     logs: () => readdirSync(directory).filter((file) => file.endsWith('.log')),
     close: end,
-    // The time that is left is short: what can be done in one go is.
+    // Little time is left, so do only what is immediate.
     kill: () => void processes.killAll().then(() => rmSync(data, { recursive: true, force: true })),
   }
 }

@@ -4,7 +4,7 @@ import { clientCertificatesIn } from '../../../runtime/node/tls.ts'
 import type { EngineOptions, TestedEngine } from './tested-engine.ts'
 import { refuseFaults, withoutFaults } from './without-faults.ts'
 
-/** A cluster of ours that somebody runs. Every second worker speaks to one of its nodes alone. */
+/** Connects to an existing Dure cluster. Every second worker is pinned to one node. */
 export async function openRunningCluster(
   options: EngineOptions,
   endpoints: readonly string[],

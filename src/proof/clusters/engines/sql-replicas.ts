@@ -18,7 +18,7 @@ const TIMEOUT_MS = 5_000
 /** A table, as one process of an application uses it. */
 interface Table {
   read(name: string): Promise<Readonly<Record<string, unknown>> | undefined>
-  /** Answers the new version of the row. */
+  /** Returns the row's new version. */
   write(name: string, value: string): Promise<number>
   close(): Promise<void>
 }

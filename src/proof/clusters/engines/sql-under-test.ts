@@ -27,7 +27,10 @@ export function checkSqlOptions({ nodes, faultKinds, endpoints }: EngineOptions)
   }
 }
 
-/** All of a tested engine but its clients. The fault `member` replaces the primary, and `partition` cuts replicas off from it. */
+/**
+ * A tested engine without its clients. The fault `member` replaces the primary, and `partition` disconnects
+ * replicas from it.
+ */
 export function sqlUnderTest(
   servers: Servers,
   directory: string,
@@ -81,7 +84,7 @@ export function sqlUnderTest(
   }
 }
 
-/** As a tool for failovers does it. `kill` loses nothing only where commits wait for a replica. */
+/** Fails over as a failover tool would. `kill` is lossless only if commits wait for a replica. */
 export const replacingPostgres =
   (servers: TestPostgres, end: 'kill' | 'stop'): ReplacePrimary =>
   async (primary, replicas) => {

@@ -6,35 +6,35 @@ import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-un
 export const engineNames = ['embedded', 'etcd', 'postgres', 'postgres-replicas', 'mariadb-replicas'] as const
 export type EngineName = (typeof engineNames)[number]
 
-/** What a person asked for. */
+/** The user's options for the engine. */
 export interface EngineOptions {
   readonly nodes: number
   readonly workers: number
   readonly faultKinds: readonly FaultKind[]
-  /** Of the faults: which node is removed. */
+  /** Chooses the node that a fault removes. */
   readonly random: Random
-  /** Of the run's files: logs go into it. */
+  /** The run's directory, which receives the logs. */
   readonly directory: string
-  /** Of a cluster that is there already. */
+  /** The endpoints of an existing cluster. */
   readonly endpoints?: readonly string[]
   /** Where the certificates of its nodes and clients are; without it nothing is encrypted. */
   readonly certificates?: string
-  /** Of a user of a cluster that is there already. */
+  /** A user's token for an existing cluster. */
   readonly token?: string
-  /** Told of what happened and nobody did, in a sentence: a node that ended by itself. */
+  /** Called with a description of an unplanned event, such as a node that exited. */
   readonly onSurprise: (described: string) => void
 }
 
 /** A cluster that is tested, and stores that use it. */
 export interface TestedEngine {
-  /** Its nodes take the faults that a person asked for, or none. */
+  /** Its nodes accept the requested faults, or none. */
   readonly cluster: ClusterUnderTest
-  /** The same one each time. */
+  /** Returns the same store on every call for a worker. */
   storeOf(worker: number): KeyValueStore
   /** Files in the run's directory that its nodes wrote. */
   logs(): readonly string[]
-  /** Ends what was started here, and removes its data; logs stay. */
+  /** Stops what was started here and removes its data. Logs are kept. */
   close(): Promise<void>
-  /** The same at once, for the second Ctrl-C: only processes that were started here. */
+  /** Immediately kills the processes that were started here, for the second Ctrl-C. */
   kill(): void
 }

@@ -1,7 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-under-test.ts'
 
-/** A cluster that was there before the test: it is loaded and judged, and nothing is done to it. */
+/** An existing cluster, which is loaded and checked but receives no faults. */
 export function withoutFaults(nodes: readonly string[]): ClusterUnderTest {
   const refuse = async (): Promise<never> => {
     throw new DureError('unsupported', 'nothing is done to a cluster that was there before')

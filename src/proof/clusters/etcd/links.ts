@@ -1,12 +1,12 @@
 import type { Random } from '../../../runtime/random.ts'
 import type { Cut, LinkDisturbance } from '../../chaos/nemesis/cluster-under-test.ts'
 
-/** What TCP waits before it sends again what was lost, about: Linux begins with this. */
+/** Approximately Linux's initial TCP retransmission timeout. */
 const RETRANSMIT_MS = 200
 
 /**
- * What becomes of bytes on their way from one node to another, as TCP shows it: what is cut waits, and what is lost is
- * late. Nothing arrives twice or out of order, whatever the packets did.
+ * Models faulty links between nodes as TCP exposes them: bytes on a cut link wait, and lost packets cause
+ * delay. Nothing arrives twice or out of order.
  *
  * ```ts
  * const links = new Links(random)
@@ -25,7 +25,7 @@ export class Links {
     this.#random = random
   }
 
-  /** Replaces what was cut before. */
+  /** Replaces any previous cuts. */
   cut(cuts: readonly Cut[]): void {
     this.#cuts = new Set(cuts.map(({ from, to }) => nameOf(from, to)))
     for (const changed of this.#listeners) changed()
@@ -35,7 +35,7 @@ export class Links {
     this.#disturbance = disturbance
   }
 
-  /** All that goes this way takes so much longer, until it is said to be 0. */
+  /** Adds a fixed delay in this direction. 0 removes it. */
   delay({ from, to }: Cut, delayMs: number): void {
     this.#delays.set(nameOf(from, to), delayMs)
   }
@@ -44,18 +44,18 @@ export class Links {
     return this.#cuts.has(nameOf(from, to))
   }
 
-  /** Drawn for each piece that is sent. */
+  /** Draws the delay of one chunk. */
   delayMs(from: string, to: string): number {
     const { nodes, lossProbability, reorderProbability, delayMs = 0 } = this.#disturbance
     const always = this.#delays.get(nameOf(from, to)) ?? 0
     if (nodes !== undefined && !nodes.includes(from)) return always
     if (lossProbability !== undefined) return always + this.#sometimes(lossProbability, RETRANSMIT_MS)
-    // A packet that others overtake holds them up.
+    // A reordered packet delays those that overtook it.
     if (reorderProbability !== undefined) return always + this.#sometimes(reorderProbability, delayMs)
     return always + delayMs
   }
 
-  /** Told when cuts begin or end; answers with a function that ends that. */
+  /** Calls `changed` when cuts begin or end. Returns a function that unsubscribes. */
   onChange(changed: () => void): () => void {
     this.#listeners.add(changed)
     return () => this.#listeners.delete(changed)

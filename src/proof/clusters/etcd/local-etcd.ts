@@ -18,17 +18,17 @@ import { type MemberStatus, memberStatus } from './member-status.ts'
 import { PeerProxy } from './peer-proxy.ts'
 
 const START_TIMEOUT_MS = 30_000
-/** One that comes back to a cluster without a majority does not serve; nobody waits for that. */
+/** A node that returns to a cluster without a majority cannot serve, so the wait is bounded. */
 const RETURN_TIMEOUT_MS = 5_000
 const STATUS_TIMEOUT_MS = 500
 
 export interface LocalEtcdOptions {
   readonly nodes: number
-  /** Of bad links. */
+  /** Draws the delays of faulty links. */
   readonly random: Random
   /** For logs: `node-1.log` and so on. */
   readonly logDirectory: string
-  /** Told of what happened and nobody did, in a sentence. */
+  /** Called with a description of an unplanned event. */
   readonly onSurprise: (described: string) => void
 }
 
@@ -37,7 +37,7 @@ interface Member {
   readonly process: OwnedProcess
 }
 
-/** Of the etcd that is installed; `ETCD` names another one. */
+/** The path of the installed etcd. `ETCD` overrides it. */
 function findEtcd(): string | undefined {
   const named = process.env.ETCD
   if (named !== undefined) return named
@@ -48,8 +48,8 @@ function findEtcd(): string | undefined {
 }
 
 /**
- * A cluster of etcd on loopback that faults can be done to: its own processes by signals, and what its members say to
- * one another by proxies that they take for each other. Its data is in a temporary directory.
+ * An etcd cluster on loopback for fault injection. Processes are controlled with signals, and peer traffic
+ * passes through proxies. Its data is in a temporary directory.
  *
  * ```ts
  * await using cluster = await LocalEtcd.start({ nodes: 3, random, logDirectory: '.', onSurprise: console.error })
@@ -58,14 +58,14 @@ function findEtcd(): string | undefined {
  */
 export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
   readonly abilities: ReadonlySet<FaultKind> = new Set<FaultKind>(['kill', 'pause', 'partition', 'packet'])
-  /** TCP keeps what arrives twice to itself. */
+  /** TCP hides duplicates, so they cannot be injected. */
   readonly disturbances: ReadonlySet<keyof LinkDisturbance> = new Set<keyof LinkDisturbance>([
     'lossProbability',
     'delayMs',
     'reorderProbability',
     'nodes',
   ])
-  /** Between the members: for cuts and delays that no nemesis draws. */
+  /** The links between members, for cuts and delays outside a nemesis. */
   readonly links: Links
   readonly #data: string
   readonly #members = new Map<string, Member>()
@@ -108,7 +108,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     return [...this.#members.values()].map(({ endpoint }) => endpoint)
   }
 
-  /** Of two that call themselves the leader, the one of the later term. */
+  /** If two members claim to lead, returns the one with the later term. */
   async leader(): Promise<string | undefined> {
     let found: MemberStatus | undefined
     for (const status of await this.#statuses()) {
@@ -125,7 +125,8 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     const { process, endpoint } = this.#member(node)
     if (process.state !== 'dead') return
     const served = await waitFor(`node ${node} to serve`, RETURN_TIMEOUT_MS, async () => {
-      // It ends at once while somebody else has its port: a connection that is under way somewhere.
+      // etcd exits immediately if its port is taken, for example by an outgoing connection, so start it
+      // again.
       if (this.#closed !== undefined) throw new WaitAborted('the cluster was closed')
       process.start()
       return memberStatus(endpoint, STATUS_TIMEOUT_MS)
@@ -151,7 +152,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     this.links.disturb(disturbance)
   }
 
-  /** At once, and asked again it is the same: only processes that were started here. */
+  /** Immediately kills the processes that were started here. Idempotent. */
   [Symbol.asyncDispose](): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
@@ -169,7 +170,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     for (const node of names) {
       this.#proxies.push(await PeerProxy.before({ node, links: this.links, nodeOf }))
     }
-    // After the proxies took theirs.
+    // Choose the ports after the proxies have bound theirs.
     const ports = await freePorts(2 * nodes)
     const everybody = names.map((node, i) => `${node}=http://127.0.0.1:${this.#proxies[i]!.port}`).join(',')
     for (const [i, node] of names.entries()) {
@@ -200,7 +201,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     })
   }
 
-  /** Of those that answer. */
+  /** The statuses of the members that respond. */
   async #statuses(): Promise<readonly MemberStatus[]> {
     const asked = [...this.#members].map(async ([node, { endpoint, process }]) => {
       if (process.state !== 'running') throw new Error(`node ${node} is ${process.state}`)

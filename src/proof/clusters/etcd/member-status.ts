@@ -6,7 +6,7 @@ export interface MemberStatus {
   readonly version: string
 }
 
-/** What one member says of itself, by etcd's JSON gateway. Rejects when it does not answer in time. */
+/** Reads one member's status through etcd's JSON gateway. Rejects on timeout. */
 export async function memberStatus(endpoint: string, timeoutMs: number): Promise<MemberStatus> {
   const response = await fetch(`http://${endpoint}/v3/maintenance/status`, {
     method: 'POST',
@@ -16,7 +16,7 @@ export async function memberStatus(endpoint: string, timeoutMs: number): Promise
   if (!response.ok) throw new Error(`${endpoint} answered ${response.status}`)
   const { header, leader, raftTerm, version } = (await response.json()) as {
     readonly header: { readonly member_id: string }
-    /** Left out while there is none. */
+    /** Omitted while there is no leader. */
     readonly leader?: string
     readonly raftTerm?: string
     readonly version: string

@@ -6,8 +6,8 @@ import type { EngineOptions, TestedEngine } from '../engines/tested-engine.ts'
 import { LocalEtcd } from './local-etcd.ts'
 
 /**
- * An etcd of our own on loopback, and clients of it. Every second worker speaks to one member alone, whatever becomes of
- * it: only so does anybody ask a member that was left behind. The others go where they are answered.
+ * Starts a local etcd on loopback, with clients. Every second worker is pinned to one member, so that a
+ * lagging member also receives requests. The others fail over.
  */
 export async function openLocalEtcd(options: EngineOptions): Promise<TestedEngine> {
   const { nodes, workers, faultKinds, directory, random, onSurprise } = options

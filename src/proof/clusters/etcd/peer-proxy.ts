@@ -7,19 +7,19 @@ export interface PeerProxyOptions {
   /** The member behind it. */
   readonly node: string
   readonly links: Links
-  /** By the id that members say of themselves. */
+  /** Maps a member id to its node name. */
   readonly nodeOf: (memberId: string) => string | undefined
 }
 
 /**
- * What the other members of an etcd take for one of them: it hands on what they say to it, and what it answers, as the
- * links between the two let it through.
+ * A proxy that the other etcd members use as one member's peer address. It forwards traffic in both
+ * directions as the link between the two members allows.
  */
 export class PeerProxy implements AsyncDisposable {
   readonly #options: PeerProxyOptions
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
-  /** Where the member listens, on 127.0.0.1; known before anybody asks for it. */
+  /** The member's port on 127.0.0.1. Set before the first connection. */
   behindPort = 0
 
   private constructor(options: PeerProxyOptions) {
@@ -51,7 +51,7 @@ export class PeerProxy implements AsyncDisposable {
     const behind = connect({ port: this.behindPort, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
     const finder = new SenderFinder()
     let memberId: string | undefined
-    /** Whoever has not said who it is reaches everybody: that is no part of Raft. */
+    /** A connection that has not identified its sender is never cut, because it carries no Raft traffic. */
     const way = (isTowards: boolean) => {
       const ends = (): readonly [from: string, to: string] | undefined => {
         const other = memberId === undefined ? undefined : nodeOf(memberId)
@@ -83,7 +83,7 @@ export class PeerProxy implements AsyncDisposable {
     let open = 2
     for (const socket of [dialled, behind]) {
       this.#sockets.add(socket)
-      // What went wrong shows as a close, which is handed on.
+      // An error is followed by a close, which is forwarded.
       socket.on('error', () => {})
       socket.on('close', () => {
         this.#sockets.delete(socket)

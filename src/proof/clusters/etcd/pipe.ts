@@ -1,13 +1,13 @@
 import type { Socket } from 'node:net'
 
-/** What is said on one way between two sockets, right now. */
+/** The current state of one direction between two sockets. */
 export interface LinkState {
   isCut(): boolean
-  /** Of what is sent now. */
+  /** The delay of the bytes that are sent now. */
   delayMs(): number
 }
 
-/** More than this waits in the sender. */
+/** Beyond this, backpressure is applied to the sender. */
 const WAITING_BYTES_MAX = 8 << 20
 
 interface Waiting {
@@ -17,8 +17,8 @@ interface Waiting {
 }
 
 /**
- * Carries what one socket receives to another one, in order: late on a way with a delay, and not before the end of a cut.
- * The end of a connection travels as bytes do.
+ * Forwards one socket's bytes to another in order, applying the link's delay and holding them during a cut.
+ * The end of the connection is forwarded in the same way.
  */
 export class Pipe {
   readonly #source: Socket
@@ -38,7 +38,7 @@ export class Pipe {
       this.#hasEnded = true
       this.#add(0, () => target.end())
     })
-    // Without an end before it, it was reset.
+    // A close without an end is a reset.
     source.on('close', () => {
       if (!this.#hasEnded) this.#add(0, () => target.resetAndDestroy())
     })

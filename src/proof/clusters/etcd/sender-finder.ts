@@ -3,8 +3,8 @@ const HEADER = /\r\nx-server-from: *([0-9a-f]+) *\r\n/i
 const HEADER_BYTES_MAX = 64
 
 /**
- * Finds out which member of etcd opened a connection to another one. All of them dial one address; but every request of
- * Raft's says in a header whose it is. A connection may begin with requests that do not: probes, questions for a version.
+ * Identifies the etcd member that opened a peer connection. All members dial the same address, but every Raft
+ * request names its sender in a header. A connection may start with probes or version requests, which do not.
  *
  * ```ts
  * const finder = new SenderFinder()
@@ -15,7 +15,7 @@ export class SenderFinder {
   #found: string | undefined
   #rest = ''
 
-  /** The id as etcd writes it, in hexadecimal; undefined as long as nothing says it. */
+  /** Returns the member id in hexadecimal, or undefined until the header has been seen. */
   look(chunk: Buffer): string | undefined {
     if (this.#found !== undefined) return this.#found
     const text = this.#rest + chunk.toString('latin1')

@@ -13,9 +13,9 @@ import { waitFor } from '../wait-for.ts'
 
 const START_MS = 60_000
 const REPLICAS_MAX = 8
-/** Where Debian has the server, which is not on everybody's path. */
+/** Debian's locations of the server, which are not on every user's PATH. */
 const PLACES = ['/usr/sbin', '/usr/local/sbin']
-/** Each server makes it for itself, so that none has a change of its own in its log. */
+/** Each server creates the user without binary logging, so that no replica has a transaction of its own. */
 const USERS = `set sql_log_bin = 0;
 create database if not exists app;
 create user if not exists app@'127.0.0.1';
@@ -25,7 +25,7 @@ grant all on app.* to app@'127.0.0.1';
 export interface TestMariadbOptions {
   /** Servers that follow the primary: 0 by default. */
   readonly replicas?: number
-  /** Where their logs stay, as `node-1.log` and so on; by default they go with the data. */
+  /** The directory for the logs, `node-1.log` and so on. By default they are removed with the data. */
   readonly logDirectory?: string
 }
 
@@ -36,7 +36,8 @@ interface Server {
 }
 
 /**
- * A MariaDB for tests: a primary with replicas that follow it, on free ports of this machine. It can be killed, paused and promoted.
+ * Starts MariaDB for tests: a primary and its replicas on free local ports. Servers can be killed, paused and
+ * promoted.
  *
  * ```ts
  * await using servers = await testMariadb({ replicas: 2 })
@@ -45,8 +46,8 @@ interface Server {
  * await servers.promote('2')
  * ```
  *
- * It takes the programs of a MariaDB that is installed (`apt-get install mariadb-server-core mariadb-client-core`); `MARIADB` names another directory of programs. Its data is in a temporary
- * directory, and is gone with it.
+ * It uses an installed MariaDB (`apt-get install mariadb-server-core mariadb-client-core`), or the programs
+ * in the directory `MARIADB`. The data is in a temporary directory that is removed on close.
  */
 export async function testMariadb({
   replicas = 0,
@@ -65,7 +66,7 @@ export async function testMariadb({
   }
 }
 
-/** Servers are called `1`, `2` and so on; the first one leads when they begin. */
+/** Servers are named `1`, `2` and so on. The first is the initial primary. */
 export class TestMariadb implements AsyncDisposable {
   readonly nodes: readonly string[]
   readonly #directory: string
@@ -115,7 +116,7 @@ export class TestMariadb implements AsyncDisposable {
         ...[`--port=${port}`, '--bind-address=127.0.0.1', '--skip-name-resolve', `--init-file=${users}`],
         ...[`--server-id=${index + 1}`, '--log-bin=bin', '--log-slave-updates', '--gtid-strict-mode=1'],
         ...['--innodb-buffer-pool-size=16M', '--innodb-log-file-size=8M', '--slave-net-timeout=5'],
-        // Until it is told otherwise, as it does not know who leads.
+        // Start read-only, because the server does not know yet whether it is the primary.
         '--read-only=1',
       ])
       const logPath = join(logDirectory, `node-${index + 1}.log`)
@@ -136,7 +137,7 @@ export class TestMariadb implements AsyncDisposable {
     return this.#leader
   }
 
-  /** One that led before another was promoted comes back as its replica. */
+  /** A former primary restarts as a replica of the current one. */
   async start(node: string): Promise<void> {
     const { process } = this.#server(node)
     await waitFor(`MariaDB ${node}`, START_MS, async () => {
@@ -152,12 +153,15 @@ export class TestMariadb implements AsyncDisposable {
     await process.kill()
   }
 
-  /** In order, as for maintenance. */
+  /** Shuts a server down gracefully. */
   stop(node: string): Promise<void> {
     return this.#server(node).process.stop('SIGTERM')
   }
 
-  /** From now on this one leads, and the others follow it; one that led and is still there hands over all that it has, and follows too. */
+  /**
+   * Makes this server the primary. A former primary that is still running first replicates all its data, and
+   * then becomes a replica.
+   */
   async promote(node: string): Promise<void> {
     const before = this.#leader
     this.#leader = node
@@ -174,14 +178,14 @@ export class TestMariadb implements AsyncDisposable {
     }
   }
 
-  /** These replicas get nothing from the primary any more, and all others do. Clients still reach them. */
+  /** Disconnects exactly these replicas from the primary. Clients can still reach them. */
   async cutOff(nodes: readonly string[]): Promise<void> {
     for (const node of nodes) this.#server(node)
     this.#cutOff = nodes
     for (const node of this.nodes) await this.#link(node)
   }
 
-  /** It keeps its connections and answers nothing. */
+  /** Freezes a server, which keeps its connections but does not respond. */
   async pause(node: string): Promise<void> {
     this.#server(node).process.pause()
   }
@@ -221,7 +225,7 @@ export class TestMariadb implements AsyncDisposable {
   async #follow(node: string): Promise<void> {
     const { port } = this.#server(this.#leader)
     await this.query(node, 'stop slave')
-    // One that led has written what it has, and did not get it from anybody.
+    // A former primary wrote its transactions itself, so they are missing from its replica position.
     await this.query(node, 'set global gtid_slave_pos = @@gtid_current_pos')
     await this.query(
       node,

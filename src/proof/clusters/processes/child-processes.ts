@@ -6,23 +6,23 @@ import { exitWithParent } from '../exit-with-parent.ts'
 import { WaitAborted, waitFor } from '../wait-for.ts'
 
 export interface ChildCommand {
-  /** What reports call it. */
+  /** The name used in reports. */
   readonly name: string
   /** The program and its arguments. */
   readonly command: readonly [file: string, ...args: readonly string[]]
-  /** Asked again and again after a start, until it no longer throws. */
+  /** Polled after a start until it stops throwing. */
   readonly ready: () => Promise<unknown>
-  /** Besides those of this process. */
+  /** Environment variables in addition to those of this process. */
   readonly env?: Readonly<Record<string, string>>
 }
 
 const READY_TIMEOUT_MS = 30_000
-/** What a shell answers, and what starts a program in its place. */
+/** The exit codes of shells and exec wrappers for a program that cannot be run. */
 const NOT_EXECUTABLE = 126
 const NOT_FOUND = 127
 
 /**
- * Programs of yours as a cluster that faults can be done to: killed and started again, paused and resumed.
+ * Runs your programs as a cluster for fault injection: they can be killed, restarted, paused and resumed.
  *
  * ```ts
  * await using service = await childProcesses([
@@ -30,8 +30,8 @@ const NOT_FOUND = 127
  * ])
  * ```
  *
- * What they print is shown on stderr. Leaving the scope kills those that run, and nothing else. On Linux with `setpriv`
- * they end with this process as well, however that ends.
+ * Their output goes to stderr. Disposing of the cluster kills these processes and no others. On Linux with
+ * `setpriv` they also exit when this process does, however it ends.
  */
 export async function childProcesses(commands: readonly ChildCommand[]): Promise<ChildProcesses> {
   const processes = new ChildProcesses(commands)

@@ -6,11 +6,14 @@ export interface OwnedProcessOptions {
   readonly program: string
   readonly args: readonly string[]
   readonly logPath: string
-  /** It ended after it had served, and nobody had asked for it. */
+  /** Called if the process exits unexpectedly after it has served requests. */
   readonly onDeath: (ending: string) => void
 }
 
-/** A server of others, known by its process id; away from the terminal, so that Ctrl-C reaches the test alone. */
+/**
+ * A third-party server, tracked by its process id. It is detached from the terminal, so that Ctrl-C reaches
+ * only the test.
+ */
 export class OwnedProcess {
   readonly #options: OwnedProcessOptions
   readonly #kill = () => void this.#child?.kill('SIGKILL')
@@ -56,7 +59,7 @@ export class OwnedProcess {
     })
   }
 
-  /** From now on it does not end unless somebody wants it to. */
+  /** Marks the server as ready. From now on, an unrequested exit is reported. */
   served(): void {
     this.#hasServed = this.#child !== undefined
   }
@@ -68,7 +71,7 @@ export class OwnedProcess {
     await this.#exited
   }
 
-  /** Asks it to end, in its own way, and waits until it has. */
+  /** Sends the signal and waits for the process to exit. */
   async stop(signal: NodeJS.Signals): Promise<void> {
     this.#hasServed = false
     this.#child?.kill(signal)

@@ -24,25 +24,25 @@ const LOG_LINES = 40
 export interface ProcessClusterOptions {
   readonly nodeCount?: number
   readonly clusterId?: string
-  /** Where `dure certificates create` has written: nodes and clients encrypt and show who they are. */
+  /** The output directory of `dure certificates create`. Nodes and clients then use mutual TLS. */
   readonly certificates?: string | undefined
-  /** Given to every node besides what it needs. */
+  /** Additional arguments for every node. */
   readonly args?: readonly string[]
-  /** Whether nodes take faults, true unless said. */
+  /** Whether nodes accept injected faults (default true). */
   readonly allowFaults?: boolean
   /** Another tree's `src/server/main.ts`. */
   readonly program?: string
-  /** The same for each node, asked at every start; undefined for `program`. */
+  /** A per-node program, evaluated at every start. Undefined selects `program`. */
   readonly programOf?: (node: number) => string | undefined
-  /** For data and logs; a temporary one, removed at the end, unless said. */
+  /** The directory for data and logs. Defaults to a temporary one that is removed at the end. */
   readonly directory?: string
   /** Where a node keeps its data, when not in the cluster's own directory. */
   readonly directoryOf?: (node: number) => string | undefined
-  /** A node ended, and nobody had asked for it. */
+  /** Called when a node exits unexpectedly. */
   readonly onDeath?: (node: number, ending: string) => void
 }
 
-/** Members that a node is cut off from: both ways, or one way alone. */
+/** The members that a node is partitioned from, in both directions or in one. */
 interface Cuts {
   readonly block: readonly number[]
   readonly deaf_to: readonly number[]
@@ -71,17 +71,17 @@ export class ProcessCluster implements AsyncDisposable {
   readonly #options: ProcessClusterOptions
   readonly #directory: string
   readonly #members = new Map<number, Member>()
-  /** Nodes that have served once: an empty directory is theirs no more. */
+  /** Nodes that have served requests before, and so must not start with an empty directory. */
   readonly #known = new Set<number>()
-  /** Nodes that came later join; those that the cluster began with begin it. */
+  /** The number of founding nodes. Later nodes join the cluster. */
   readonly #founders: number
-  /** For as long as they last: a node that starts in between keeps them too. */
+  /** The active faults, which also apply to a node that restarts meanwhile. */
   #cuts = new Map<number, Cuts>()
   #peerFaults: Readonly<Record<string, number>> = {}
-  /** Whose messages they are for; undefined for those of all. */
+  /** The nodes whose messages they affect; undefined for all. */
   #disturbed: readonly number[] | undefined
   #greatest = 0
-  /** By node: when what it was told last has reached it. */
+  /** For each node, resolves when its latest fault update has been delivered. */
   readonly #telling = new Map<number, Promise<void>>()
 
   static async start(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
@@ -97,7 +97,7 @@ export class ProcessCluster implements AsyncDisposable {
     return cluster
   }
 
-  /** Ports and a directory, and no process yet. */
+  /** Allocates ports and a directory without starting any process. */
   static async prepare(options: ProcessClusterOptions = {}): Promise<ProcessCluster> {
     return new ProcessCluster(options, await freePorts(2 * (options.nodeCount ?? 3)))
   }
@@ -130,7 +130,7 @@ export class ProcessCluster implements AsyncDisposable {
     return this.#options.directoryOf?.(node) ?? join(this.#directory, `node-${node}`)
   }
 
-  /** What the process of this node is started with; later options replace earlier ones. */
+  /** The arguments of this node's process. Later options override earlier ones. */
   argsOf(node: number): string[] {
     return [
       this.#options.programOf?.(node) ?? this.#options.program ?? PROGRAM,
@@ -155,13 +155,13 @@ export class ProcessCluster implements AsyncDisposable {
     if (this.#cuts.has(node) || isDisturbed) await this.#applyFaults(node)
   }
 
-  /** From its next start on peers and clients reach the node at another port; nobody else is told. */
+  /** Gives the node another peer port from its next start, without informing the other nodes. */
   async move(node: number): Promise<void> {
     const [port] = await freePorts(1)
     this.#members.set(node, { ...this.#member(node), address: `127.0.0.1:${port}` })
   }
 
-  /** Ports and a place for one more node, which the cluster has to be told of before it starts. */
+  /** Allocates ports and a directory for another node, which must be added to the cluster before it starts. */
   async prepareNode(): Promise<{
     readonly node: number
     readonly peerAddress: string
@@ -173,7 +173,10 @@ export class ProcessCluster implements AsyncDisposable {
     return { node, peerAddress: address, httpAddress }
   }
 
-  /** Ends a node that is no member any more, and forgets it. It ends by itself when it hears of its removal in time. */
+  /**
+   * Stops and forgets a node that is no longer a member. It exits on its own if it learns of its removal
+   * within `waitMs`.
+   */
   async dismiss(node: number, waitMs = 0): Promise<void> {
     const { process } = this.#member(node)
     this.#members.delete(node)
@@ -191,7 +194,7 @@ export class ProcessCluster implements AsyncDisposable {
     this.#process(node).pause()
   }
 
-  /** A node that was paused when the network was cut or mended hears of it now. */
+  /** Also applies the network faults that changed while the node was paused. */
   async resume(node: number): Promise<void> {
     this.#process(node).resume()
     await this.#applyFaults(node)
@@ -246,7 +249,7 @@ export class ProcessCluster implements AsyncDisposable {
       .join('\n\n')
   }
 
-  /** The node that leads in the latest term, as far as those that answer know; waits until there is one. */
+  /** The leader of the latest term among the responding nodes. Waits until there is one. */
   leader(among: readonly number[] = this.nodes, timeoutMs = WAIT_MS_MAX): Promise<number> {
     return waitFor('a leader', timeoutMs, async () => {
       const running = among.filter((node) => this.isRunning(node))
@@ -286,8 +289,8 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   /**
-   * Nodes of different groups neither hear nor reach one another; those of no group reach nobody. A node that is dead or
-   * paused hears of it when it is back: until then those that cannot reach it are enough.
+   * Partitions the nodes into groups; a node in no group is isolated. A dead or paused node receives the
+   * partition when it returns. Until then, the other nodes enforce it.
    */
   async partition(...groups: readonly (readonly number[])[]): Promise<void> {
     const unknown = groups.flat().filter((node) => !this.nodes.includes(node))
@@ -303,7 +306,7 @@ export class ProcessCluster implements AsyncDisposable {
     await this.#applyToAll()
   }
 
-  /** What is sent along these is lost, and along no others. */
+  /** Drops all messages on exactly these links. */
   async cut(cuts: readonly { readonly from: number; readonly to: number }[]): Promise<void> {
     const nodesOf = (node: number, own: 'from' | 'to', other: 'from' | 'to') =>
       cuts.flatMap((cut) => (cut[own] === node ? [cut[other]] : []))
@@ -316,14 +319,14 @@ export class ProcessCluster implements AsyncDisposable {
     await this.#applyToAll()
   }
 
-  /** What happens to each message that these nodes, or all, send to others: `peers` of `/v1/faults`. */
+  /** Degrades the outgoing messages of these nodes, or of all nodes; see `peers` of `/v1/faults`. */
   async disturb(peerFaults: Readonly<Record<string, number>>, nodes?: readonly number[]): Promise<void> {
     this.#peerFaults = peerFaults
     this.#disturbed = nodes
     await this.#applyToAll()
   }
 
-  /** Every fault of every node that runs ends. */
+  /** Ends all faults on the running nodes. */
   async heal(): Promise<void> {
     this.#cuts.clear()
     this.#peerFaults = {}
@@ -344,7 +347,7 @@ export class ProcessCluster implements AsyncDisposable {
     return connectRemote({ addresses: [this.#member(node).address], clusterId, tls, pinned: true })
   }
 
-  /** Resolves once all nodes have applied the same, at one moment at which nothing is written. */
+  /** Resolves once all nodes report the same applied index, which needs a moment without writes. */
   async agreed(): Promise<void> {
     await waitFor('all nodes to have applied the same', WAIT_MS_MAX, async () => {
       const statuses = await Promise.all(this.nodes.map((node) => this.status(node)))
@@ -357,7 +360,7 @@ export class ProcessCluster implements AsyncDisposable {
     })
   }
 
-  /** Every process at once. */
+  /** Kills all processes concurrently. */
   async killAll(): Promise<void> {
     await Promise.all(
       [...this.#members.values()].map(({ process }) =>
@@ -376,8 +379,8 @@ export class ProcessCluster implements AsyncDisposable {
   }
 
   /**
-   * What it was told before may be over: it hears the present state, which may be none. A node that is gone or paused by
-   * the time it is told hears of it when it is back. One after the other, so that the last word is the latest.
+   * Sends a node the current faults, which replace its earlier ones. A dead or paused node receives them when
+   * it returns. Updates are serialized, so that the latest one wins.
    */
   async #applyFaults(node: number): Promise<void> {
     if (this.#options.allowFaults === false) return
@@ -430,7 +433,7 @@ export class ProcessCluster implements AsyncDisposable {
   }
 }
 
-/** Nodes are started often: most of a start is turning their program into code. */
+/** Nodes start often, and compiling takes most of a start, so use Node's compile cache. */
 const environment = (): NodeJS.ProcessEnv => ({
   NODE_COMPILE_CACHE: join(tmpdir(), 'node-compile-cache'),
   ...process.env,

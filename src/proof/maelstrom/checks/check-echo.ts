@@ -5,7 +5,7 @@ import { formatValue } from '../../verify/history/value/format-value.ts'
 import { valueKey } from '../../verify/history/value/value-key.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
-/** Whether each answer was what had been asked. */
+/** Checks that each response echoes its request. */
 export function checkEcho(history: RecordedHistory): CheckResult {
   const operations = operationsOf(history, ['echo'])
   const anomalies = new AnomalyList(['wrong-echo'], {})

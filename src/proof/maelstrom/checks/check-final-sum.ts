@@ -8,15 +8,15 @@ export interface FinalSumResult extends CheckResult {
   readonly statistics: {
     readonly adds: number
     readonly unknownAdds: number
-    /** Sums that a final read may tell, as ranges with both ends. */
+    /** The acceptable final values, as inclusive ranges. */
     readonly acceptable: readonly (readonly [least: number, greatest: number])[]
     readonly finalReads: readonly number[]
   }
 }
 
 /**
- * Whether every final read of a counter tells the sum of all acknowledged additions, and of any of those whose outcome is
- * not known.
+ * Checks that every final read of a counter is the sum of all acknowledged additions and any subset of the
+ * unknown ones.
  *
  * ```ts
  * checkFinalSum(history, { finalFrom: 812 }).statistics.acceptable // [[40, 43], [45, 45]]
@@ -66,7 +66,7 @@ export function checkFinalSum(
 
 type Range = readonly [least: number, greatest: number]
 
-/** Every sum that any choice of them makes. */
+/** The sums of all subsets of the unknown additions. */
 function sumsOf(certain: number, open: readonly number[]): readonly Range[] {
   let ranges: readonly Range[] = [[certain, certain]]
   for (const delta of open) {

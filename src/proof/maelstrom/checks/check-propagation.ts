@@ -8,8 +8,8 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import type { PlanCheckOptions } from '../workloads/maelstrom-workload.ts'
 
 /**
- * Whether everything that was added stays, and is in the last read of every node: a set check that follows all reads says
- * the first, and would be content when one node has an element that another never hears of.
+ * Checks that every added element stays, and is in the last read of every node. A set check over all reads
+ * verifies only the first, and would pass if one node never received an element.
  */
 export function checkPropagation(
   history: RecordedHistory,
@@ -61,7 +61,7 @@ export function checkPropagation(
   }
 }
 
-/** What was missing while things still spread is not lost. */
+/** An element that was missing while it was still propagating is not lost. */
 function withoutLost(followed: CheckResult): CheckResult {
   const anomalies = followed.anomalies.filter(({ name }) => name !== 'lost-element')
   if (anomalies.length > 0 || followed.verdict !== 'invalid') return { ...followed, anomalies }

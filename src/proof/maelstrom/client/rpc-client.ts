@@ -5,15 +5,15 @@ import type { Message } from '../protocol/message.ts'
 import { MalformedReply, type Rpc, RpcError } from './rpc.ts'
 
 /**
- * A client of the network: asks a node, and waits for what it answers.
+ * A client that sends a request to a node and waits for the response.
  *
  * ```ts
  * const client = new RpcClient(runtime, network, 'c1')
  * const { value } = await client.call(readRpc, 'n1', { key: 3 }, 1_000)
  * ```
  *
- * Throws an `RpcError` when the node refused or did not answer in time, and a `MalformedReply` when its answer has not the
- * form that was asked for. Answers that come later are passed over.
+ * Throws an `RpcError` if the node returns an error or times out, and a `MalformedReply` if the response has
+ * the wrong shape. Late responses are ignored.
  */
 export class RpcClient {
   readonly name: string
@@ -52,7 +52,7 @@ export class RpcClient {
     throw new MalformedReply(rpc, request, { src, body: answer }, `${where}: ${issue!.message}`)
   }
 
-  /** Nothing is heard any more. */
+  /** Stops receiving messages. */
   close(): void {
     this.#network.detach(this.name)
     this.#waiting.clear()

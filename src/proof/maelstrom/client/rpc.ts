@@ -1,15 +1,15 @@
 import type { z } from 'zod'
 import type { Message } from '../protocol/message.ts'
 
-/** A request of a client and the form of its answer. */
+/** A request type and the schema of its response. */
 export interface Rpc<Reply> {
   readonly type: string
-  /** Of the body that answers, for a person: `{"type": "read_ok", "value": …}`. */
+  /** The expected response body, for error messages: `{"type": "read_ok", "value": …}`. */
   readonly expected: string
   readonly reply: z.ZodType<Reply>
 }
 
-/** The node refused, or nothing came in time. */
+/** The node returned an error or timed out. */
 export class RpcError extends Error {
   override readonly name = 'RpcError'
   readonly code: string
@@ -22,10 +22,10 @@ export class RpcError extends Error {
   }
 }
 
-/** The node answered with something that is no answer to what was asked. */
+/** The node's response does not match the request. */
 export class MalformedReply extends Error {
   override readonly name = 'MalformedReply'
-  /** The node that answered. It is not the one that was asked when that one passed the request on. */
+  /** The responding node, which differs from the requested one if the request was forwarded. */
   readonly node: string
   /** What was asked and answered, and what was expected. */
   readonly details: string

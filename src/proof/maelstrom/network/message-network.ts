@@ -6,18 +6,18 @@ import { drawLatencyMs, type LatencyDistribution } from './latency.ts'
 import { MessageCounter, type MessageStatistics } from './message-statistics.ts'
 
 export interface MessageNetworkOptions {
-  /** Of messages between nodes and to services; clients sit beside the node that they talk to. */
+  /** The latency between nodes and to services. Clients have none. */
   readonly latencyMs: number
   readonly distribution: LatencyDistribution
   readonly random: Random
-  /** Sees each message as it is sent, and as it is received, which may be never or twice. */
+  /** Called when a message is sent, and each time it is received, which may be never or twice. */
   readonly onMessage?: ((event: 'sent' | 'received', id: number, message: Message) => void) | undefined
 }
 
 export type MemberKind = 'node' | 'client' | 'service'
 
 /**
- * Carries messages between nodes, clients and services, late, out of order, or not at all.
+ * Carries messages between nodes, clients and services, with delay, reordering and loss.
  *
  * ```ts
  * const network = new MessageNetwork(runtime, { latencyMs: 10, distribution: 'exponential', random })
@@ -25,20 +25,20 @@ export type MemberKind = 'node' | 'client' | 'service'
  * network.send({ src: 'c1', dest: 'n1', body: { type: 'read', msg_id: 1 } })
  * ```
  *
- * Faults strike between nodes alone: clients and services are always reached. A message under way when its link is cut
- * is lost when it arrives while the cut lasts.
+ * Faults affect only messages between nodes; clients and services are always reachable. A message in flight
+ * is lost if its link is cut at the time it arrives.
  */
 export class MessageNetwork {
   readonly #runtime: Runtime
   readonly #options: MessageNetworkOptions
   readonly #members = new Map<string, Member>()
-  /** Clients that have hung up: what is still sent to them is lost, and no mistake. */
+  /** Disconnected clients. Messages to them are dropped without an error. */
   readonly #gone = new Set<string>()
   readonly #counter = new MessageCounter()
-  /** Senders from whom a node hears nothing, by that node. */
+  /** For each node, the senders whose messages it does not receive. */
   #cuts = new Map<string, ReadonlySet<string>>()
   #disturbance: LinkDisturbance = {}
-  /** What arrives in this turn, in the order in which it was sent. */
+  /** The messages that arrive in this event-loop iteration, in send order. */
   #due: Delivery[] = []
   #nextId = 0
 
@@ -59,7 +59,7 @@ export class MessageNetwork {
     if (this.#members.delete(name)) this.#gone.add(name)
   }
 
-  /** Replaces what was cut before. */
+  /** Replaces any previous cuts. */
   cut(cuts: readonly Cut[]): void {
     const deaf = new Map<string, Set<string>>()
     for (const { from, to } of cuts) {
@@ -85,10 +85,10 @@ export class MessageNetwork {
   }
 
   /**
-   * `nobody`: there is and was nobody of that name.
+   * Returns `nobody` if the destination has never existed.
    *
-   * `from` is the member that hands the message in. It is not `message.src` when a node passes on a message: its way, with
-   * latency and cuts, is then the one from that node.
+   * `from` is the member that sends the message. It differs from `message.src` if a node forwards a message,
+   * and determines the latency and cuts.
    */
   send(message: Message, from: string = message.src): 'sent' | 'nobody' {
     const source = this.#members.get(from)

@@ -3,7 +3,7 @@ export interface MessageCounts {
   readonly received: number
 }
 
-/** Messages of all, of those from or to a client, and of those between nodes and services. */
+/** Message counts: in total, from or to clients, and between nodes and services. */
 export interface MessageStatistics {
   readonly all: MessageCounts
   readonly clients: MessageCounts

@@ -9,7 +9,7 @@ import { linKv } from '../workloads/lin-kv.ts'
 import { txnListAppend, txnRwRegister } from '../workloads/transactions.ts'
 import { DureNode } from './dure-node.ts'
 
-/** Each keeps its disk and its tables over a kill. */
+/** Each node keeps its disk and tables across a kill. */
 function dureNodes(): ThreadProgram {
   const tables = new Map<string, DurableTables>()
   return (runtime, write, name) => {

@@ -13,9 +13,9 @@ export interface DureNodeOptions {
   readonly runtime: Runtime
   readonly openTables: NodeOptions['openTables']
   readonly raft?: NodeOptions['raft']
-  /** Takes a line for standard output; false when too much waits to be written. */
+  /** Writes a line to standard output. Returns false if the output buffer is full. */
   readonly write: (line: string) => boolean
-  /** The node cannot be opened: its directory is damaged, or another's. */
+  /** Called if the node cannot be opened, because its directory is damaged or belongs to another node. */
   readonly onFailure: (error: Error) => void
 }
 
@@ -70,7 +70,7 @@ export class DureNode {
         clusterId: `maelstrom-${nodes.length}`,
         nodeId: nodeId(nodes.indexOf(this.#self) + 1),
         members: nodes.map((name, i) => ({ node: nodeId(i + 1), address: name })),
-        // Whoever starts it keeps its directory between a kill and the next start, or begins a new cluster.
+        // The launcher either keeps the directory across restarts, or starts a new cluster.
         initialize: true,
         foundsCluster: true,
         openTables,

@@ -3,11 +3,11 @@ import type { Body } from '../protocol/message.ts'
 
 export interface MessageStreamOptions {
   readonly self: string
-  /** All nodes, in the order that all of them were told: the first is member 1. */
+  /** All nodes, in the order of the `init` message. The first is member 1. */
   readonly nodes: readonly string[]
-  /** Of this life of the node: greater than that of every earlier one. */
+  /** The node's incarnation number, which increases with every start. */
   readonly life: number
-  /** `false`: too much waits to be written. */
+  /** Returns false if the output buffer is full. */
   readonly send: (dest: string, body: Body) => boolean
 }
 
@@ -15,15 +15,15 @@ export interface MessageStreamOptions {
 const PEER_MESSAGE = 'dure'
 
 /**
- * The network of a node whose only connection to the world is a stream of messages of Maelstrom's protocol.
+ * The network of a node that communicates only through a stream of Maelstrom messages.
  *
  * ```json
  * {"src": "n1", "dest": "n2", "body": {"type": "dure", "from_life": 17, "to_life": 12, "bytes": "…"}}
  * ```
  *
- * Engines count on what a connection gives: that what was in flight is lost when the other end starts anew, and that they
- * are told. So each life of a node has a number, messages say which life they are for, and one for an earlier life is
- * dropped; an empty one in answer tells the sender which life there is now.
+ * Nodes rely on connection semantics: messages in flight are lost when the peer restarts, and the sender is
+ * notified. So each incarnation has a number, each message names its target incarnation, and a message for an
+ * earlier one is dropped. An empty reply gives the sender the current number.
  */
 export class MessageStreamNetwork implements Network {
   readonly #options: MessageStreamOptions
@@ -69,7 +69,7 @@ export class MessageStreamNetwork implements Network {
       : 'full'
   }
 
-  /** Nobody connects to a stream but who is at its other end. */
+  /** A stream has no connections other than its peers. */
   connect(): Endpoint {
     throw new Error('a node on a stream of messages has no other connections')
   }
@@ -78,7 +78,7 @@ export class MessageStreamNetwork implements Network {
 
   setPeers(): void {}
 
-  /** Once it was heard of: nobody says when it is not there any more. */
+  /** A peer counts as reachable once it has been heard from, because the stream never reports a disconnect. */
   isReachable(to: Endpoint): boolean {
     return this.#lives.has(this.#options.nodes[to - 1] ?? '')
   }

@@ -6,20 +6,21 @@ import { type Row, Rows, type RowValue } from '../../workloads/rows.ts'
 import type { Body } from '../protocol/message.ts'
 import { keyValueStep, refuse } from '../services/key-value-request.ts'
 
-/** Whoever waits longer has given up. */
+/** Clients have given up by then. */
 const REQUEST_TIMEOUT_MS = 5_000
-/** A transaction that others are in the way of is tried again so often. */
+/** The maximum attempts of a transaction that has conflicts. */
 const ATTEMPTS_MAX = 5
 const PREFIX = 'maelstrom/'
 
 /**
- * Requests of the workloads lin-kv, txn-list-append and txn-rw-register on a key-value store: the body that answers.
+ * Serves a request of the workloads lin-kv, txn-list-append and txn-rw-register on a key-value store, and
+ * returns the response body.
  *
  * ```ts
  * await serveRequest(store, runtime, { type: 'read', key: 3 }) // { type: 'read_ok', value: 4 }
  * ```
  *
- * An error says what is known: 11 when it was not done, 13 when it may have been.
+ * The error code is 11 if the request certainly failed, and 13 if it may have taken effect.
  */
 export async function serveRequest(store: KeyValueStore, runtime: Runtime, body: Body): Promise<Body> {
   const rows = new Rows(store, PREFIX, runtime, REQUEST_TIMEOUT_MS)
@@ -41,7 +42,7 @@ export async function serveRequest(store: KeyValueStore, runtime: Runtime, body:
   }
 }
 
-/** What is compared is compared by the store, in one step with the write. */
+/** The store performs the comparison atomically with the write. */
 async function serveKey(rows: Rows, body: Body): Promise<Body> {
   const name = nameOf(body.key)
   if (body.type === 'write') {
@@ -63,7 +64,7 @@ async function serveKey(rows: Rows, body: Body): Promise<Body> {
 
 type Step = readonly [f: string, key: unknown, value: unknown]
 
-/** What it touches is read at once, and the commit compares all of it: nothing has changed in between. */
+/** Reads all keys of the transaction at once, and commits only if none of them has changed. */
 async function serveTransaction(rows: Rows, body: Body): Promise<Body> {
   const steps = body.txn as readonly Step[]
   const names = [...new Set(steps.map(([, key]) => nameOf(key)))]
@@ -87,7 +88,7 @@ async function serveTransaction(rows: Rows, body: Body): Promise<Body> {
 
 const nameOf = (key: unknown): string => `key/${structuralKey(key)}`
 
-/** Rows hold no null of their own: null is a row that is not there. */
+/** Values are stored as JSON strings, because a null row means an absent key. */
 const packed = (value: unknown): RowValue => JSON.stringify(value ?? null)
 const unpacked = (row: RowValue): { readonly value: unknown } | undefined =>
   row === null ? undefined : { value: JSON.parse(row as string) }

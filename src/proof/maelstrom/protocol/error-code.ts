@@ -2,7 +2,7 @@
 export interface ProtocolError {
   readonly code: number
   readonly name: string
-  /** True: what was asked did not happen and will not. Else it may have, or may yet. */
+  /** True if the request did not and will not take effect. Otherwise its outcome is unknown. */
   readonly isDefinite: boolean
   readonly meaning: string
 }

@@ -13,7 +13,7 @@ export interface Message {
   readonly body: Body
 }
 
-/** Between nodes it may hold anything; towards clients and services `type` says what it is. */
+/** Between nodes, a body may hold anything. For clients and services, `type` identifies it. */
 export interface Body {
   readonly type?: unknown
   /** Unique among the messages of its sender; asks for a reply. */
@@ -55,7 +55,7 @@ export function parseMessage(line: string, node: string, senders: Senders): Mess
 function wrongSource(src: string, node: string, isAnswer: boolean, senders: Senders): string | undefined {
   if (src === node) return undefined
   if (!senders.knows(src)) return `"src" is ${JSON.stringify(src)}, and no node or client has that name`
-  // The commonest mistake: an answer that still has the "src" of its request.
+  // The most common mistake is a response that still has the "src" of its request.
   if (isAnswer && senders.isClient(src))
     return `"src" is ${JSON.stringify(src)}, a client, and clients send no answers`
   return undefined

@@ -19,13 +19,13 @@ export interface MaelstromClusterOptions {
   readonly nodes: readonly string[]
   readonly launcher: NodeLauncher
   readonly network: MessageNetwork
-  /** What each node is told after `init`. */
+  /** Sends each node its setup messages after `init`. */
   readonly greet?: ((call: NodeCall) => Promise<unknown>) | undefined
-  /** A node broke the protocol, or ended by itself: the test is over. */
+  /** Called if a node violates the protocol or exits, which ends the test. */
   readonly onProblem: (problem: NodeProblem) => void
 }
 
-/** What a node did that no program under test may do. */
+/** A protocol violation by a node. */
 export interface NodeProblem {
   readonly node: string
   readonly kind: 'not-a-message' | 'wrong-answer' | 'ended' | 'no-init' | 'unknown-destination'
@@ -41,14 +41,14 @@ const INIT_TIMEOUT_MS = 20_000
 const initRpc = rpc('init', {})
 
 /**
- * The programs under test as nodes of a network: started, told who they are, killed and paused.
+ * Runs the programs under test as network nodes, and initializes, kills and pauses them.
  *
  * ```ts
  * const cluster = new MaelstromCluster(runtime, { nodes: ['n1', 'n2'], launcher, network, onProblem })
  * await cluster.startAll()
  * ```
  *
- * A node that is down hears nothing; what is sent to it is lost. What a paused node is sent waits for it.
+ * Messages to a dead node are lost. Messages to a paused node are queued.
  */
 export class MaelstromCluster implements ClusterUnderTest {
   readonly nodes: readonly string[]
@@ -67,7 +67,7 @@ export class MaelstromCluster implements ClusterUnderTest {
     }
   }
 
-  /** Each is up and knows who it is, or `onProblem` was told. */
+  /** Resolves when every node is initialized, or was reported to `onProblem`. */
   async startAll(): Promise<void> {
     await Promise.allSettled(this.nodes.map((node) => this.start(node)))
   }
@@ -78,7 +78,7 @@ export class MaelstromCluster implements ClusterUnderTest {
     await Promise.all(lives.map(({ launched }) => launched.stop()))
   }
 
-  // What is done to nodes by a nemesis.
+  // The nemesis interface.
 
   async leader(): Promise<undefined> {
     return undefined
@@ -133,7 +133,7 @@ export class MaelstromCluster implements ClusterUnderTest {
     this.#options.network.disturb(disturbance)
   }
 
-  // What they say and hear.
+  // Message delivery.
 
   #deliver(node: string, message: Message): void {
     const life = this.#running.get(node)
@@ -190,12 +190,12 @@ export class MaelstromCluster implements ClusterUnderTest {
   }
 }
 
-/** From one start to its end. */
+/** One incarnation of a node, from start to exit. */
 interface Life {
   readonly launched: LaunchedNode
   /**
-   * `started`: nothing reaches it yet. `told`: it was sent `init`; nodes and services reach it, because it may need them
-   * before it can answer. `ready`: it has answered, and clients reach it, too.
+   * `started`: no message reaches it yet. `told`: it was sent `init`, and nodes and services reach it,
+   * because it may need them to respond. `ready`: it has responded, and clients reach it too.
    */
   phase: 'started' | 'told' | 'ready'
 }

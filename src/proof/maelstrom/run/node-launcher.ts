@@ -1,24 +1,27 @@
 /**
- * Starts nodes: as child processes, or as functions in this thread.
+ * Starts nodes, as child processes or as functions in this thread.
  *
- * A node is known by its name, such as `n1`. It takes lines and writes lines; what is in them is not the launcher's business.
+ * A node has a name such as `n1`. It reads and writes lines, which the launcher does not interpret.
  */
 export interface NodeLauncher {
   start(node: string, hears: NodeEvents): LaunchedNode
 }
 
 export interface NodeEvents {
-  /** It wrote a line to its standard output, without its end. */
+  /** The node wrote a line to standard output. The line terminator is removed. */
   line(text: string): void
-  /** It ended, whoever ended it: `with exit code 1`, `by SIGKILL`; and what it last wrote to stderr, in lines. */
+  /**
+   * The node exited, for any reason. `how` is `with exit code 1` or `by SIGKILL`, and `lastWords` is the end
+   * of its stderr.
+   */
   ended(how: string, lastWords: string): void
 }
 
 export interface LaunchedNode {
   write(line: string): void
-  /** Ends it at once; settles when it has ended. */
+  /** Kills the node, and resolves when it has exited. */
   kill(): Promise<void>
-  /** Lets it end by itself for a moment, paused or not, and then ends it. */
+  /** Gives the node a moment to exit, even if it is paused, and then kills it. */
   stop(): Promise<void>
   pause(): void
   resume(): void

@@ -6,7 +6,7 @@ import { maelstromWorkloads } from '../workloads/catalogue.ts'
 import type { NodeProblem } from './maelstrom-cluster.ts'
 import { availabilityOf, verdictOf } from './verdict.ts'
 
-/** What a recorded test of programs shows, judged anew, and how many calls it must have for that. */
+/** Checks a recorded Maelstrom test again, and returns the minimum number of calls that the check needs. */
 export function recheckPrograms(
   { workload: { name }, nodes, maelstrom }: TestSetup,
   history: RecordedHistory,
@@ -19,7 +19,7 @@ export function recheckPrograms(
       `what was recorded is of the workload ${name}, and there is none of that name`,
     )
   const { consistencyModels = ['strict-serializable'], availability } = maelstrom ?? {}
-  // What a plan checks depends on none of the rest: that shapes its load.
+  // The other options shape only the load, not the check.
   const plan = workload.plan({
     nodes,
     workers: nodes.length,

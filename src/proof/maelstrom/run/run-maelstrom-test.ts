@@ -31,21 +31,21 @@ export interface MaelstromTestOptions
   readonly workers: number
   /** Calls a second, of all clients together. */
   readonly ratePerSecond: number
-  /** Of the load. */
+  /** The duration of the load. */
   readonly timeLimitMs: number
-  /** Of one call. */
+  /** The timeout of one call. */
   readonly timeoutMs: number
   readonly latencyMs: number
   readonly distribution: LatencyDistribution
-  /** Of `topology` messages: `grid`, `line`, `tree3` … */
+  /** The topology sent in `topology` messages: `grid`, `line`, `tree3` … */
   readonly topology: string
-  /** The part of the calls that must be acknowledged, 1 for all; left out, none in particular. */
+  /** The fraction of calls that must be acknowledged, 1 for all. By default there is no requirement. */
   readonly availability?: number | undefined
   readonly crashClients: boolean
   readonly faults?:
     | { readonly kinds: readonly FaultKind[]; readonly everyMs: number; readonly forMs: number }
     | undefined
-  /** Before the final reads, where there are some. */
+  /** The quiet period before the final reads, if there are any. */
   readonly settleMs: number
   readonly seed: number
   readonly budget?: Budget | undefined
@@ -56,41 +56,41 @@ export interface MaelstromHooks {
   readonly onPhase?: (phase: TestPhase) => void
   readonly onMessage?: MessageNetworkOptions['onMessage']
   readonly onProblem?: (problem: NodeProblem) => void
-  /** Ends the load at once; what was seen is judged. */
+  /** Ends the load immediately. The history so far is still checked. */
   readonly signal?: AbortSignal
 }
 
 export interface MaelstromRun {
   readonly verdict: Verdict
-  /** Why, in a sentence or some. */
+  /** The reason for the verdict. */
   readonly summary: string
   readonly history: RecordedHistory
-  /** What the check of the workload said; what programs did that they may not do comes first among the anomalies. */
+  /** The result of the workload's check. Protocol violations are listed first among the anomalies. */
   readonly result: CheckResult
-  /** What nodes did that no program may do; the first ended the test. */
+  /** The protocol violations. The first one ended the test. */
   readonly problems: readonly NodeProblem[]
   /** By function. */
   readonly calls: Readonly<Record<string, CallStatistics>>
   readonly messages: MessageStatistics
-  /** For each call of a client, of all and of those between nodes and services. */
+  /** Messages per client call: in total, and between nodes and services. */
   readonly messagesPerCall: { readonly all: number; readonly servers: number } | undefined
   readonly availability: Availability
   /** Faults that struck, by kind. */
   readonly faults: ReadonlyMap<FaultKind, number>
   /** Index of the first event of the final reads; undefined when there were none. */
   readonly finalFrom: number | undefined
-  /** Why it does not say what is there in the end, in a sentence; undefined of one that does. */
+  /** Why the final state is unknown; undefined if the final reads completed. */
   readonly unfinished: string | undefined
 }
 
 /**
- * A test of programs that speak Maelstrom's protocol, from their start to a verdict.
+ * Runs a test of programs that speak Maelstrom's protocol, from their start to a verdict.
  *
  * ```ts
  * const { verdict, summary } = await runMaelstromTest(runtime, launcher, { workload: linKv, nodeCount: 5, … })
  * ```
  *
- * The first thing that no program may do, such as writing what is not a message, ends the test and is `invalid`.
+ * The first protocol violation, such as writing a line that is not a message, ends the test as `invalid`.
  */
 export async function runMaelstromTest(
   runtime: Runtime,
@@ -171,7 +171,7 @@ export async function runMaelstromTest(
   }
 }
 
-/** What nodes did that they may not do; the first ends the test. */
+/** Collects protocol violations. The first one ends the test. */
 class Problems {
   readonly all: NodeProblem[] = []
   readonly #over = new AbortController()
@@ -196,7 +196,7 @@ class Problems {
   }
 
   add(problem: NodeProblem): void {
-    // One broken node says the same again and again.
+    // A broken node repeats the same violation, so keep only the first few.
     if (this.all.length < PROBLEMS_MAX) {
       this.all.push(problem)
       this.#hooks.onProblem?.(problem)
@@ -204,7 +204,7 @@ class Problems {
     this.#over.abort()
   }
 
-  /** Answers that have not the form that was asked for are problems. */
+  /** Reports responses with the wrong shape as problems. */
   watching(call: NodeCall): NodeCall {
     return async (rpc, body) => {
       try {
@@ -249,7 +249,7 @@ function perCall(messages: MessageStatistics, count: number): MaelstromRun['mess
   return { all: messages.all.sent / count, servers: messages.servers.sent / count }
 }
 
-/** The load and the faults of a seed are the same whatever else draws numbers. */
+/** Uses a separate random stream, so that a seed's load and faults do not depend on other draws. */
 function drawingFrom(random: Random, runtime: Runtime): Runtime {
   return {
     random,

@@ -5,14 +5,14 @@ import type { CallStatistics } from '../../workloads/run/test-record.ts'
 import type { NodeProblem } from './maelstrom-cluster.ts'
 
 export interface Availability {
-  /** The part of the calls that were acknowledged. */
+  /** The fraction of calls that were acknowledged. */
   readonly found: number
   readonly asked: number | undefined
 }
 
 /**
- * What a test of programs has found: what its check says, unless a program broke the protocol or too few calls were
- * acknowledged.
+ * The verdict of a Maelstrom test: that of its check, unless a program violated the protocol or too few calls
+ * were acknowledged.
  *
  * ```ts
  * judge(plan.check(history, { finalFrom }), problems, availabilityOf(history, 0.99))
@@ -26,7 +26,7 @@ export function verdictOf(
   return problems.length > 0 ? protocolViolation(problems, result) : available(result, availability)
 }
 
-/** A program that does not speak the protocol is wrong, whatever its clients saw. */
+/** A protocol violation makes the result invalid, whatever the clients saw. */
 export function protocolViolation(problems: readonly NodeProblem[], result: CheckResult): CheckResult {
   const told = problems.map(({ kind, message, details }) => ({
     name: kind,
@@ -42,7 +42,7 @@ export function protocolViolation(problems: readonly NodeProblem[], result: Chec
   }
 }
 
-/** Fewer acknowledged calls than were asked for are wrong, too. */
+/** Too few acknowledged calls also make the result invalid. */
 function available(result: CheckResult, { found, asked }: Availability): CheckResult {
   if (asked === undefined || found >= asked) return result
   const summary = `${percent(found)} of the calls were acknowledged, and ${percent(asked)} were asked for.`
@@ -61,12 +61,12 @@ function summaryOf(problems: readonly NodeProblem[]): string {
   return `${first!.message}${more}`
 }
 
-/** Rounded down: 100 % is all. */
+/** Rounded down, so that 100 % means every call. */
 const percent = (part: number): string => `${Math.floor(part * 1_000) / 10} %`
 
-/** `asked`: the part of the calls that must be acknowledged; undefined where none in particular is. */
+/** `asked`: the fraction of calls that must be acknowledged; undefined for no requirement. */
 export function availabilityOf({ events }: RecordedHistory, asked: number | undefined): Availability {
-  // A client that goes away asks for nothing.
+  // A client crash is not a request.
   const { crash: _, ...calls } = callStatistics(events)
   const count = countOf(calls)
   const acknowledged = Object.values(calls).reduce((sum, call) => sum + call.acknowledged, 0)

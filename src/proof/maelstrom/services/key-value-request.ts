@@ -7,13 +7,13 @@ export type Found = { readonly value: unknown } | undefined
 /** What a request does to the key that it names. */
 export interface KeyValueStep {
   readonly answer: Body
-  /** What the key holds from now on; left out where it stays as it is. */
+  /** The key's new value; omitted if it is unchanged. */
   readonly write?: { readonly value: unknown }
 }
 
 export const keyOf = (body: Body): string => structuralKey(body.key)
 
-/** A request of the key-value services, on what the key holds now: the whole of what they do. */
+/** Applies a request of the key-value services to a key's current value. */
 export function keyValueStep(body: Body, found: Found): KeyValueStep {
   switch (body.type as 'read' | 'write' | 'cas') {
     case 'read':

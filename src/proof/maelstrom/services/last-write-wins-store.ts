@@ -7,8 +7,8 @@ import type { Service } from './service.ts'
 const REPLICAS = 5
 
 /**
- * `lww-kv`: copies that answer each by itself and merge now and then, the later write winning: as inconsistent as a store
- * can be that still converges.
+ * `lww-kv`: replicas that respond independently and merge occasionally by last-write-wins. It is as
+ * inconsistent as a convergent store can be.
  */
 export class LastWriteWinsStore implements Service {
   readonly #random: Random
@@ -51,7 +51,7 @@ interface Row {
   readonly time: number
 }
 
-/** Of two at the same time the same one wins everywhere. */
+/** Ties are broken in the same way on every replica. */
 function isLater(left: Row, right: Row): boolean {
   return (
     left.time > right.time ||

@@ -2,7 +2,7 @@ import type { Body } from '../protocol/message.ts'
 import { type Found, keyOf, keyValueStep } from './key-value-request.ts'
 import type { Service } from './service.ts'
 
-/** `lin-kv`: one copy, one request at a time. */
+/** `lin-kv`: one replica that handles one request at a time. */
 export class LinearizableStore implements Service {
   readonly #values = new Map<string, NonNullable<Found>>()
 

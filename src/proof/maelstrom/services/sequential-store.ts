@@ -8,15 +8,19 @@ import type { Service } from './service.ts'
 const STATES_MAX = 32
 
 /**
- * `seq-kv`: all requests have one order, and each client goes forward in it, but a client may be behind the others.
+ * `seq-kv`: all requests have one order, in which each client only moves forward, but a client may lag behind
+ * the others.
  *
- * A request that changes nothing is answered from a random one of the last states, but from none before the last that its
- * client saw. That may be a write: a client that writes the value that the key had at some time is not up to date
- * afterwards. A request that would change that state is done on the newest one.
+ * A request that changes nothing is served from a random recent state, no older than the last one that its
+ * client saw. That includes a write of a value that the key already had in that state, so such a write does
+ * not bring the client up to date. A request that would change that state is applied to the newest one.
  */
 export class SequentialStore implements Service {
   readonly #random: Random
-  /** By key, every value with the write that made it, the latest last; those that nobody can see any more are dropped. */
+  /**
+   * Each key's values with the write that made them, newest last. Values that no client can see any more are
+   * dropped.
+   */
   readonly #versions = new Map<string, Version[]>()
   /** The last state that each client saw. */
   readonly #seen = new Map<string, number>()

@@ -69,7 +69,7 @@ describe('seq-kv', () => {
 })
 
 describe('seq-kv, asked for what changes nothing', () => {
-  /** What comes out of many stores that differ in what they draw. */
+  /** The distinct outcomes over many random seeds. */
   const outcomes = (play: (store: SequentialStore) => unknown) =>
     new Set(Array.from({ length: 50 }, (_, seed) => play(new SequentialStore(new SeededRandom(seed)))))
 

@@ -2,7 +2,7 @@ import type { Body } from '../protocol/message.ts'
 import { refuse } from './key-value-request.ts'
 import type { Service } from './service.ts'
 
-/** `lin-tso`: each `ts` is answered by a greater number than all before. */
+/** `lin-tso`: each `ts` request gets a higher number than all earlier ones. */
 export class TimestampOracle implements Service {
   #next = 0
 

@@ -2,14 +2,14 @@ import type { Random } from '../../../runtime/random.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Body, Message } from '../protocol/message.ts'
 
-/** What a program has of the world. */
+/** A program's dependencies. */
 export interface ProgramWorld {
   readonly random: Random
   readonly timer: Runtime['timer']
   write(line: string): void
 }
 
-/** A program: what it does with a node. Some can be made wrong. */
+/** Installs a program's handlers on a node. With `isWrong`, some programs have a deliberate bug. */
 export type Program = (node: ProgramNode, isWrong: boolean) => void
 
 const RPC_TIMEOUT_MS = 800
@@ -42,7 +42,7 @@ export class ProgramNode {
     return this.ids.filter((node) => node !== this.id)
   }
 
-  /** What is returned answers the request; an error that is thrown does so as `crash`, or with its own code. */
+  /** The handler's return value is the response. A thrown error is sent with its own code, or as `crash`. */
   on(type: string, handler: (request: Message) => Body | undefined | Promise<Body>): void {
     this.#handlers.set(type, handler)
   }
@@ -58,7 +58,7 @@ export class ProgramNode {
     this.world.write(JSON.stringify({ src: this.id, dest, body }))
   }
 
-  /** Throws a `ProgramError` for an answer that is one, and when none comes in time. */
+  /** Throws a `ProgramError` for an error response or a timeout. */
   rpc(dest: string, body: Body): Promise<Body> {
     const id = this.#nextId++
     return new Promise((resolve, reject) => {

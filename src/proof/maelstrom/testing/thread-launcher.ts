@@ -11,7 +11,7 @@ export type ThreadProgram = (
   name: string,
 ) => { receive(line: string): void }
 
-/** Nodes as processes of a simulated world: their clocks stand while they are paused, and their disks outlive a kill. */
+/** Runs nodes as simulated processes. Their clocks stop while they are paused, and their disks survive a kill. */
 export class ThreadLauncher implements NodeLauncher {
   readonly #world: Simulation
   readonly #program: ThreadProgram
@@ -63,7 +63,7 @@ class ThreadNode implements LaunchedNode {
   }
 
   write(line: string): void {
-    // An event of the node's own: nothing happens to one that is paused or dead.
+    // Schedule it as the node's own event, so that a paused or dead node does not handle it.
     this.#runtime!.soon(() => this.#receive(line))
   }
 

@@ -1,4 +1,4 @@
-/** What is asked by each workload, and what must hold; in the order in which they are best learned. Loads nothing. */
+/** Each workload's requests and required property, in the recommended learning order. It imports no workload. */
 export const workloadDescriptions = {
   echo: 'sends a text, and expects it back',
   'unique-ids': 'asks for ids; no two are the same, whoever gave them',

@@ -38,7 +38,7 @@ export class FinalReads {
     }
   })
 
-  /** A node that did not answer at the end says nothing of what it has: who they are, in a sentence. */
+  /** Names the nodes that did not respond to the final reads, whose state is therefore unknown. */
   get unfinished(): string | undefined {
     const silent = this.#nodes.filter((node) => !this.#answered.has(node))
     if (!this.#hasBegun || silent.length === 0) return undefined

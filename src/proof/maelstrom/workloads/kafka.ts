@@ -24,7 +24,7 @@ const committedRpc = rpc(
 
 const KEYS = 4
 const MESSAGES_PER_KEY_MAX = 256
-/** A program that lost data would be asked for it for ever; one that is slow has something new now and then. */
+/** Bounds the polling of a program that lost data. A slow program still returns new messages now and then. */
 const WITHOUT_NEWS_MS_MAX = 10_000
 
 /** Logs of messages: what is acknowledged stays, in one order, and polls show it without gaps. */
@@ -72,7 +72,7 @@ export const kafka: MaelstromWorkload = {
   },
 }
 
-/** Keys come into use and go out of it, as those of transactions do. */
+/** Rotates the keys in use, as the transaction workloads do. */
 class LogKeys {
   readonly #inUse: string[]
   readonly #sent = new Map<string, number>()
@@ -85,7 +85,7 @@ class LogKeys {
     this.#inUse = Array.from({ length: count }, (_, key) => String(key))
   }
 
-  /** The next message for the key at that place. */
+  /** The next message for the key at this index. */
   next(place: number): HistoryValue {
     const key = this.#inUse[place]!
     const message = (this.#sent.get(key) ?? 0) + 1
@@ -100,7 +100,7 @@ class LogKeys {
   }
 }
 
-/** A client polls nothing before it was told what to poll. */
+/** A client must be assigned keys before it polls. */
 function startWithAssign(keys: LogKeys, load: Generator): Generator {
   const assigned = new Set<number>()
   return {
@@ -113,8 +113,8 @@ function startWithAssign(keys: LogKeys, load: Generator): Generator {
 }
 
 /**
- * Whether somebody polled in the end, and for a while nothing came any more: then what nobody saw is not there. Who reached
- * the end of all logs has seen all of it.
+ * Whether a final poll kept returning nothing for a while, which proves that unseen messages are missing. A
+ * client that reached the end of every log has seen everything.
  */
 function isPolledOut({ events }: RecordedHistory, finalFrom = Number.POSITIVE_INFINITY): boolean {
   /** By process: from when to when its last polls brought nothing. */
@@ -135,8 +135,8 @@ function isEmptyPoll(value: HistoryValue): boolean {
 }
 
 /**
- * All keys from their beginning, by a new client, until the last known offset of each was polled, or nothing more came for
- * some time.
+ * Polls all keys from the beginning with a new client, until each key's last known offset is reached or
+ * nothing arrives for a while.
  */
 function pollToTheEnd(
   keys: LogKeys,
@@ -169,14 +169,14 @@ function pollToTheEnd(
 }
 
 interface LogClientOptions {
-  /** The greatest offset known of each key, of all clients. */
+  /** The highest offset of each key that any client has seen. */
   readonly ends: Map<string, number>
-  /** Whether it polls from the beginning, instead of where somebody left off. */
+  /** Whether it polls from the beginning instead of from the committed offsets. */
   readonly startsOver: boolean
   readonly onClose: () => void
 }
 
-/** A client of logs: it knows where it is in each, and says what it has processed. */
+/** A log client, which tracks its offset in each log and commits what it has processed. */
 class LogClient implements WorkloadClient {
   isAssigned = false
   /** Its last poll that was answered brought no message. */
@@ -240,7 +240,7 @@ class LogClient implements WorkloadClient {
     return [['poll', historyValueOf(msgs)]]
   }
 
-  /** What was polled was polled, whether or not it is known to be: who comes after begins earlier then. */
+  /** A failed commit does not undo the poll. The next client just starts earlier. */
   async #commit(offsets: Readonly<Record<string, number>>): Promise<void> {
     try {
       await this.#call(commitRpc, { offsets })
@@ -249,7 +249,7 @@ class LogClient implements WorkloadClient {
     }
   }
 
-  /** It goes on where it was in those that it keeps, and where somebody left off in the others. */
+  /** Keeps its offsets for retained keys, and uses the committed offsets for new ones. */
   async #assign(keys: readonly string[]): Promise<void> {
     if (this.#options.startsOver) {
       this.#offsets = new Map(keys.map((key) => [key, 0]))

@@ -12,10 +12,10 @@ const readRpc = rpc('read', { value: anything }, '"value": …')
 const writeRpc = rpc('write', {})
 const casRpc = rpc('cas', {})
 
-/** Together on one key, and for so many calls: what a search for an order can bear. */
+/** Limits on the workers and calls per key, which keep the linearizability search tractable. */
 const WORKERS_PER_KEY_MAX = 10
 const CALLS_PER_KEY = 150
-/** So few that a comparison has a chance. */
+/** Few enough that a compare-and-set can succeed. */
 const VALUES = 5
 
 export const linKv: MaelstromWorkload = {
@@ -39,7 +39,7 @@ export const linKv: MaelstromWorkload = {
             try {
               return historyValueOf((await call(readRpc, { key })).value)
             } catch (error) {
-              // An answer as any other: the key is not there.
+              // This is a normal response: the key is absent.
               if (error instanceof RpcError && error.code === 'key-does-not-exist') return null
               throw error
             }

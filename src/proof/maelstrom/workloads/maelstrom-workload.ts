@@ -9,7 +9,7 @@ import { type Rpc, RpcError } from '../client/rpc.ts'
 import type { Topology } from '../network/topology.ts'
 
 /**
- * What is asked of programs that speak the protocol, and the check that judges what they answered.
+ * A workload for programs that speak the protocol, with the check of their responses.
  *
  * ```ts
  * const plan = echo.plan({ nodes: ['n1', 'n2'], workers: 2, … })
@@ -19,7 +19,7 @@ export interface MaelstromWorkload {
   readonly name: string
   /** One line: what is asked, and what must hold. */
   readonly description: string
-  /** Whether in the end each node is asked what it has. */
+  /** Whether every node is read at the end. */
   readonly readsEachNode?: boolean
   /** Made for one run. */
   plan(options: PlanOptions): MaelstromPlan
@@ -29,29 +29,29 @@ export interface PlanOptions {
   readonly nodes: readonly string[]
   readonly workers: number
   readonly topology: Topology
-  /** What transactions are held against: all of them. */
+  /** The models that transactions must all satisfy. */
   readonly consistencyModels: readonly ConsistencyModel[]
   /** Keys in use at a time. */
   readonly keyCount?: number | undefined
   readonly transactionLengthMax?: number | undefined
   readonly writesPerKeyMax?: number | undefined
-  /** Whether clients of a log go away now and then, and others go on where they were. */
+  /** Whether log clients occasionally crash and are replaced by clients that resume from their offsets. */
   readonly crashClients: boolean
 }
 
 export interface MaelstromPlan {
-  /** Without end. */
+  /** An endless generator of requests. */
   readonly load: Generator
-  /** After all is mended. */
+  /** Runs after all faults are repaired. */
   readonly finalReads?: Generator
-  /** What each node is told after `init`, whenever it starts. */
+  /** Sends a node its setup messages after every `init`. */
   greet?(call: NodeCall): Promise<unknown>
   /** The client of one worker, which talks to one node. */
   open(call: NodeCall, node: string, worker: number): WorkloadClient
   check(history: RecordedHistory, options: PlanCheckOptions): CheckResult
-  /** After the final reads: which nodes did not say what they have, in a sentence. */
+  /** After the final reads: names the nodes that did not respond. */
   unfinished?(): string | undefined
-  /** Acknowledged calls by function, fewer of which show nothing. */
+  /** The minimum number of acknowledged calls per function for a conclusive result. */
   readonly atLeast: Readonly<Record<string, number>>
 }
 
@@ -64,10 +64,10 @@ export interface PlanCheckOptions {
 /** Asks the node that a client talks to. */
 export type NodeCall = <Reply>(rpc: Rpc<Reply>, body: Readonly<Record<string, unknown>>) => Promise<Reply>
 
-/** Calls that change nothing: whatever becomes of one, it did not happen. */
+/** The read-only functions, whose errors always count as definite failures. */
 export type ReadFunctions = readonly string[]
 
-/** A client that keeps nothing between its calls. Errors of the protocol end a call as the protocol says. */
+/** A stateless client. A protocol error ends a call with the outcome that the protocol defines. */
 export function client(
   reads: ReadFunctions,
   invoke: (request: Request) => Promise<HistoryValue>,

@@ -17,5 +17,5 @@ export function rpc<Fields extends z.ZodRawShape>(
   }
 }
 
-/** Anything that JSON can say, and it must be there. */
+/** Any JSON value, which must be present. */
 export const anything = z.any().refine((value) => value !== undefined, 'it is missing')

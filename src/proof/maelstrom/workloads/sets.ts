@@ -9,7 +9,7 @@ import { rpc } from './replies.ts'
 
 const list = z.array(z.any())
 const addRpc = rpc('add', {})
-/** Programs in the field answer with either name. */
+/** Existing programs respond with either field name. */
 const readElementsRpc = {
   type: 'read',
   expected: '{"type": "read_ok", "in_reply_to": …, "value": [element, …]}, or {"type": "error", "code": …}',

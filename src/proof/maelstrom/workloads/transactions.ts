@@ -16,8 +16,8 @@ import { rpc } from './replies.ts'
 type Step = readonly [f: string, key: unknown, value: unknown]
 
 /**
- * A transaction comes back as it was sent, with what its reads found. A program that leaves steps out, or answers others,
- * would be judged by those: it has not done what it was asked.
+ * The response must repeat the transaction's steps, with the results of its reads. Otherwise the check would
+ * judge a transaction that was never requested.
  */
 function txnRpc(asked: readonly Step[]) {
   const txn = z.array(z.tuple([z.string(), z.any(), z.any()])).superRefine((answered, context) => {
@@ -70,7 +70,7 @@ function plan(write: 'append' | 'w', options: PlanOptions): ReturnType<Maelstrom
   }
 }
 
-/** The worst of what each model says. */
+/** The worst result among the models. */
 function checkEach(
   write: 'append' | 'w',
   consistencyModels: PlanOptions['consistencyModels'],
@@ -81,7 +81,7 @@ function checkEach(
     checkTransactions(history, {
       workload: write === 'append' ? 'list-append' : 'rw-register',
       consistency,
-      // Nobody says that a single key is linearizable, but this model does.
+      // This model implies that each key is linearizable, which the checker does not otherwise assume.
       ...(write === 'w' && consistency === 'strict-serializable' ? { linearizableKeys: true } : {}),
       ...(budget === undefined ? {} : { budget }),
     }),

@@ -6,7 +6,7 @@ export interface Point {
 export interface CycleLayout {
   readonly width: number
   readonly height: number
-  /** Middles of the boxes. */
+  /** The centers of the boxes. */
   readonly nodes: readonly Point[]
   /** One for each node: to the next, the last one to the first. */
   readonly edges: readonly { readonly path: string; readonly label: Point }[]
@@ -15,12 +15,12 @@ export interface CycleLayout {
 export const BOX_WIDTH = 244
 export const BOX_HEIGHT = 56
 const MARGIN = 10
-/** Between the end of an arrow and its box. */
+/** The gap between the end of an arrow and its box. */
 const AIR = 5
 /** Between boxes: room for an arrow with its label. */
 const GAP_X = 124
 const GAP_Y = 68
-/** Of arrows between two that stand side by side. */
+/** The curvature of arrows between two adjacent boxes. */
 const BULGE = 96
 
 /**
@@ -50,7 +50,7 @@ function placesOf(count: number): { readonly column: number; readonly row: numbe
   return Array.from({ length: count }, (_, i) => {
     if (i === 0) return { column: 0, row: left === 1 ? (right - 1) / 2 : 0 }
     if (i <= right) return { column: 1, row: i - 1 }
-    // Up again; the lowest one beside the lowest of the other column.
+    // The left column runs upwards, with its lowest box beside the lowest of the right column.
     return { column: 0, row: ((right - 1) * (count - i)) / (left - 1) }
   })
 }

@@ -8,7 +8,7 @@ import { BOX_HEIGHT, BOX_WIDTH, type CycleLayout, layOutCycle } from './cycle-la
 
 /** What fits into a box. */
 const STEPS_WIDTH = 30
-/** More of them are told in words alone. */
+/** Longer cycles are described only in words. */
 export const CYCLE_EDGES_MAX = 10
 
 /**

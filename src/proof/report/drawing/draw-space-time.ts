@@ -8,7 +8,7 @@ import {
   TOP,
 } from './space-time.ts'
 
-/** Operations as bars on the lines of their processes, each a link to itself in the timeline below. */
+/** Draws operations as bars on the lines of their processes, each linked to the timeline below. */
 export function drawSpaceTime(operations: readonly DrawnOperation[]): Html {
   const { width, height, lines, bars, moments } = layOutSpaceTime(operations)
   const foot = height - 8

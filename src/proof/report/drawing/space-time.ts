@@ -6,7 +6,7 @@ export interface DrawnOperation {
   /** Undefined for what never ended, or may take effect later: the bar stays open. */
   readonly end: number | undefined
   readonly outcome: 'ok' | 'failed' | 'unknown'
-  /** `blocked` has no place; `context` is fine and shows what led there. */
+  /** `blocked` cannot be ordered. `context` is valid and shows what preceded the conflict. */
   readonly role: 'part' | 'blocked' | 'context'
 }
 
@@ -28,7 +28,7 @@ const LINE_HEIGHT = 46
 export const BAR_HEIGHT = 26
 export const TOP = 10
 const FOOT = 26
-/** Of the monospace face at the size that the style sheet gives bars. */
+/** The character width of the bars' monospace font. */
 export const CHARACTER_WIDTH = 6.9
 /** Between events that follow each other: room for their numbers. */
 const GAP_MIN = 26
@@ -37,9 +37,8 @@ const BAR_PADDING = 20
 const OPEN_TAIL = 46
 
 /**
- * Places for operations, so that what came first is left of what came later and every text fits in its bar. Distances say
- * nothing of time: what took a second and what took a millisecond are told apart by the order of events alone, which is
- * all that a checker goes by.
+ * Lays out operations in event order, with room for each label in its bar. Distances do not represent time,
+ * because checkers use only the order of events.
  */
 export function layOutSpaceTime(operations: readonly DrawnOperation[]): SpaceTime {
   const processes = [...new Set(operations.map(({ process }) => process))]

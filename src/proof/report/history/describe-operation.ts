@@ -52,7 +52,7 @@ const TAIL = 3
 
 function brief(value: HistoryValue): string {
   if (isTransaction(value)) return value.map((step) => describeStep(step, brief)).join(' · ')
-  // What was appended last is what tells lists apart.
+  // The latest appends distinguish lists best.
   if (Array.isArray(value) && value.length > TAIL + 1)
     return `[… ${value.slice(-TAIL).map(brief).join(', ')}]`
   return formatValue(value, { charactersMax: 120 })

@@ -9,7 +9,7 @@ import { reportOperations } from './report-operation.ts'
 
 const plain = { hasTimes: true, startMs: 0, faults: [], anomalies: [] }
 
-/** What the page makes of it. */
+/** Unpacks the history as the page does. */
 function unpacked(packed: PackedHistory) {
   const read = JSON.parse(
     inflateRawSync(Buffer.from(compressed(packed), 'base64')).toString(),

@@ -22,10 +22,13 @@ export interface HistoryToPack {
   readonly anomalies: readonly PackedAnomaly[]
 }
 
-/** Of all texts together; they are cut shorter and shorter until they fit. The history's file has them whole. */
+/**
+ * The total length of all strings, which are truncated further until they fit. The history file has them in
+ * full.
+ */
 const CHARACTERS_IN_ALL_MAX = 6_000_000
 const charactersMaxTried = [400, 120, 48, 20] as const
-/** Of operations that an anomaly names, which are worth reading whole. */
+/** The limit for operations that an anomaly names, which are worth reading in full. */
 const ANOMALOUS_CHARACTERS_MAX = 4_000
 
 const outcomeCodes = { ok: OK, failed: FAILED, unknown: UNKNOWN } as const
@@ -95,7 +98,7 @@ function packWithin(
   }
 }
 
-/** For a page: characters of base64 alone, so that nothing in it can end the element that it stands in. */
+/** Encodes the history as base64, so that it cannot close the HTML element that contains it. */
 export function compressed(packed: PackedHistory): string {
   return Buffer.from(deflateRawSync(JSON.stringify(packed), { level: 4 })).toString('base64')
 }

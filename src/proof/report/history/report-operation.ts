@@ -13,18 +13,18 @@ export interface ReportOperation {
   readonly error: HistoryValue | undefined
   /** `index` of the call. */
   readonly call: number
-  /** `index` of whatever ended it, an `info` too; undefined when nothing did. */
+  /** The `index` of the event that ended it, including an `info`; undefined if none did. */
   readonly end: number | undefined
   readonly callNs: number
-  /** Of what never ended the last moment that is known. */
+  /** For an operation that never ended, the last known time. */
   readonly endNs: number
 }
 
 /**
- * The operations of a history in the order of their calls.
+ * The operations of a history in call order.
  *
- * Unlike the checkers it takes what it gets: an end without a call is passed over, and a second call of a process leaves
- * the first without an end. A report that shows a damaged history is worth more than none.
+ * Unlike the checkers, it tolerates a damaged history: an end without a call is skipped, and a second call of
+ * a process leaves the first without an end.
  */
 export function reportOperations(events: readonly HistoryEvent[]): ReportOperation[] {
   const operations: Open[] = []
@@ -54,7 +54,7 @@ export function reportOperations(events: readonly HistoryEvent[]): ReportOperati
   return operations
 }
 
-/** Without times, as other tools write histories, each event takes a millisecond: their order is what there is to see. */
+/** In a history without times, each event takes one millisecond, which preserves their order. */
 function timesOf(events: readonly HistoryEvent[]): (event: HistoryEvent) => number {
   return hasTimes(events) ? ({ timeNs }) => timeNs ?? 0 : ({ index }) => index * 1e6
 }

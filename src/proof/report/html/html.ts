@@ -1,4 +1,4 @@
-/** Text that is HTML already, made by `html` alone: what came from outside has been escaped on its way in. */
+/** Safe HTML, created only by `html`, which escapes all interpolated values. */
 export class Html {
   readonly text: string
 
@@ -10,7 +10,7 @@ export class Html {
 type Part = Html | string | number | undefined | false | readonly Part[]
 
 /**
- * HTML of what is written and of what is filled in; the latter is escaped, whatever it is, unless it is `Html` itself.
+ * A template tag that escapes every interpolated value unless it is already `Html`.
  *
  * ```ts
  * html`<td>${'</script>'}</td>`.text // '<td>&lt;/script&gt;</td>'

@@ -4,7 +4,7 @@ import { type Html, html } from './html.ts'
 const mentions =
   /\b(?:(?:operation|event|call|transaction)s?|acknowledged at) \d+(?:(?:, (?:and )?| and )\d+\b)*/gi
 
-/** A checker's sentences with links at the events that they name; an end leads to the operation that it ended. */
+/** Links the events that a checker's text mentions. An end event links to its operation. */
 export function linkEvents(text: string, callOf: (event: number) => number | undefined): Html {
   const parts: (Html | string)[] = []
   let end = 0

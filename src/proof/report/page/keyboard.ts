@@ -1,7 +1,7 @@
 import type { Run } from './run.ts'
 import type { View } from './view.ts'
 
-/** The timeline without a mouse: from operation to operation, from row to row, nearer and farther. */
+/** Keyboard control of the timeline: move between operations and rows, and zoom. */
 export function listenToKeys(
   canvas: HTMLCanvasElement,
   { run, view, reveal, bringIntoView }: KeyboardOptions,
@@ -38,7 +38,7 @@ export function listenToKeys(
 export interface KeyboardOptions {
   readonly run: Run
   readonly view: View
-  /** In the table. */
+  /** Reveals the operation in the table. */
   readonly reveal: (row: number) => void
   readonly bringIntoView: (row: number) => void
 }

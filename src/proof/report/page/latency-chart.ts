@@ -8,15 +8,15 @@ import type { View } from './view.ts'
 
 const AXIS = 24
 const PANEL_GAP = 10
-/** Of a bin of the quantiles. */
+/** The width of a quantile bin. */
 const BIN_PIXELS = 14
-/** Fewer calls say nothing of a p99. */
+/** Fewer calls give no meaningful p99. */
 const CALLS_IN_BIN = 12
 /** Fewer points make no line. */
 const BINS_MIN = 6
-/** Of a point. */
+/** The size of a point. */
 const CELL = 2
-/** So few are drawn as dots that can be seen one by one. */
+/** Up to this many points are drawn as individual dots. */
 const DOTS_MAX = 1_500
 
 /** Latency over time, a panel for each function: every call as a point, quantiles as lines. */
@@ -90,7 +90,7 @@ export class LatencyChart {
     context.fillRect(surface.left, top + height, surface.right - surface.left, 1)
   }
 
-  /** Points that fall on one another make it darker, up to what is seen as full. */
+  /** Overlapping points darken a cell, up to full opacity. */
   #points(context: CanvasRenderingContext2D, rows: Int32Array, top: number, height: number): void {
     const { surface } = this
     const { columns } = this.#run

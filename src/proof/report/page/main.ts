@@ -20,9 +20,9 @@ interface Chart {
   drawPointer(): void
 }
 
-/** An operation that is shown for itself takes so much of the width. */
+/** The share of the width that a single focused operation takes. */
 const OPERATION_SHARE = 1 / 12
-/** All operations of an anomaly are shown together, if each still has so much of the width. */
+/** All operations of an anomaly are shown together if each still gets this share of the width. */
 const OPERATION_SHARE_MIN = 1 / 400
 
 async function start(): Promise<void> {
@@ -71,7 +71,7 @@ async function start(): Promise<void> {
   })
   listenToTheme({ redraw: () => view.redraw(), redrawNow: () => view.redrawNow() })
   new ResizeObserver(() => view.redraw()).observe(document.querySelector('.page')!)
-  // Once all is drawn, and as high as it will be.
+  // Wait until the page is drawn and has its final height.
   requestAnimationFrame(() => followHash(run, view, 'instant'))
 }
 
@@ -91,7 +91,7 @@ function listenToButtons(view: View): void {
   }
 }
 
-/** Links to operations work again when they are the address already. */
+/** Makes a link to an operation work even if it is already the current URL. */
 function listenToLinks(run: Run, view: View, table: OperationsTable): void {
   addEventListener('hashchange', () => followHash(run, view))
   document.addEventListener('click', (event) => {
@@ -134,7 +134,7 @@ function showAround({ columns, packed }: Run, view: View, row: number): void {
   view.show({ from: middle - span / 2, to: middle + span / 2 })
 }
 
-/** Moves what is shown as little as is needed. */
+/** Pans as little as necessary to show the operation. */
 function bringIntoView({ columns }: Run, view: View, row: number): void {
   const { from, to } = view.range
   const [begin, end] = [columns.from[row]!, columns.to[row]!]

@@ -4,7 +4,7 @@ import { type Run, textOf } from './run.ts'
 
 const TIP_CHARACTERS = 160
 
-/** All that is known of an operation; as a tip a little less. Values are set as text: none becomes a part of the page. */
+/** The details of an operation; a tooltip shows fewer. Values are set as text, so they cannot inject HTML. */
 export function operationCard(run: Run, row: number, kind: 'tip' | 'whole'): HTMLElement {
   const { columns, packed } = run
   const card = element('div', 'card')

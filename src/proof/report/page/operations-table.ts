@@ -36,7 +36,7 @@ export class OperationsTable {
     this.#filter()
   }
 
-  /** Turns to the page where an operation is; what hides it is cleared. */
+  /** Shows the page that has the operation, clearing any filter that hides it. */
   reveal(row: number): void {
     if (!this.#rows.includes(row)) {
       this.#form.reset()
@@ -139,7 +139,7 @@ export class OperationsTable {
     for (const header of buttons) {
       header.addEventListener('click', () => {
         const by = header.dataset.sort as SortColumn
-        // Of latencies the greatest are looked for.
+        // Latencies sort in descending order first.
         this.#isDescending = by === this.#sort ? !this.#isDescending : by === 'duration'
         this.#sort = by
         for (const each of buttons) each.parentElement!.removeAttribute('aria-sort')

@@ -48,7 +48,7 @@ export class RateChart {
         if (count === 0) continue
         const [from, to] = [yOf(below * perSecond), yOf((below + count) * perSecond)]
         context.fillStyle = colors[outcome]!
-        // What is not ok is seen however little it is.
+        // Failed and unknown calls stay visible, however few they are.
         const high = outcome === OK ? from - to : Math.max(2, from - to)
         context.fillRect(x, from - high, wide, high)
         below += count

@@ -23,12 +23,12 @@ export function runOf(packed: PackedHistory): Run {
     columns,
     lanes: lanesOf(columns),
     rowsOf: rows.map((each) => Int32Array.from(each)),
-    // A little air, so that the last bar ends inside.
+    // A small margin, so that the last bar ends inside the chart.
     whole: { from: -to / 200, to: to * 1.005 },
   }
 }
 
-/** A text of the run; empty for none. */
+/** A string of the run by its 1-based index; empty for 0. */
 export function textOf({ packed }: Run, place: number): string {
   return place === 0 ? '' : packed.texts[place - 1]!
 }

@@ -38,7 +38,7 @@ export class TimelineChart {
     const rows = Math.max(1, this.#run.lanes.rows.length)
     return Math.max(ROW_MIN, Math.min(ROW_MAX, Math.floor((HEIGHT_MAX - this.#top) / rows)))
   }
-  /** Of a bar; the rest of its row is air. */
+  /** The height of a bar. The rest of its row is spacing. */
   get #barHeight(): number {
     return Math.max(5, Math.round(this.#rowHeight * 0.68))
   }
@@ -81,7 +81,7 @@ export class TimelineChart {
     return lane >= 0 && lane < this.#run.lanes.rows.length ? lane : -1
   }
 
-  /** The operation at a place, or the nearest within a few pixels; -1 for none. */
+  /** The operation at a point, or the nearest within a few pixels; -1 for none. */
   rowAt(x: number, y: number): number {
     const lane = this.laneAt(y)
     if (lane < 0 || x < this.surface.left) return -1
@@ -195,7 +195,7 @@ export class TimelineChart {
     this.#coverage[column] = Math.min(1, this.#coverage[column]! + Math.max(width, 0.12))
   }
 
-  /** Neighbours of one kind in one stroke. */
+  /** Draws adjacent bars of one kind in one stroke. */
   #narrowBars(context: CanvasRenderingContext2D, y: number, height: number): void {
     const colors = [palette().ok, palette().failed, palette().unknown, palette().wrong]
     for (let x = 0; x < this.#columns.length; x++) {
@@ -217,7 +217,7 @@ export class TimelineChart {
   ): void {
     const { outcome, isAnomalous } = this.#run.columns
     const colors = palette()
-    // A pixel of air between bars that follow each other.
+    // A one-pixel gap between consecutive bars.
     const long = Math.max(1.5, width - (width > 4 ? 1 : 0.4))
     const kind = outcome[row]!
     const radius = Math.min(3, long / 3, height / 3)
@@ -272,7 +272,7 @@ export class TimelineChart {
     context.fillText(cut(labelOfRow(this.#run, row), characters), left + 5, y + height / 2 + 4)
   }
 
-  /** The place in a lane of the first operation that ends at a time or later. */
+  /** The index in a lane of the first operation that ends at or after a time. */
   #firstEndingAt(rows: Int32Array, time: number): number {
     const { to } = this.#run.columns
     let low = 0

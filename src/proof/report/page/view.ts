@@ -1,6 +1,6 @@
 import { moved, type TimeRange, within, zoomed } from '../../../dashboard/ui/common/scale.ts'
 
-/** What of the run is shown, and what the reader points at. One for all charts: they share the axis of time. */
+/** The visible time range and the pointer position, shared by all charts. */
 export class View {
   readonly whole: TimeRange
   #range: TimeRange
@@ -48,7 +48,7 @@ export class View {
     this.show(zoomed(this.#range, this.whole, center, factor))
   }
 
-  /** By a share of what is shown. */
+  /** Pans by a fraction of the visible range. */
   pan(share: number): void {
     this.show(moved(this.#range, this.whole, share * (this.#range.to - this.#range.from)))
   }
@@ -80,7 +80,7 @@ export class View {
     this.#onSelect.push(listener)
   }
 
-  /** All of it, once in a frame however often it is asked for. */
+  /** Redraws everything, at most once per frame. */
   redraw(): void {
     if (this.#isRangeDue) return
     this.#isRangeDue = true
@@ -90,7 +90,7 @@ export class View {
     })
   }
 
-  /** Before a page is printed there is no further frame. */
+  /** Redraws synchronously, because no frame runs before printing. */
   redrawNow(): void {
     for (const listener of this.#onRange) listener()
     for (const listener of this.#onPointer) listener()

@@ -14,19 +14,19 @@ import { type Html, html } from '../html/html.ts'
 import { linkEvents } from '../html/link-events.ts'
 import type { ReportSubject } from '../report-subject.ts'
 
-/** With their drawings; nobody reads more of them, and a page must stay small. */
+/** The number of anomalies that get a drawing, which keeps the page small. */
 const DRAWN_MAX = 12
-/** At once to be seen: the first of each name. */
+/** The number of anomalies that are expanded initially: the first of each kind. */
 const OPEN_MAX = 4
-/** In words. */
+/** The number of anomalies that are described in words. */
 const TOLD_MAX = 60
 const OPERATIONS_DRAWN_MAX = 12
-/** Of those that are fine. */
+/** The number of valid operations that are drawn for context. */
 const CONTEXT_DRAWN_MAX = 5
 const LINKS_MAX = 24
 const FAULTS_TOLD_MAX = 4
 
-/** What is wrong, the most telling first: in words, drawn, and with the way to each operation. */
+/** The anomalies, most informative first, with descriptions, drawings and links to their operations. */
 export function anomaliesSection(subject: ReportSubject): Html {
   const { anomalies } = subject.record.results
   if (anomalies.length === 0) return html``
@@ -55,7 +55,7 @@ function anomalyCard(subject: ReportSubject, anomaly: Anomaly, place: number): H
     cycle !== undefined
       ? cycleFigure(cycle.cycle, cycle.result, anomaly, subject)
       : html`<div class="explanation">${witness === undefined ? sentences(anomaly, subject) : conflictInWords(witness, subject)}</div>${spaceTimeFigure(operations, witness)}`
-  // Else it may tell more than bars do.
+  // Without such a figure, the checker's text drawing may show more than bars do.
   const isDrawn = cycle !== undefined || witness !== undefined
   return html`<article class="anomaly" id="anomaly-${place + 1}">
 <h3><span class="number">${place + 1}</span>${anomaly.name}</h3>
@@ -67,7 +67,7 @@ ${anomaly.drawing !== undefined && html`<details class="as-text"${isDrawn ? html
 </article>`
 }
 
-/** Faults that were there while its operations were open. */
+/** The faults that were active while the anomaly's operations were open. */
 function meanwhile(spans: readonly FaultSpan[], startMs: number): Html {
   if (spans.length === 0) return html``
   const at = (timeMs: number): string => formatTime((timeMs - startMs) * 1e3, 1e4)
@@ -81,7 +81,7 @@ function anomalyInWords(subject: ReportSubject, anomaly: Anomaly, place: number)
 
 function sentences({ explanation }: Anomaly, { record, operationOf }: ReportSubject): readonly Html[] {
   const { anomalies, summary } = record.results
-  // Of one anomaly alone the first sentence says it all, and stands above already.
+  // With a single anomaly, the first sentence equals the summary above.
   const rest =
     anomalies.length === 1 && explanation.startsWith(`${summary}\n`)
       ? explanation.slice(summary.length + 1)
@@ -116,7 +116,7 @@ function spaceTimeFigure(operations: readonly ReportOperation[], witness: Witnes
   return html`<figure>${drawSpaceTime([...shown].sort((a, b) => a.call - b.call))}<figcaption>Each bar goes from call to return, in the order of events${left > 0 && `; ${left} more operations take part`}.${isBeside && ' Pale ones are those that an order of all the others ends with.'}</figcaption></figure>`
 }
 
-/** The witness tells how far an order goes; the table below does, so here is what matters. */
+/** Describes only the conflict, because the table below shows the longest valid order. */
 function conflictInWords(
   { blocked, conflict, isIrreducible, summary }: Witness,
   subject: ReportSubject,
@@ -150,7 +150,7 @@ function drawnOperation(operation: ReportOperation, charactersMax: number): Draw
   }
 }
 
-/** The conflict, and before it the last operations that an order could still take in: what it disagrees with. */
+/** The conflicting operations, preceded by the last operations that could be ordered. */
 function drawnConflict({ conflict, blocked, lastSteps: steps }: Witness): DrawnOperation[] {
   const calls = new Set(conflict.map(({ call }) => call))
   const context = steps.filter(({ call }) => !calls.has(call)).slice(-CONTEXT_DRAWN_MAX)
@@ -168,7 +168,7 @@ function drawnConflict({ conflict, blocked, lastSteps: steps }: Witness): DrawnO
   ]
 }
 
-/** The way to the contradiction: how far an order goes. */
+/** The last steps of the longest valid order. */
 function lastSteps({ lastSteps: steps, blocked }: Witness): Html {
   if (steps.length === 0) return html``
   return html`<details class="order"><summary>How far an order goes</summary><table><thead><tr><th>Operation</th><th>Process</th><th>What it says</th><th>The state after it</th></tr></thead><tbody>${steps.map(({ call, process, text, stateAfter }) => html`<tr><td><a href="#op-${call}">${call}</a></td><td>${process}</td><td><code>${text}</code></td><td><code>${stateAfter}</code></td></tr>`)}<tr class="blocked"><td><a href="#op-${blocked.call}">${blocked.call}</a></td><td>${blocked.process}</td><td><code>${blocked.text}</code></td><td>has no place</td></tr></tbody></table></details>`
@@ -200,7 +200,7 @@ function witnessOf(checked: CheckResult | undefined, place: number): Witness | u
   return (checked as LinearizabilityResult & { readonly verdict: 'invalid' }).witnesses[place]
 }
 
-/** The cycle that an anomaly was made of; some are none, and are not data beyond their words. */
+/** The cycle behind an anomaly. Some anomalies have none, and exist only as text. */
 function cycleOf(
   checked: CheckResult | undefined,
   place: number,

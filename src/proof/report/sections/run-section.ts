@@ -3,11 +3,11 @@ import type { CallStatistics, FaultSpan } from '../../workloads/run/test-record.
 import { type Html, html } from '../html/html.ts'
 import type { ReportSubject } from '../report-subject.ts'
 
-/** At once to be seen; the rest unfolds. */
+/** The number of fault spans that are visible without expanding the list. */
 const SPANS_OPEN_MAX = 8
 const SPANS_SHOWN_MAX = 300
 
-/** What was run, what came of each function, which faults struck, and the lines that do it again. */
+/** The run's setup, the results per function, the faults, and the commands to reproduce it. */
 export function runSection({ record, startMs }: ReportSubject): Html {
   const { setup, results } = record
   return html`<section id="run" aria-labelledby="run-title">
@@ -34,7 +34,7 @@ function callsRow(
   return html`<tr><th scope="row">${f}</th><td>${formatCount(acknowledged)}</td><td>${formatCount(failed)}</td><td>${formatCount(unknown)}</td>${latencyMs === undefined ? html`<td colspan="3" class="quiet">none was acknowledged</td>` : latencies.map((each) => html`<td style="--share:${share(each, mostMs)}" class="latency">${formatDuration(each * 1e3)}</td>`)}</tr>`
 }
 
-/** On a scale of decades, as the chart of latencies has. */
+/** A logarithmic scale, as in the latency chart. */
 function share(valueMs: number, mostMs: number): string {
   if (valueMs <= 0 || mostMs <= 0) return '0'
   return Math.max(0.02, 1 + Math.log10(valueMs / mostMs) / 4).toFixed(3)
@@ -72,7 +72,7 @@ function command(title: string, line: string): Html {
   return html`<h3>${title}</h3><div class="command"><pre tabindex="0"><code>${line}</code></pre><button type="button" data-copy="${line}">Copy</button></div>`
 }
 
-/** A file's name never becomes a way to elsewhere, or a script. */
+/** Escapes a file name so that it cannot become an external URL or a script. */
 function relativeAddress(file: string): string {
   return `./${file.split('/').map(encodeURIComponent).join('/')}`
 }

@@ -25,7 +25,7 @@ export function verdictSection({ record, operations, operationOf }: ReportSubjec
 </header>`
 }
 
-/** The shape says it, for who does not see the colour. */
+/** The shape conveys the verdict without relying on color. */
 function symbolOf(verdict: Verdict): Html {
   const [outline, sign] = shapeOf(verdict)
   return html`<svg class="symbol" viewBox="0 0 40 40" width="40" height="40" aria-hidden="true"><path class="outline" d="${outline}"/><path class="sign" d="${sign}"/></svg>`

@@ -8,7 +8,7 @@ export interface RateBins {
   /** Where the first one begins. */
   readonly start: number
   readonly width: number
-  /** Of a bin, in calls. */
+  /** The highest call count of any bin. */
   readonly most: number
 }
 

@@ -1,10 +1,10 @@
 import type { OperationColumns } from './packed-history.ts'
 
-/** What the table shows; what is undefined or empty does not matter. */
+/** The table's filter. Undefined or empty fields match everything. */
 export interface OperationFilter {
-  /** Of processes: `3`, or several, `3, 17`. */
+  /** One process, `3`, or several, `3, 17`. */
   readonly process?: string
-  /** A place in `functions`. */
+  /** An index into `functions`. */
   readonly f?: number
   readonly outcome?: number
   /** Part of a key's text. */
@@ -22,7 +22,7 @@ export interface FilteredTexts {
   readonly processes: readonly string[]
 }
 
-/** The rows that are left, in the order of the history. Texts are looked at once, however often they occur. */
+/** The matching rows in history order. Each distinct string is tested only once. */
 export function filterRows(
   columns: OperationColumns,
   { texts, processes }: FilteredTexts,
@@ -51,7 +51,7 @@ export function filterRows(
   return rows.subarray(0, count)
 }
 
-/** By text plus one: 1 where it has the part in it; undefined when none is asked for. */
+/** Indexed by string index plus one: 1 if it contains `part`. Undefined if `part` is empty. */
 function matching(texts: readonly string[], part = ''): Uint8Array | undefined {
   const wanted = part.trim().toLowerCase()
   if (wanted === '') return undefined

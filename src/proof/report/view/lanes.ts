@@ -9,9 +9,8 @@ export interface Lanes {
 }
 
 /**
- * A client whose call ended unknown goes on as another process, so one lane takes in processes that follow each other:
- * the timeline has about as many rows as there were clients, not as many as there were timeouts. In a lane no two
- * operations are open at once.
+ * Assigns processes to lanes. A client continues as a new process after an unknown outcome, so consecutive
+ * processes share a lane, and the timeline has about one row per client. Operations in a lane never overlap.
  */
 export function lanesOf(operations: {
   readonly size: number
@@ -45,7 +44,7 @@ export function lanesOf(operations: {
   return { laneOf, rows: rows.map((lane) => Int32Array.from(lane)), processes }
 }
 
-/** The lane that was freed last, which is that of the client that goes on; a new one when none is free. */
+/** The most recently freed lane, which belongs to the continuing client, or a new lane if none is free. */
 function lastFreed(freeFrom: readonly number[], begin: number): number {
   let best = freeFrom.length
   for (let lane = 0; lane < freeFrom.length; lane++) {

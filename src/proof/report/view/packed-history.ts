@@ -1,13 +1,14 @@
 /**
- * A run as it lies in the page: columns of numbers, with every text once. Times are microseconds from the first event;
- * `call`, `time` and `process` name the difference to the row before, which packs better.
+ * A run as it is embedded in the page: columns of numbers, with each string stored once. Times are
+ * microseconds from the first event. `call`, `time` and `process` are deltas from the previous row, which
+ * compress better.
  */
 export interface PackedHistory {
   readonly functions: readonly string[]
   readonly processes: readonly string[]
   /** Keys, values and answers, as a person reads them. */
   readonly texts: readonly string[]
-  /** Texts were cut to this length, so that the page stays small. */
+  /** Strings were truncated to this length, to keep the page small. */
   readonly charactersMax: number
   readonly hasTimes: boolean
   readonly call: readonly number[]
@@ -15,13 +16,13 @@ export interface PackedHistory {
   readonly events: readonly number[]
   readonly time: readonly number[]
   readonly duration: readonly number[]
-  /** Places in `processes`. */
+  /** Indexes into `processes`. */
   readonly process: readonly number[]
-  /** Places in `functions`. */
+  /** Indexes into `functions`. */
   readonly f: readonly number[]
   /** `OK`, `FAILED` or `UNKNOWN`. */
   readonly outcome: readonly number[]
-  /** Places in `texts` plus one; 0 is none. */
+  /** Indexes into `texts`, plus one; 0 for none. */
   readonly key: readonly number[]
   readonly value: readonly number[]
   readonly answer: readonly number[]

@@ -11,10 +11,11 @@ const TIME_LIMIT_MS = 300_000
 const MEMORY_BYTES = 1 << 30
 
 /**
- * Judges a recorded history in a thread, so that Ctrl-C is heard and time goes on meanwhile. It is read from its file, so
- * that the verdict is of what was recorded. Errors: `invalid` for one that cannot be read; `aborted` when `signal` fires.
+ * Checks a recorded history in a worker thread, so that Ctrl-C and timers keep working. It reads the file, so
+ * the verdict applies to what was recorded. Throws `invalid` if the file cannot be read, and `aborted` if
+ * `signal` aborts.
  *
- * A thread that outgrows its memory ends alone, and the answer is `unknown`.
+ * If the thread runs out of memory, only the thread ends, and the verdict is `unknown`.
  */
 export async function checkInThread(
   path: string,

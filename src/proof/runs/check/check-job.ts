@@ -1,7 +1,7 @@
 import type { ErrorCode } from '../../../foundation/errors.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
-/** What a thread is asked: judge this history as the run of a workload. */
+/** A request to check a history against a workload. */
 export interface CheckJob {
   /** Its `history.jsonl`. */
   readonly path: string

@@ -7,7 +7,7 @@ import type { CheckJob, CheckJobResult } from './check-job.ts'
 function judge({ path, workload, memoryBytes, deadlineMs }: CheckJob): CheckJobResult {
   try {
     const history = readHistory(path)
-    // What a plan checks depends on neither: they shape its load.
+    // These options shape only the load, not the check.
     const plan = workloadNamed(workload).plan({ workers: 1, prefix: '' })
     const isOver = () => Date.now() > deadlineMs
     return {

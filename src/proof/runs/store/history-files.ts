@@ -6,11 +6,11 @@ import type { HistoryEvent } from '../../verify/history/event.ts'
 import { dureHeader, dureLine } from '../../verify/history/format/write-dure.ts'
 import { ednHeader, ednLine } from '../../verify/history/format/write-edn.ts'
 
-/** Written out this often, so that a run that dies leaves its history but for a moment of it. */
+/** The flush interval, which bounds how much history a crashed run loses. */
 const FLUSH_MS = 200
 const FLUSH_CHARACTERS = 1 << 16
 
-/** The history of a run as it is made, in two forms: `history.jsonl` for ours, `history.edn` for the tools of others. */
+/** Writes a run's history as it happens: `history.jsonl` for Dure, and `history.edn` for other tools. */
 export class HistoryFiles {
   readonly #files: readonly HistoryFile[]
   readonly #flushing: NodeJS.Timeout
@@ -28,7 +28,7 @@ export class HistoryFiles {
     for (const file of this.#files) file.add(event)
   }
 
-  /** Resolves once all of it is written; asked again it says the same. Errors: `disk`, which may be full. */
+  /** Resolves once everything is written. Idempotent. Throws `disk`, for example if the disk is full. */
   close(): Promise<void> {
     clearInterval(this.#flushing)
     this.#closed ??= Promise.all(this.#files.map((file) => file.close())).then(() => {})
@@ -43,7 +43,7 @@ export class HistoryFiles {
 class HistoryFile {
   readonly #line: (event: HistoryEvent) => string
   readonly #stream: WriteStream
-  /** Heard from the beginning: an error that nobody hears would end the process. */
+  /** Observed from the start, because an unhandled error would end the process. */
   readonly #isWritten: Promise<void>
   #gathered: string
 

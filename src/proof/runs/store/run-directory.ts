@@ -15,7 +15,7 @@ import type { TestResults, TestSetup } from '../../workloads/run/test-record.ts'
  * | `index.html` | all of it for a person |
  */
 export class RunDirectory {
-  /** As a person would write it: from where the command was run. */
+  /** The path relative to the working directory. */
   readonly path: string
 
   constructor(path: string) {
@@ -23,7 +23,7 @@ export class RunDirectory {
     this.path = here.startsWith('..') ? resolve(path) : here
   }
 
-  /** A new one; two in one second get different names. */
+  /** Creates a new directory. Two runs in the same second get different names. */
   static create(store: string, name: string, startedAt: Date): RunDirectory {
     const parent = join(store, name)
     const time = startedAt.toISOString().slice(0, 19).replaceAll(':', '-')
@@ -37,7 +37,7 @@ export class RunDirectory {
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException
         if (code === 'EEXIST') taken++
-        // Another run that did not begin has just taken the empty one away.
+        // Another run that failed to start has just removed the empty parent.
         else if (code !== 'ENOENT') throw error
       }
     }
@@ -47,7 +47,7 @@ export class RunDirectory {
     return join(this.path, file)
   }
 
-  /** From now on it is the latest. */
+  /** Writes the setup and makes this run the latest. */
   writeSetup(setup: TestSetup): void {
     this.#write('test.json', setup)
     const parent = join(this.path, '..')
@@ -55,12 +55,12 @@ export class RunDirectory {
     link(join(parent, '..', 'latest'), this.path)
   }
 
-  /** Of a run that did not begin: what is empty goes, logs that say why stay. */
+  /** Removes the empty directories of a run that failed to start. Logs that explain the failure are kept. */
   discardEmpty(): void {
     try {
       for (const path of ['.', '..', '../..']) rmdirSync(join(this.path, path))
     } catch {
-      // Something is in it.
+      // The directory is not empty.
     }
   }
 
@@ -77,7 +77,7 @@ export class RunDirectory {
     return this.#read('test.json') as TestSetup
   }
 
-  /** Undefined of a run that did not come to its end. */
+  /** Undefined for a run that did not finish. */
   readResults(): TestResults | undefined {
     try {
       return this.#read('results.json') as TestResults
@@ -113,7 +113,7 @@ function make(directory: string): void {
   }
 }
 
-/** Points there from now on, at no moment nowhere. Where links are not allowed there is none. */
+/** Atomically points a link at `target`. Does nothing if links are not allowed. */
 function link(path: string, target: string): void {
   const beside = `${path}.${process.pid}`
   try {

@@ -7,14 +7,14 @@ import { testResults } from '../test-results.ts'
 
 const MS = 1e6
 
-/** A small bank that was killed once: what a run leaves, made up. */
+/** A fabricated result of a small bank test with one kill. */
 export function finishedTest({
   path = 'store/bank-embedded/2026-11-20T16-55-00Z',
   total = 100,
   surprises = [],
 }: {
   readonly path?: string
-  /** Of the last read. */
+  /** The total of the last read. */
   readonly total?: number
   readonly surprises?: readonly string[]
 } = {}): FinishedTest {

@@ -13,8 +13,8 @@ export interface LogDisagreement {
 }
 
 /**
- * What the nodes of a simulation say is decided. All of them must have the same value at a place, in all their lives, and
- * only values that a client proposed.
+ * The decisions that the nodes of a simulation report. All nodes must report the same value at each log
+ * position, across restarts, and only values that a client proposed.
  */
 export class AgreedLog {
   readonly #places: DecidedEntry[] = []
@@ -32,7 +32,7 @@ export class AgreedLog {
     return this.#disagreement
   }
 
-  /** A node begins to tell from place 0 again. */
+  /** A restarted node reports its decisions from position 0 again. */
   restarted(node: NodeId): void {
     this.#next.set(node, 0)
   }
@@ -52,7 +52,7 @@ export class AgreedLog {
     return this.#decidedAtMs.get(value)
   }
 
-  /** Whether this node has told everything that anybody has. */
+  /** Whether this node has reported every decision that any node has. */
   isComplete(node: NodeId): boolean {
     return this.#next.get(node) === this.#places.length
   }

@@ -1,29 +1,29 @@
 import type { FaultKind } from '../scenario-options.ts'
 
-/** What may be chosen for the seeds of a protocol. */
+/** The options for simulating a protocol. */
 export interface AgreementOptions {
   readonly nodes: number
-  /** So many of them say different things to different nodes. */
+  /** The number of Byzantine nodes, which send different messages to different nodes. */
   readonly liars: number
   readonly without: readonly FaultKind[]
 }
 
-/** Runs a protocol alone, seed after seed, and says what came of it. */
+/** Runs one protocol over many seeds and reports the results. */
 export interface AgreementStudy {
   run(seed: number): void
   report(): AgreementReport
   price(): DecisionCost
-  /** What happened in a seed, as a picture. */
+  /** Draws the events of one seed. */
   draw(seed: number): string
 }
 
 /** What one decision costs. */
 export interface DecisionCost {
-  /** Messages that follow one another until it is made. */
+  /** The number of sequential message delays until the decision. */
   readonly inARow: number
   readonly messages: number
   readonly bytes: number
-  /** The longest that somebody waited for it while a node was dead, and while the network was split. */
+  /** The longest wait for a decision during a crash, and during a network partition. */
   readonly crashMs: number
   readonly cutMs: number
 }
@@ -37,8 +37,8 @@ export interface AgreementReport {
   readonly broken?: readonly number[]
   /** Rows of the same columns. */
   readonly table: readonly Readonly<Record<string, string | number>>[]
-  /** A sentence each. */
+  /** One sentence per item. */
   readonly verdict: readonly string[]
-  /** The seed that shows most. */
+  /** The most instructive seed. */
   readonly shown: number
 }

@@ -8,7 +8,7 @@ import {
   runCommit,
 } from './run-commit.ts'
 
-/** What becomes of transactions by two or three phases, under one fault each. */
+/** Studies two- or three-phase commit, with one fault per transaction. */
 export class CommitStudy implements AgreementStudy {
   readonly #phases: 2 | 3
   readonly #options: AgreementOptions

@@ -2,7 +2,7 @@ import { text } from '../../../foundation/bytes.ts'
 
 const VALUE_LENGTH_MAX = 30
 
-/** For pictures: `propose view=0 place=3 value="value 4"`. Signatures say nothing to a reader. */
+/** Formats a message for drawings, without its signature: `propose view=0 place=3 value="value 4"`. */
 export function describeJson(message: Uint8Array): string {
   const { type, signature: _, ...rest } = JSON.parse(text(message)) as Record<string, unknown>
   const words = Object.entries(rest).map(([name, value]) => {

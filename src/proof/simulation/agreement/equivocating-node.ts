@@ -5,27 +5,27 @@ import type { CoreEffect, CoreEvent, LogCore } from '../../../protocols/core.ts'
 type Face = 0 | 1
 
 export interface EquivocatingNodeOptions {
-  /** They know each other, and tell the same stories. */
+  /** The Byzantine nodes, which collude and present the same two faces. */
   readonly liars: readonly NodeId[]
-  /** Which story an honest node is told. */
+  /** Which face an honest node sees. */
   readonly faceFor: (node: NodeId) => Face
 }
 
-/** Between liars a message says in which story it belongs. Honest nodes see what any node would send. */
+/** A message between Byzantine nodes names the face that it belongs to. Honest nodes see ordinary messages. */
 interface Told {
   readonly story?: Face
 }
 
 /**
- * A liar made of two honest cores with the same name and the same signature. Each hears everything and talks to half of the
- * nodes, and they get what clients ask for in different orders. So it proposes two values for a place, votes for both, and
- * never says anything that an honest node could not have said.
+ * A Byzantine node built from two honest cores with the same id and signature. Each receives every message
+ * and sends to half of the nodes, and they get client requests in different orders. So the node proposes two
+ * values for one position and votes for both, while each message on its own looks honest.
  */
 export class EquivocatingNode<Message, Saved> implements LogCore<unknown, never> {
   readonly #faces: readonly [LogCore<Message, Saved>, LogCore<Message, Saved>]
   readonly #options: EquivocatingNodeOptions
   readonly #others: ReadonlySet<NodeId>
-  /** The second face gets every two values the other way round. */
+  /** The second face receives each pair of values in reverse order. */
   #heldBack: string | undefined
 
   constructor(make: () => LogCore<Message, Saved>, options: EquivocatingNodeOptions) {
@@ -76,7 +76,7 @@ export class EquivocatingNode<Message, Saved> implements LogCore<unknown, never>
           return this.#options.faceFor(effect.to) === story ? [effect] : []
         case 'timer':
           return [{ ...effect, timer: `${story} ${effect.timer}` }]
-        // It is never restarted, and nothing depends on what it says to have decided.
+        // The node is never restarted, and its decisions are not checked.
         case 'save':
         case 'decided':
           return []

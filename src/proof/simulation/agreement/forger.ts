@@ -2,36 +2,43 @@ import type { NodeId } from '../../../foundation/ids.ts'
 import type { CoreEffect, CoreEvent, LogCore } from '../../../protocols/core.ts'
 import type { Random } from '../../../runtime/random.ts'
 
-/** A message that says it comes from another node. Whoever gets it is told that name. */
+/** A message with a forged sender, which the receiver sees as its source. */
 export interface SentAs {
   readonly sentAs?: NodeId
 }
 
 export interface ForgerOptions<Message> {
   readonly nodes: readonly NodeId[]
-  /** Nodes that are told lies. */
+  /** The nodes that receive forged messages. */
   readonly honest: readonly NodeId[]
   readonly random: Random
   readonly lies: ByzantineMessages<Message>
 }
 
-/** What a liar knows of its protocol. */
+/** Protocol-specific ways to forge messages. */
 export interface ByzantineMessages<Message> {
-  /** The message with the liar's own signature wherever it says something in its own name. Nobody can sign for others. */
+  /**
+   * Signs the parts of a message that the Byzantine node states in its own name. It cannot sign for other
+   * nodes.
+   */
   sign(message: Message): Message
-  /** Messages that would do harm now if nobody checked signatures, made from one that was heard and a value that others want. */
+  /**
+   * Invents messages that would cause harm if signatures were not checked, from a received message and a
+   * proposed value.
+   */
   invent(message: Message, value: string): readonly Message[]
 }
 
 const KEPT_MAX = 300
-/** What was heard last does the most harm. */
+/** The most recent messages do the most harm. */
 const LAST = 8
-/** So many of a hundred events make it send a lie. */
+/** The percentage of events that trigger a forged message. */
 const LIES_IN_100 = 15
 
 /**
- * Makes a liar worse. What it hears it sends again, later and to others; or it changes a value, a number, a signature or a list in it first, or makes up what would follow from it. It signs some of that
- * itself, and sends some in the name of another node.
+ * Adds forgery to a Byzantine node. It replays received messages later and to other nodes, mutates a value,
+ * number, signature or list in them, or invents follow-up messages. It signs some of these itself, and sends
+ * some under another node's id.
  */
 export class Forger<Message extends object> implements LogCore<unknown, never> {
   readonly #liar: LogCore<unknown, never>
@@ -70,7 +77,7 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
     return [{ type: 'send', to: this.#pick(honest), message: { ...signed, ...sentAs } }]
   }
 
-  /** One thing, somewhere in it. What it says stays well formed, and values are those that clients asked for. */
+  /** Mutates one field. The message stays well formed, and uses only values that clients proposed. */
   #change(message: object): object {
     const copy = structuredClone(message)
     const places = fieldsIn(copy)
@@ -83,7 +90,7 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
     return copy
   }
 
-  /** What some other message has under this name. */
+  /** The value of this field in another received message. */
   #another(key: string): unknown {
     const found = this.#heard.flatMap((message) => fieldsIn(message).filter(([, name]) => name === key))
     const [holder, name] = this.#pick(found)
@@ -101,7 +108,10 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
 
 type FieldRef = readonly [holder: Record<string, unknown>, key: string]
 
-/** All that can be changed. `type` decides which form a message has, and lists of pairs lose whole pairs. */
+/**
+ * The mutable fields. `type` is excluded because it determines the message's shape, and lists of pairs lose
+ * whole pairs.
+ */
 function fieldsIn(value: object): FieldRef[] {
   return Object.entries(value).flatMap(([key, inner]): FieldRef[] => {
     if (key === 'type') return []

@@ -7,28 +7,34 @@ import type { SimulatedProcess } from '../../../runtime/simulated/simulated-proc
 import type { SentAs } from './forger.ts'
 
 export interface CoreHost<Message, Saved, Hosted extends Core<Message, Saved>> {
-  /** A core for each life of the process. */
+  /** Creates a core for each start of the process. */
   make(saved: Saved | undefined, runtime: Runtime): Hosted
-  /** Called when a node has saved something, before anybody can hear of it. */
+  /** Called when a node has saved state, before any message that depends on it is sent. */
   onSaved?(saved: Saved, before: Saved | undefined): void
   /** While this is true the node sends nothing. */
   isSilent?(): boolean
   onSent?(sizeBytes: number): void
-  /** Called before the core hears of it. */
+  /** Called before the core receives the message. */
   onReceived?(from: NodeId, message: Message): void
   onDecided?(place: number, value: string): void
-  /** False plants a bug: what a node saved is gone after a crash. */
+  /** False injects a bug: a crash loses the node's saved state. */
   readonly remembers?: boolean
 }
 
 export interface HostedCore<Message, Saved, Hosted extends Core<Message, Saved>> {
   /** Undefined while the node is down. */
   readonly core: Hosted | undefined
-  /** Calls the core outside its events, for example to propose something, and does what it asks for. Nothing happens while the node is down. */
+  /**
+   * Calls the core outside its events, for example to propose a value, and performs its effects. Does nothing
+   * while the node is down.
+   */
   act(call: (core: Hosted) => readonly CoreEffect<Message, Saved>[]): void
 }
 
-/** Runs a core on a simulated process. What it saves is durable at once: these simulations are about messages and crashes, not disks. */
+/**
+ * Runs a core on a simulated process. Saved state is durable immediately, because these simulations test
+ * messages and crashes, not disks.
+ */
 export function hostCore<Message, Saved, Hosted extends Core<Message, Saved>>(
   process: SimulatedProcess,
   host: CoreHost<Message, Saved, Hosted>,

@@ -1,6 +1,9 @@
 import type { LeadershipView } from '../../../protocols/core.ts'
 
-/** Adds up the time without a leader: no running node leads with a majority of running nodes that have not moved on to a later term. */
+/**
+ * Measures the time without a leader, in which no running leader has a majority of running nodes that have
+ * not moved to a later term.
+ */
 export class LeaderWatch {
   readonly #nodes: number
   #atMs: number

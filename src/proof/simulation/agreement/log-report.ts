@@ -1,7 +1,7 @@
 import type { AgreementOptions, AgreementReport, AgreementStudy, DecisionCost } from './agreement-report.ts'
 import { type LogFault, type LogProtocol, type LogRun, logFaults, messageMs, runLog } from './run-log.ts'
 
-/** What a log of values costs by a protocol, and whether its nodes agree. */
+/** Measures the cost of a replicated log under one protocol, and checks that its nodes agree. */
 export class LogStudy<Message extends object, Saved> implements AgreementStudy {
   readonly #make: () => LogProtocol<Message, Saved>
   readonly #nodes: number
@@ -54,7 +54,7 @@ export class LogStudy<Message extends object, Saved> implements AgreementStudy {
     }
   }
 
-  /** What one value costs on a good day, and how long somebody waited on a bad one. */
+  /** The cost of one value without faults, and the longest wait with them. */
   price(): DecisionCost {
     const calm = this.#runs.filter(isCalm)
     const each = (count: (run: LogRun) => number) =>
@@ -118,7 +118,7 @@ function countRuns(runs: readonly LogRun[], fault: LogFault): AgreementReport['t
   ]
 }
 
-/** Every message takes as long, so the time that a value takes tells how many follow one another. */
+/** Every message has the same delay, so a value's latency gives the number of sequential messages. */
 function price(runs: readonly LogRun[]): string[] {
   const calm = runs.filter((run) => isCalm(run) && run.isComplete && !isDisagreed(run))
   if (calm.length === 0) return []

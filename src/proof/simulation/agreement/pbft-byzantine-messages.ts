@@ -9,7 +9,7 @@ import {
 } from '../../../protocols/pbft/message.ts'
 import type { ByzantineMessages } from './forger.ts'
 
-/** What a liar can say in PBFT that an honest node would never say. */
+/** The PBFT messages that only a Byzantine node would send. */
 export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
   readonly #self: NodeId
   readonly #nodes: readonly NodeId[]
@@ -35,7 +35,7 @@ export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
         const signature = this.#signatures.sign(statementOfChange(change))
         return { ...message, change: { ...change, signature } }
       }
-      // What these show was signed by others.
+      // The contents of these messages are signed by other nodes.
       case 'new-view':
       case 'ask':
       case 'decided':
@@ -48,7 +48,7 @@ export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
   invent(message: PbftMessage, value: string): readonly PbftMessage[] {
     if (!('signature' in message)) return []
     const { view, place, signature } = message
-    // One that was heard stands for all of them.
+    // One received certificate serves as the template for all of them.
     const certificate = (of: Pick<Certificate, 'view' | 'place'>): Certificate => ({
       ...of,
       value,

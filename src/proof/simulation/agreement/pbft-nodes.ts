@@ -12,7 +12,7 @@ import { pbftInvariants } from './invariants/pbft-invariants.ts'
 import { PbftByzantineMessages } from './pbft-byzantine-messages.ts'
 import type { LogProtocol } from './run-log.ts'
 
-/** The nodes of one run: they trust the same notary. */
+/** The nodes of one run, which share a `Notary`. */
 export function pbftNodes(): LogProtocol<PbftMessage, PbftSaved> {
   const notary = new Notary()
   return {
@@ -28,7 +28,7 @@ export function pbftNodes(): LogProtocol<PbftMessage, PbftSaved> {
   }
 }
 
-/** Signatures that cannot be forged: it remembers who signed what, and signs for a node only what that node asks for. */
+/** Simulates unforgeable signatures by recording which node signed what. Each node can sign only for itself. */
 class Notary {
   readonly #signed = new Map<string, Signature>()
 

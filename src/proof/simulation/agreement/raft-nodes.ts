@@ -10,11 +10,11 @@ import { Raft } from '../../../protocols/raft/raft.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { LogProtocol } from './run-log.ts'
 
-/** As the other protocols here, so that figures can be compared. */
+/** The same timing as the other protocols here, so that results are comparable. */
 const HEARTBEAT_MS = 100
 const ELECTION_MS = 200
 
-/** An entry, with its data as text: messages travel as JSON. */
+/** An entry with its data as a string, because messages are sent as JSON. */
 type Told = Omit<Entry, 'data'> & { readonly data: string }
 export type SentByRaft =
   | Exclude<Message, AppendRequest>
@@ -25,7 +25,7 @@ interface Saved {
   readonly entries: readonly Entry[]
 }
 
-/** The core of Dure's own store, as a log of values. What a new leader adds to the log stands for nothing. */
+/** Dure's own Raft core as a log of values. A new leader's no-op entry is the empty value. */
 export const raftNodes: LogProtocol<SentByRaft, Saved> = {
   make: (self, nodes, runtime, saved) => new RaftLog(self, nodes, runtime, saved),
   emptyValue: '',

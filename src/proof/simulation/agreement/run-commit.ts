@@ -23,9 +23,9 @@ export interface CommitRunOptions {
   readonly phases: 2 | 3
   readonly nodes: number
   readonly fault: CommitFault
-  /** False plants a bug: nodes forget what they saved. */
+  /** False injects a bug: nodes lose their saved state. */
   readonly remembers?: boolean
-  /** Called when the participants have done what they can without the one that is missing. */
+  /** Called when the participants have done all they can without the missing node. */
   readonly onStruck?: (world: Simulation) => void
 }
 
@@ -35,7 +35,7 @@ interface Decided {
   readonly atMs: number
 }
 
-/** One transaction, and what became of it. */
+/** One transaction and its outcome. */
 export interface CommitRun {
   readonly seed: number
   readonly fault: CommitFault
@@ -43,28 +43,28 @@ export interface CommitRun {
   readonly outcome: Decision | undefined
   /** The first two decisions that contradict each other. */
   readonly disagreement: readonly [Decided, Decided] | undefined
-  /** Participants that had voted yes, ran, and could not decide for as long as the fault lasted. */
+  /** Running participants that had voted yes and could not decide while the fault lasted. */
   readonly blocked: readonly NodeId[]
   readonly struckAtMs: number
-  /** Until every participant that did not crash had decided. */
+  /** The time until every participant that did not crash had decided. */
   readonly tookMs: number
-  /** Of all messages, as JSON. */
+  /** The total size of all messages as JSON. */
   readonly bytes: number
   readonly messages: number
-  /** Each kind answers the one before it. */
+  /** Each kind of message responds to the previous kind. */
   readonly kindsOfMessages: number
 }
 
-/** A message takes at most 12 ms where the network is not cut. */
+/** Without a partition, a message takes at most 12 ms. */
 const DELAY_MS = { min: 1, max: 10 }
 const JITTER_MS = 2
 const ROUND_TRIP_MS = 30
-/** Within this time a transaction ends when nothing goes wrong, so the fault strikes in the middle of it. */
+/** A transaction without faults ends within this time, so the fault strikes while it is in flight. */
 const STRIKES_BEFORE_MS = 60
 const SHOWN_AFTER_MS = 200
 export const faultLastsMs = 10_000
 
-/** Node 1 coordinates a transaction of all others, and one thing goes wrong. */
+/** Runs one transaction that node 1 coordinates across all other nodes, with one fault. */
 export function runCommit(run: CommitRunOptions): CommitRun {
   const { seed, phases, nodes, fault, remembers = true, onStruck } = run
   const calm = noFaults()
@@ -142,7 +142,7 @@ export function runCommit(run: CommitRunOptions): CommitRun {
   }
 }
 
-/** Answers how to mend it. */
+/** Injects the fault, and returns a function that repairs it. */
 function strike(world: Simulation, processes: readonly SimulatedProcess[], fault: CommitFault): () => void {
   const random = world.random.fork('fault')
   const [coordinator, ...participants] = processes as [SimulatedProcess, ...SimulatedProcess[]]
@@ -156,7 +156,7 @@ function strike(world: Simulation, processes: readonly SimulatedProcess[], fault
       return () => victim.restart()
     }
     case 'network splits': {
-      // One on either side for certain, and chance for the others.
+      // Put at least one node on each side, and assign the others at random.
       const first = random.pick(processes)
       const last = random.pick(processes.filter((process) => process !== first))
       const left = processes.filter(

@@ -14,7 +14,7 @@ import { LeaderWatch } from './leader-watch.ts'
 export const logFaults = ['none', 'nodes die', 'network splits', 'messages get lost', 'all of these'] as const
 export type LogFault = (typeof logFaults)[number]
 
-/** How a protocol is made into nodes. */
+/** Adapts a protocol to the simulation. */
 export interface LogProtocol<Message extends object, Saved> {
   make(
     self: NodeId,
@@ -24,13 +24,16 @@ export interface LogProtocol<Message extends object, Saved> {
   ): LogCore<Message, Saved>
   /** The value that fills gaps. */
   readonly emptyValue: string
-  /** Made for each run. Those of Raft are checked by its own tests, and by the simulator of the store. */
+  /** Created for each run. Raft's invariants are checked by its own tests and by the store's simulator. */
   invariants?(nodes: number): SavedInvariants<Saved>
-  /** So many nodes may be down at a time. */
+  /** The number of nodes that may be down at once. */
   downMax(nodes: number): number
-  /** So many liars are harmless. */
+  /** The number of Byzantine nodes that the protocol tolerates. */
   byzantineNodesMax(nodes: number): number
-  /** Only where messages are signed do liars forge and replay them: other protocols take every message for what it says. */
+  /**
+   * Byzantine nodes forge and replay messages only in protocols with signatures. The others trust every
+   * message.
+   */
   lies?(self: NodeId, nodes: readonly NodeId[]): ByzantineMessages<Message>
 }
 
@@ -38,37 +41,43 @@ export interface LogRunOptions {
   readonly seed: number
   readonly nodes: number
   readonly fault: LogFault
-  /** The first nodes: they tell one story to some, and another one to the others. In every third seed they fall silent after a while. */
+  /**
+   * The first this many nodes are Byzantine and equivocate. In every third seed they fall silent after a
+   * while.
+   */
   readonly liars?: number
-  /** False plants a bug: nodes forget what they saved. */
+  /** False injects a bug: nodes lose their saved state. */
   readonly remembers?: boolean
   /** Called after the first two values, and again when nodes have disagreed. */
   readonly onShown?: (world: Simulation) => void
 }
 
-/** What became of a log to which a client adds values. */
+/** The result of one run in which a client appends values to a log. */
 export interface LogRun {
   readonly seed: number
   readonly fault: LogFault
   readonly disagreement: LogDisagreement | undefined
   /** The first invariant that a node broke, in words. */
   readonly broken: string | undefined
-  /** From the first proposal to the end. Undefined with liars, which do not say whether they lead. */
+  /**
+   * Measured from the first proposal to the end. Undefined with Byzantine nodes, which do not report
+   * leadership.
+   */
   readonly leaderlessMs: number | undefined
   /** Whether all values were decided, and known to all nodes, soon after the faults. */
   readonly isComplete: boolean
   readonly decisions: number
   readonly messages: number
-  /** Of all messages, as JSON. */
+  /** The total size of all messages as JSON. */
   readonly bytes: number
   /** From the first proposal of each value to its decision. */
   readonly waitsMs: readonly number[]
 }
 
-/** Every message takes as long, so that a wait tells how many messages follow one another. */
+/** Every message has the same delay, so a wait gives the number of sequential messages. */
 export const messageMs = 10
 const VALUES = 40
-/** Two clients at once, so that a liar can tell of them in two orders. */
+/** Two concurrent clients, so that a Byzantine node can present their values in two orders. */
 const VALUES_AT_ONCE = 2
 const PROPOSE_EVERY_MS = 100
 const PROPOSE_AGAIN_MS = 200

@@ -1,4 +1,4 @@
-/** The newest write that any client knows to have happened: whatever begins from now on must see it. */
+/** The newest write that any client knows to be committed. Every later operation must see it. */
 export class Acknowledged {
   #index = 0
 

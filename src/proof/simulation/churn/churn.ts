@@ -8,7 +8,10 @@ import { Acknowledged } from './acknowledged.ts'
 import { EXPIRY_TTL_MS_MAX, ExpiryClient, LeaseTimes } from './expiry-client.ts'
 import { WatchingProcess } from './watching-process.ts'
 
-/** With a leader, nothing outlives its time by more: it is noticed, proposed, committed, perhaps by the next leader. */
+/**
+ * With a leader, expiry is at most this late: it must be noticed, proposed and committed, perhaps by the next
+ * leader.
+ */
 const GONE_WITHIN_MS = 5_000
 
 export type ChurnCounts = {
@@ -19,7 +22,7 @@ export type ChurnCounts = {
   readonly keysExpired: number
 }
 
-/** What comes and goes beside the members: watches, leases, and keys with a time to live; and what must hold of them. */
+/** Runs watches, leases and keys with a TTL alongside the main load, and checks their invariants. */
 export class Churn {
   readonly truth: CommittedChanges
   readonly acknowledged = new Acknowledged()
@@ -81,21 +84,21 @@ export class Churn {
     }
   }
 
-  /** Holders die, and watchers have to come to the end. */
+  /** Crashes the lease holders, and lets the watchers catch up. */
   end(): void {
     for (const client of this.expiryClients) client.end()
     for (const watcher of this.#watchers) watcher.hurry()
   }
 
   /**
-   * After `end`: nothing is left that goes by itself, and all watchers have shown everything. To be asked once the load is over, whose
-   * workers hold leases until then.
+   * After `end`: whether everything has expired and all watchers have caught up. Ask only after the load has
+   * ended, because its workers hold leases until then.
    */
   get isOver(): boolean {
     const { leases, isStill } = this.truth.expected
     this.#askedMs ??= this.#world.nowMs
     if (!isStill) {
-      // Those of a workload may live longer than those of the holders here.
+      // A workload's leases may have longer TTLs than those of the holders here.
       const ttls = [...leases.values()].map(({ ttlMs }) => ttlMs)
       const goneMs = this.#askedMs + Math.max(EXPIRY_TTL_MS_MAX, ...ttls) + GONE_WITHIN_MS
       if (this.#world.nowMs <= goneMs) return false
@@ -104,7 +107,7 @@ export class Churn {
     return this.#watchers.every(({ isAtEnd }) => isAtEnd)
   }
 
-  /** Once it is over: a watcher that kept a copy has another one than what is there. */
+  /** After the end: describes a watcher whose mirror differs from the stored rows. */
   get wrongCopy(): string | undefined {
     for (const watcher of this.#watchers) {
       const problem = watcher.differsFrom(this.truth.expected.rows)
@@ -113,7 +116,7 @@ export class Churn {
     return undefined
   }
 
-  /** What keeps it from being over. */
+  /** Describes what is still pending. */
   get unfinished(): string | undefined {
     const { rows, leases, isStill } = this.truth.expected
     if (!isStill) {

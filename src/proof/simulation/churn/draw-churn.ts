@@ -12,7 +12,10 @@ export interface Churn {
 const WINDOW_BYTES = 1 << 20
 const EVERYTHING: KeyRange = { from: utf8('') }
 
-/** Watchers and holders of leases. All are drawn, whatever is switched off. */
+/**
+ * Draws the watchers and lease holders. All are drawn even if switched off, to keep the random sequence
+ * stable.
+ */
 export function drawChurn(random: SeededRandom, off: readonly string[]): Churn {
   const watches = random.fork('watches')
   const watchers = Array.from({ length: watches.integer(1, 4) }, () => drawWatcher(watches))

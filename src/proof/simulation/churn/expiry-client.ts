@@ -13,27 +13,27 @@ import { BrokenInvariant } from '../invariants/invariant.ts'
 import type { HeldLease, KeptLeases } from '../invariants/kept-leases.ts'
 import type { Acknowledged } from './acknowledged.ts'
 
-/** What goes by itself, and how often its holders are disturbed; 0 for never. */
+/** The plan for clients with leases and TTLs. An interval of 0 disables its fault. */
 export interface ExpiryPlan {
   readonly clientCount: number
   readonly thinkMs: number
   readonly pauseEveryMs: number
   readonly crashEveryMs: number
-  /** What nodes answer comes late. */
+  /** The interval at which responses from nodes are delayed. */
   readonly clogEveryMs: number
 }
 
 export const EXPIRY_PREFIX = 'x'
 const KEYS = 6
 const CALL_TIMEOUT_MS = 3_000
-/** A time to live is a multiple of this and a number that tells calls apart. */
+/** A TTL is a multiple of this, plus a number that identifies the call. */
 const TTL_UNIT_MS = 512
 export const EXPIRY_TTL_MS_MAX = 7 * TTL_UNIT_MS
 const DOWN_MS_MAX = 3_000
-/** Of a write without a lease: it names one that was given up. */
+/** The probability that a write without a current lease names an abandoned one. */
 const CARELESS_PROBABILITY = 0.2
 
-/** Lets every call for a lease ask for another time, so that grants can be told apart. */
+/** Gives every lease request a different TTL, so that grants can be matched to calls. */
 export class LeaseTimes {
   #calls = 0
 
@@ -51,8 +51,9 @@ export interface ExpiryDependencies {
 }
 
 /**
- * A process that takes leases, keeps them, writes with them and with times to live, reads, and releases or forgets them;
- * paused and crashed now and then while it holds one. Reads are held against what was committed, in the order of the log.
+ * A process that takes and renews leases, writes with leases and TTLs, reads, and releases or abandons its
+ * leases. It is occasionally paused or crashed while it holds one. Its reads are checked against the
+ * committed log.
  */
 export class ExpiryClient {
   completed = 0
@@ -112,7 +113,7 @@ export class ExpiryClient {
     return new BrokenInvariant(invariant, `${this.#process.name} ${message}`)
   }
 
-  /** For good, without a word: what it held is left behind. */
+  /** Crashes the process permanently, without releasing its leases. */
   end(): void {
     this.#isStopped = true
     this.#process.crash()
@@ -152,13 +153,13 @@ export class ExpiryClient {
   }
 }
 
-/** From one start of its process to its end. */
+/** One incarnation of the process, from start to crash. */
 class Life {
   readonly #owner: ExpiryClient
   readonly #runtime: Runtime
   readonly #client: Client
   #held: HeldLease | undefined
-  /** One that it had before: some of its writes name that, and must be refused. */
+  /** An earlier lease. Some writes name it, and must be refused. */
   #former: HeldLease | undefined
 
   constructor(runtime: Runtime, owner: ExpiryClient) {
@@ -221,7 +222,7 @@ class Life {
     held.isLetGo = true
     this.#leave(held)
     this.#client.renewer.drop(held.kept)
-    // Some are forgotten, and run out.
+    // Some leases are abandoned and expire.
     if (this.#runtime.random.next() < 0.3) return this.#done()
     this.#client.leases.end(held.kept.id, CALL_TIMEOUT_MS, (error) => {
       if (error === undefined) this.#done()
@@ -232,7 +233,7 @@ class Life {
   #write(held: HeldLease | undefined): void {
     const { acknowledged, leases } = this.#owner.parts
     const operations = this.#operations(held)
-    // A holder looks at its own clock first: a process that was paused gets here before its timers do.
+    // Check the clock first, because after a pause this code runs before the timers.
     const isOver =
       held !== undefined && held === this.#held && this.#runtime.clock.monotonicMs() >= held.kept.aliveUntilMs
     if (isOver && operations.some((operation) => operation.kind === 'put' && operation.lease !== undefined))
@@ -264,7 +265,7 @@ class Life {
   }
 
   #failed(error: DureError): void {
-    // The lease ran out, and its holder goes on with another one.
+    // The lease expired, so continue with a new one.
     if (error.code === 'lease-lost') this.#done()
     else this.begin()
   }

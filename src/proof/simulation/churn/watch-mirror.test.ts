@@ -65,7 +65,7 @@ test('says what a copy lacks, has too much, and has in another version', () => {
   expect(copy.differsFrom(rows({}), everything)).toBe('x is gone, and still in the copy')
 })
 
-/** After all of the entry. */
+/** The position after all changes of the entry. */
 const after = (index: number): CursorPosition => ({ history: 1, index: logIndex(index + 1), ordinal: 0 })
 
 const put = (key: string, index: number): WireChange => ({ ...remove(key, index), value: utf8('') })

@@ -7,11 +7,11 @@ import type { SeededRandom } from '../../../runtime/seeded-random.ts'
 const PLACES_MAX = 8
 
 /**
- * What a watching process leaves behind for the next one: a copy of the rows in its range, and places in the change feed
- * from which a watch can bring that copy up to date.
+ * The state that a watching process passes to its successor: a copy of the rows in its range, and feed
+ * positions from which a watch can update that copy.
  *
- * Going on from an older place applies old changes again, which takes the copy back in time. The newer places are forgotten
- * then: a watch from one of them would skip changes that the copy now lacks.
+ * Resuming from an older position reapplies old changes, which moves the copy back in time. The newer
+ * positions are then discarded, because a watch from one of them would skip changes that the copy now lacks.
  */
 export class WatchMirror {
   readonly #random: SeededRandom
@@ -28,13 +28,16 @@ export class WatchMirror {
     return this.#places.length
   }
 
-  /** The newest place, or an older one, so many places back; undefined when there is none. Newer ones are forgotten. */
+  /**
+   * The newest position, or the one `placesBack` before it; undefined if there is none. Newer positions are
+   * discarded.
+   */
   goOnFrom(placesBack = 0): CursorPosition | undefined {
     if (placesBack > 0) this.#places.length -= placesBack
     return this.#places.at(-1)
   }
 
-  /** Everything up to `place` was applied. Of many places a few are kept, new and old ones. */
+  /** Records that everything up to `place` was applied. Only a few old and new positions are kept. */
   reached(place: CursorPosition): void {
     const newest = this.#places.at(-1)
     if (newest?.index === place.index && newest.ordinal === place.ordinal) return
@@ -42,7 +45,7 @@ export class WatchMirror {
     this.#places.push(place)
   }
 
-  /** No place is left to go on from: the rows have to be read again. */
+  /** Discards all positions, so the rows must be read again. */
   forgetPlaces(): void {
     this.#places.length = 0
   }
@@ -61,7 +64,7 @@ export class WatchMirror {
     else this.#versions.set(text(key), version)
   }
 
-  /** What the copy lacks, has too much or has in another version than these rows; undefined when it is the same. */
+  /** Describes a missing, extra or outdated row in the copy; undefined if it matches these rows. */
   differsFrom(
     rows: ReadonlyMap<string, { readonly version: number }>,
     { from, to }: KeyRange,

@@ -14,15 +14,15 @@ import { BrokenInvariant } from '../invariants/invariant.ts'
 import type { Acknowledged } from './acknowledged.ts'
 import { WatchMirror } from './watch-mirror.ts'
 
-/** What one watcher does; 0 for never. */
+/** The plan of one watcher. An interval of 0 disables its behavior. */
 export interface WatcherPlan {
   readonly range: KeyRange
   readonly windowBytes: number
-  /** A slow one takes one batch about this often; else all is taken as it comes. */
+  /** A slow watcher takes one batch at about this interval. With 0 it takes changes as they arrive. */
   readonly takeEveryMs: number
-  /** Ends about this often, and another process goes on from its cursor. */
+  /** The process exits at about this interval, and a new one resumes from its cursor. */
   readonly reopenEveryMs: number
-  /** Begins as whoever wants a copy does: a cursor, then the rows, then the changes since that cursor. */
+  /** Whether it keeps a mirror: it takes a cursor, reads the rows, and then watches from that cursor. */
   readonly keepsCopy: boolean
 }
 
@@ -30,12 +30,12 @@ const DOWN_MS_MAX = 2_000
 const CALL_TIMEOUT_MS = 3_000
 const RETRY_MS = 100
 const PAGE_ROWS = 5
-/** How often a process goes on from an older cursor, and is shown again what the one before it was shown. */
+/** The probability that a process resumes from an older cursor, and so receives changes again. */
 const OLDER_PROBABILITY = 0.25
 
 /**
- * Processes that watch one range, one after the other, for as long as the simulation lasts. Everything that they are shown
- * is held against what was committed.
+ * A series of processes that watch one range for the whole simulation. Every change that they receive is
+ * checked against the committed changes.
  */
 export class WatchingProcess {
   readonly counts = { reopened: 0, compacted: 0 }
@@ -50,7 +50,7 @@ export class WatchingProcess {
   #stream: WatchStream | undefined
   #checked: CheckedWatch | undefined
   #isTaking = false
-  /** Everything is taken as it comes: to see whether it comes to the end. */
+  /** Whether changes are taken immediately, to check that the watcher catches up. */
   #isHurried = false
 
   constructor(
@@ -77,14 +77,14 @@ export class WatchingProcess {
     return this.#process.name
   }
 
-  /** From now on it stays, and takes what comes as it comes. */
+  /** From now on the process stays up and takes changes immediately. */
   hurry(): void {
     this.#isHurried = true
     if (!this.#process.isRunning) this.#process.restart()
     this.#takeAll()
   }
 
-  /** It has shown everything, and knows it. */
+  /** Whether it has received every change, and its position shows that. */
   get isAtEnd(): boolean {
     const { position, isEmpty } = this.#stream ?? {}
     const last = this.#truth.all.at(-1)
@@ -92,7 +92,7 @@ export class WatchingProcess {
     return isEnd && this.#checked?.isCaughtUp === true
   }
 
-  /** Once it is at the end: what its copy lacks, has too much or has older than the rows of its range. */
+  /** Once it has caught up: describes a missing, extra or outdated row in its mirror. */
   differsFrom(rows: ReadonlyMap<string, { readonly version: number }>): string | undefined {
     if (!this.#plan.keepsCopy) return undefined
     const problem = this.#copy.differsFrom(rows, this.#plan.range)
@@ -140,7 +140,7 @@ export class WatchingProcess {
       snapshot,
     } as const
     client.page(request, CALL_TIMEOUT_MS, (_error, page) => {
-      // Its snapshot may be gone: all of it is read again.
+      // The snapshot may have expired, so read everything again.
       if (page === undefined) return this.#later(runtime, () => this.#takeCursor(runtime, client))
       for (const row of page.rows) this.#copy.addRow(row)
       if (page.next !== undefined) return this.#readRows(runtime, client, position, page.next, page.snapshot)
@@ -170,7 +170,10 @@ export class WatchingProcess {
     this.#stream.start()
   }
 
-  /** What was acknowledged before it was asked for lies before it; what comes after it is known lies behind it. */
+  /**
+   * A cursor must follow every write acknowledged before it was requested, and precede every write after it
+   * was returned.
+   */
   #checkStart(position: CursorPosition, before: number): void {
     const { end } = this.#truth
     if (position.index > before && position.index <= end.index) return
@@ -195,7 +198,7 @@ export class WatchingProcess {
   #takeAll(): void {
     while (this.#takeOne());
     const position = this.#stream?.position
-    // What was said beside the changes, too.
+    // Also check the position that the stream reports without changes.
     if (this.#checked === undefined || position === undefined) return
     this.#checked.upTo(position)
     this.#copy.reached(position)

@@ -6,13 +6,13 @@ const CUT_MS_MAX = 6_000
 const CATCH_UP_MS_MAX = 10_000
 const FURTHER_ENTRIES = 20
 
-/** More than its successors commit until they have compacted. */
+/** More writes than its successors commit before they compact. */
 const LEFT_OVER_WRITES = 60
 
 /**
- * A leader that is cut off goes on taking writes. When it is back, what its successors need not keep is compacted: it
- * gets a snapshot that ends in the middle of entries of its own that were never committed. The standing scenario meets
- * this once in hundreds of seeds.
+ * A partitioned leader keeps accepting writes. By the time it reconnects, its successors have compacted their
+ * logs, so it receives a snapshot that ends in the middle of its own uncommitted entries. The standard
+ * scenario reaches this only once in hundreds of seeds.
  */
 export const conflictingLog: Drill = {
   name: 'a snapshot over a conflicting log',
@@ -31,7 +31,8 @@ export const conflictingLog: Drill = {
     }
     for (let i = 0; i < LEFT_OVER_WRITES; i++)
       old.node!.request(putRequest('left over', utf8(`left over ${i}`)), 1_000, () => {})
-    // The new leader has dropped what comes right after the last entry they share, and is not yet beyond the old one.
+    // Ready when the new leader has compacted the entry after the last shared one, but has not passed the old
+    // leader's log.
     const isReady = (): boolean => {
       const successor = leaderOf(cluster.nodes, raft.term)
       if (successor === undefined) return false

@@ -7,8 +7,8 @@ const BETWEEN_TIMEOUTS = 6
 const RECOVER_MS_MAX = 10_000
 
 /**
- * Votes, and the requests for them, are on their way for longer than an election takes, each for a time of its own: what
- * was given in one term arrives in a later one, before anybody was asked in that. It must not count.
+ * Delays each vote and vote request individually, for longer than an election. A vote from one term then
+ * arrives in a later one, before any vote was requested in it, and must not count.
  */
 export const delayedVotes: Drill = {
   name: 'votes are on their way for longer than an election',

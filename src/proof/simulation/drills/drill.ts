@@ -22,35 +22,35 @@ import { MessageTally } from '../scenarios/message-tally.ts'
 import { type ClusterPlan, SimulatedCluster, type SimulatedNode } from '../simulated-cluster.ts'
 
 /**
- * One thing that goes wrong, alone, and what must then hold. The standing scenario mixes everything, so it cannot say
- * "nothing but this happened, hence no election": a drill can.
+ * One isolated fault, and what must hold under it. The standard scenario mixes all faults, so only a drill
+ * can assert, for example, that this fault alone causes no election.
  */
 export interface Drill {
   readonly name: string
-  /** The only fault that it makes. */
+  /** The only fault that it injects. */
   readonly fault: FaultKind
   readonly faults: (random: SeededRandom) => FaultPlan
-  /** As nodes have it, unless said. */
+  /** Defaults to the nodes' usual settings. */
   readonly raft?: NonNullable<NodeOptions['raft']>
   readonly storage?: NonNullable<NodeOptions['storage']>
   readonly run: (stage: Stage) => void
 }
 
-/** What a drill is played on. */
+/** The environment in which a drill runs. */
 export interface Stage {
   readonly world: Simulation
   readonly cluster: SimulatedCluster
   readonly random: SeededRandom
   readonly electionTimeoutMs: number
-  /** The fault is switched off: play all the same, without it. */
+  /** Whether the fault is switched off, in which case the drill runs without it. */
   readonly isCalm: boolean
-  /** What nodes send to one another, which can be held back. */
+  /** The messages between nodes, which a drill can delay. */
   readonly messages: MessageTally
-  /** Of the newest term; waits for one. */
+  /** The leader of the newest term. Waits for one. */
   leader(): SimulatedNode
   /** More clients, with sessions of their own. */
   startClients(count: number): void
-  /** Calls of clients that were answered. */
+  /** The number of client calls that were acknowledged. */
   acknowledged(): number
   require(holds: boolean, what: string): void
 }
@@ -148,7 +148,7 @@ export function runDrill(
   }
 }
 
-/** A good network and a good disk: what a drill changes it says. */
+/** A healthy network and disk, to which a drill adds its fault. */
 export const calmFaults = noFaults
 
 function newestLeader(cluster: SimulatedCluster): SimulatedNode | undefined {

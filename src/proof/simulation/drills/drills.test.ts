@@ -30,7 +30,7 @@ describe('one thing goes wrong, alone', () => {
     }
   })
 
-  // Always the same: votes that are split cost another timeout, once in many hundred elections.
+  // Fixed seeds, because a split vote costs another timeout once in several hundred elections.
   test(majorityElects.name, () => {
     for (let seed = 1; seed <= ELECTIONS; seed++) {
       const { verdict, failure } = runDrill(majorityElects, seed)

@@ -4,7 +4,10 @@ import { calmFaults, type Drill } from './drill.ts'
 const ELECTED_MS_MAX = 1_000
 const { electionTimeoutMs, heartbeatIntervalMs } = raftDefaults
 
-/** Cut off from its leader and from one more node, with the timeouts of a real cluster, a majority has a leader of its own soon. */
+/**
+ * With the timeouts of a real cluster, a majority that is partitioned from its leader and one more node soon
+ * elects its own leader.
+ */
 export const majorityElects: Drill = {
   name: 'a majority that is cut off from its leader elects one within a second',
   fault: 'partition',

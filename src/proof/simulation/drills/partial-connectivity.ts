@@ -5,8 +5,8 @@ const AWAY_TIMEOUTS = 12
 const DEAF_MS = 8_000
 
 /**
- * Partial connectivity needs both halves: pre-vote, so that a follower that was cut off comes back without unseating a
- * working leader; and check-quorum, so that a leader that hears nobody makes way although everybody hears it.
+ * Partial connectivity needs both mechanisms. Pre-vote lets a partitioned follower return without deposing a
+ * working leader. Check-quorum makes a leader step down if it can send but not receive.
  */
 export const partialConnectivity: Drill = {
   name: 'partial connectivity',

@@ -3,7 +3,7 @@ import type { Request } from '../../../cluster/wire/envelope/envelope.ts'
 import { utf8 } from '../../../foundation/bytes.ts'
 import { sessionId } from '../../../foundation/ids.ts'
 
-/** A write of one key, outside of any session: for a drill that asks a node itself. */
+/** A sessionless write of one key, for a drill that calls a node directly. */
 export function putRequest(key: string, value: Uint8Array): Request {
   const command = encodeCommand({
     kind: 'commit',

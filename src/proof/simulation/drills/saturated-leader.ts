@@ -3,14 +3,15 @@ import { putRequest } from './put-request.ts'
 
 const BOUND_BYTES = 16 << 10
 const WRITE_BYTES = 1 << 10
-/** Calm, a write is committed in a few of these. */
+/** Without faults, a write commits within a few of these intervals. */
 const WRITE_EVERY_MS = 2
 /** Three times what the bound leaves room for. */
 const WRITES = 48
 
 /**
- * A leader that is cut off goes on getting writes, and for a while it takes them, because it does not know. It must stop
- * at its bound and tell its clients to slow down; what it never took certainly did not happen.
+ * A partitioned leader keeps receiving writes, and accepts them for a while because it is unaware of the
+ * partition. It must stop at its bound and tell clients to slow down. The writes that it refused certainly
+ * did not happen.
  */
 export const saturatedLeader: Drill = {
   name: 'a cut-off leader does not take all that it gets',

@@ -3,8 +3,8 @@ import { calmFaults, type Drill } from './drill.ts'
 const RUN_MS = 20_000
 
 /**
- * A slow disk must not cause elections by itself: heartbeats and their answers never wait for it. Stalls are longer than
- * any election timeout and shorter than what counts as hung.
+ * A slow disk alone must not cause elections, because heartbeats and their responses never wait for it. The
+ * stalls are longer than any election timeout, and shorter than the threshold for a hung disk.
  */
 export const slowDisk: Drill = {
   name: 'a slow disk alone causes no election',

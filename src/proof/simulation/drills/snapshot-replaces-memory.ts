@@ -6,8 +6,8 @@ const CATCH_UP_MS_MAX = 10_000
 const AFTER_MS = 2_000
 
 /**
- * A follower is cut off while clients come that it has not heard of, until the log that it misses is compacted. The
- * snapshot that it gets holds their sessions: it must answer them as everybody does.
+ * A follower is partitioned while new clients open sessions, until the log that it missed is compacted. The
+ * snapshot that it receives holds those sessions, and it must respond to them like every other node.
  */
 export const snapshotReplacesMemory: Drill = {
   name: 'a snapshot replaces what memory holds',

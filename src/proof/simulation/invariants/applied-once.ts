@@ -6,8 +6,8 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 /**
- * A write happens once, however often it was sent: the workload writes every value once, so no value is committed at
- * two places. Also knows where each value was committed, for `resolveUnknownWrites`.
+ * A write is applied once, however often it is sent. The workload writes every value once, so no value may
+ * commit at two indexes. Also records where each value was committed, for `resolveUnknownWrites`.
  */
 export class AppliedOnce implements Invariant {
   readonly name = 'a write happens once'
@@ -24,7 +24,7 @@ export class AppliedOnce implements Invariant {
       if (operation.kind !== 'put') continue
       const value = text(operation.value)
       const before = this.#versions.get(value)
-      // A retry is applied too, and answered by what the first one remembered: its version is the first one's.
+      // A retry is applied too, but returns the stored response with the original version.
       if (before === undefined) this.#versions.set(value, result.version as number as LogIndex)
       else if (before !== (result.version as number)) {
         const message = `the write of ${value} was committed at index ${before} and again at ${result.version}`

@@ -3,10 +3,10 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
-/** Entries that a leader adds by itself (a no-op, a membership change) are not held back. */
+/** A leader's own entries, such as a no-op or a membership change, are exempt from the bound. */
 const OWN_ENTRIES_BYTES = 256
 
-/** A leader never takes more proposals than its bound while others wait: beyond it, it tells clients to slow down. */
+/** A leader never has more uncommitted proposals than its bound. Beyond it, it tells clients to slow down. */
 export class BoundedPipeline implements Invariant {
   readonly name = 'bounded pipeline'
   readonly #boundBytes: number

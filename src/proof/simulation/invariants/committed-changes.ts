@@ -12,7 +12,7 @@ import { ExpectedState, type StepEvents, UnexpectedStep } from '../expected-stat
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 export interface CommittedChangesOptions {
-  /** As the state machine has it. */
+  /** Must match the state machine's setting. */
   readonly expiredPerEntryMax?: number
   readonly events?: StepEvents
 }
@@ -21,7 +21,7 @@ export interface CommittedChangesOptions {
 interface Applied {
   /** 0 when it changed nothing. */
   readonly sum: number
-  /** The feed keeps nothing up to here; undefined until that was seen. */
+  /** The feed's compacted index after this entry; undefined until it is observed. */
   compactedIndex: number | undefined
 }
 
@@ -33,17 +33,18 @@ const silent: StepEvents = {
 }
 
 /**
- * Every change that was committed, in order: what all watches must show. Also the state after the newest entry, and where
- * each key was when.
+ * Every committed change in order, which is what all watches must deliver. Also holds the state after the
+ * newest entry, and the version history of each key.
  *
- * The changes of an entry follow from its command and what was there before (see `ExpectedState`), every node tells the
- * same of it, and every node's feed holds the same after the same entry, also one that came from a table or a snapshot.
+ * It checks that an entry's changes follow from its command and the previous state (see `ExpectedState`),
+ * that every node reports the same changes, and that every node's feed is identical after the same entry,
+ * even if it was loaded from a table or a snapshot.
  */
 export class CommittedChanges implements Invariant {
   readonly name = 'the change feed is what was committed'
   readonly all: WireChange[] = []
   readonly expected: ExpectedState
-  /** Of the nodes that are up. */
+  /** The feeds of the running nodes. */
   readonly #feeds = new Map<NodeId, ChangeFeed>()
   #compactedIndex = 0
   readonly #applied: Applied[] = [{ sum: 0, compactedIndex: 0 }]
@@ -58,7 +59,7 @@ export class CommittedChanges implements Invariant {
         readonly result: CommandResult | undefined
       }
     | undefined
-  /** What a node has yet to tell of an entry that others have applied. */
+  /** For each node, an entry that others have applied and whose changes it has yet to report. */
   readonly #owed = new Map<NodeId, LogIndex>()
 
   constructor({ expiredPerEntryMax = 1_024, events = silent }: CommittedChangesOptions = {}) {
@@ -70,7 +71,7 @@ export class CommittedChanges implements Invariant {
     return logIndex(this.#applied.length - 1)
   }
 
-  /** Where it is now, as a place. */
+  /** The current end of the feed. */
   get end(): FeedPosition {
     return { index: logIndex(this.newestIndex + 1), ordinal: 0 }
   }
@@ -80,7 +81,7 @@ export class CommittedChanges implements Invariant {
     return this.#compactedIndex
   }
 
-  /** Whether a key had this version (0 for absent) after some entry of these, both included. */
+  /** Whether a key had this version (0 for absent) after any entry from `from` to `to`, inclusive. */
   wasThere(key: string, version: number, from: number, to: number): boolean {
     const history = this.#versionsOf.get(key) ?? []
     for (let i = history.length - 1; i >= -1; i--) {
@@ -98,7 +99,7 @@ export class CommittedChanges implements Invariant {
       if (this.#applied[entry.index]!.sum !== 0) this.#owed.set(node, entry.index)
       return
     }
-    // A command that is none leaves everything as it was.
+    // An invalid command changes nothing.
     const command =
       entry.kind === 'command' && result?.kind !== 'invalid' ? decodeCommand(entry.data) : undefined
     this.#open = { node, command, result }
@@ -137,7 +138,7 @@ export class CommittedChanges implements Invariant {
     this.compareFeed(node, appliedIndex, stateMachine.feed)
   }
 
-  /** Holds the feed of a node that has applied up to `applied` against what was committed. */
+  /** Checks the feed of a node that has applied up to `applied` against the committed changes. */
   compareFeed(node: NodeId, applied: LogIndex, feed: ChangeFeed): void {
     this.#settle(node)
     this.#compareCompaction(node, applied, feed)
@@ -165,7 +166,7 @@ export class CommittedChanges implements Invariant {
     )
   }
 
-  /** What was applied before is complete now. */
+  /** Finalizes the previously applied entry. */
   #settle(node: NodeId): void {
     if (this.#open !== undefined) this.#take(this.newestIndex, [])
     const owed = this.#owed.get(node)

@@ -24,9 +24,9 @@ export class CommittedEntries implements Invariant {
   readonly #committed = new Map<number, Committed>()
   readonly #newest = new Map<GroupId, LogIndex>()
   readonly #appliedBy = new PerReplica<LogIndex>()
-  /** The term in which it led when its log was looked at. */
+  /** The term in which the node led when its log was last checked. */
   readonly #led = new PerReplica<number>()
-  /** A snapshot became the table; the log follows in the next step. */
+  /** A snapshot has replaced the table. The log is reset in the next step. */
   readonly #installed = new PerReplica<LogIndex>()
   #installedCount = 0
 
@@ -70,7 +70,7 @@ export class CommittedEntries implements Invariant {
     const { term } = this.#committed.get(groupKey(group, newest))!
     if (term > raft.term) return
     const held = raft.termAt(newest)
-    // Compacted away means applied, and what was applied was compared above.
+    // A compacted entry was applied, and applied entries were compared above.
     if (held === undefined && raft.lastIndex >= newest) return
     if (held !== term) {
       const message = `node ${node} leads term ${raft.term} without the committed entry at index ${newest} of term ${term}`

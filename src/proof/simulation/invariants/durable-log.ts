@@ -8,15 +8,15 @@ import { PerReplica } from './per-replica.ts'
 interface Durable {
   term: number
   lastIndex: number
-  /** By index; what is not here was not written while it was watched. */
+  /** By index. Missing entries were not written while the node was observed. */
   readonly terms: TermsByIndex
-  /** Started again, and not looked at since. */
+  /** Whether the node has restarted and has not been checked since. */
   isRestarted: boolean
 }
 
 /**
- * What was synced is there after a restart, and nothing counts as durable that was not synced as it stands in the log:
- * an acknowledgement rests on this.
+ * Everything that was synced survives a restart, and an entry counts as durable only if it was synced in its
+ * current form. Acknowledgements depend on this.
  */
 export class DurableLog implements Invariant {
   readonly name = 'what was synced stays'
@@ -43,7 +43,7 @@ export class DurableLog implements Invariant {
   stepped(node: NodeId, group: GroupId, raft: Raft): void {
     const durable = this.#of(node, group)
     if (durable.isRestarted) this.#compare(node, durable, raft)
-    // What replaced it may be on its way to the disk: from now on a crash may leave either.
+    // The replacing entries may be in flight to the disk, so a crash may now leave either version.
     if (raft.lastIndex < durable.lastIndex) durable.lastIndex = raft.lastIndex
     const { durableIndex } = raft
     if (durableIndex === raft.base.index) return
@@ -68,13 +68,14 @@ export class DurableLog implements Invariant {
       const message = `node ${node} had synced term ${durable.term} and came back in term ${raft.term}`
       throw new BrokenInvariant(this.name, message)
     }
-    // A copy that was removed on purpose has given up its log. It has no members, so it never votes with the shorter one.
+    // A deliberately removed replica has discarded its log. It has no members, so it never votes with the
+    // shorter log.
     const isRemoved = raft.membership.voters.length === 0 && raft.base.index > 0
     if (raft.lastIndex < durable.lastIndex && !isRemoved) {
       const message = `node ${node} had synced entries up to ${durable.lastIndex} and came back with ${raft.lastIndex}`
       throw new BrokenInvariant(this.name, message)
     }
-    // More may be there: what was written when it crashed.
+    // The log may also hold entries that were being written at the crash.
     durable.lastIndex = raft.lastIndex
     durable.terms.clear()
   }

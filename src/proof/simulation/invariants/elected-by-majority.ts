@@ -7,15 +7,15 @@ import { BrokenInvariant, groupKey, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * Whoever leads a term was voted for, in that term, by a majority of the voters it knew. So a vote that is counted
- * wrongly is noticed even when nobody else wins the term.
+ * The leader of a term received votes in that term from a majority of the voters that it knew. This detects a
+ * miscounted vote even if no other node wins the term.
  */
 export class ElectedByMajority implements Invariant {
   readonly name = 'elected by a majority'
   /** Per group and term: who voted for whom. */
   readonly #votes = new Map<number, Map<NodeId, NodeId>>()
   readonly #leaders = new Set<number>()
-  /** In force after the last step of each node. */
+  /** The membership in effect after each node's last step. */
   readonly #memberships = new PerReplica<Membership>()
 
   sent(node: NodeId, group: GroupId, message: Message): void {
@@ -44,7 +44,7 @@ export class ElectedByMajority implements Invariant {
       const given = votes?.get(voter)
       return given === undefined ? undefined : given === node
     }
-    // The vote that wins may also tell that a change is committed: then it was counted by the membership before.
+    // The winning vote may also commit a membership change, in which case the previous membership counted it.
     if (jointVoteResult(before, voteOf) === 'won' || jointVoteResult(raft.membership, voteOf) === 'won')
       return
     const given = [...(votes ?? [])].map(([voter, candidate]) => `${voter} for ${candidate}`).join(', ')

@@ -38,8 +38,9 @@ const keyOffsets: ReadonlyMap<number, number> = new Map([
 ])
 
 /**
- * A partition changes nothing after its seal. On every node its successors begin at that place, with exactly their part of its rows, and they
- * commit nothing before. So versions, fencing tokens and log time only grow across a split.
+ * A partition changes nothing after its seal. On every node, its successors start at that index with exactly
+ * their share of its rows, and commit nothing earlier. So versions, fencing tokens and log time only increase
+ * across a split.
  */
 export class ExactSuccessors implements Invariant {
   readonly name = 'a successor begins where its parent ended'

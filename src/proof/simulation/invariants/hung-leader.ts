@@ -6,16 +6,16 @@ import { PerReplica } from './per-replica.ts'
 interface Seen {
   lastMs: number
   durableIndex: number
-  /** Awake time since the disk last moved while there was something to write. */
+  /** The unpaused time since the disk last made progress while it had pending writes. */
   waitedMs: number
 }
 
-/** A leader looks at its disk at each of its heartbeats: so many more than the bound are forgiven. */
+/** A leader checks its disk only at heartbeats, so allow this much beyond the bound. */
 const GRACE_MS = 1_000
 
 /**
- * A node whose disk hangs does not go on leading (hung disks kept etcd leaders in office). Only time in which the node
- * was awake counts: a pause is not its fault.
+ * A node whose disk hangs must give up leadership (in etcd, leaders with hung disks stayed in office). Time
+ * in which the node was paused does not count.
  */
 export class NoHungLeader implements Invariant {
   readonly name = 'no leader with a hung disk'

@@ -8,25 +8,25 @@ import type { Message } from '../../../protocols/raft/message.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 
 /**
- * Something that must hold after every event of a simulated cluster. Checked incrementally: each hook looks only at
- * what its event changed, and throws a `BrokenInvariant`.
+ * A property that must hold after every event of a simulated cluster. It is checked incrementally: each hook
+ * examines only what its event changed, and throws a `BrokenInvariant` on a violation.
  */
 export interface Invariant {
-  /** As it is printed when broken. */
+  /** The name that a failure report prints. */
   readonly name: string
-  /** A node's core took an event. */
+  /** A node's core processed an event. */
   stepped?(node: NodeId, group: GroupId, raft: Raft): void
-  /** A message to another node leaves. */
+  /** A message is sent to another node. */
   sent?(node: NodeId, group: GroupId, message: Message): void
   /** A write of a node's log was synced. */
   persisted?(node: NodeId, group: GroupId, hardState: HardState | undefined, entries: readonly Entry[]): void
   applied?(node: NodeId, group: GroupId, entry: Entry, result: CommandResult | undefined): void
-  /** After `applied`, of an entry that changed something: how. */
+  /** Called after `applied` with the changes of an entry, if it has any. */
   changed?(node: NodeId, group: GroupId, index: LogIndex, changes: readonly WireChange[]): void
   installed?(node: NodeId, group: GroupId, index: LogIndex): void
-  /** What a node holds of a group came from its table: it started again, or a snapshot was installed. */
+  /** A node reloaded a group from its table, after a restart or a snapshot installation. */
   reloaded?(node: NodeId, group: Group): void
-  /** A node started again with what its disk held. */
+  /** A node restarted from its disk. */
   restarted?(node: NodeId): void
 }
 

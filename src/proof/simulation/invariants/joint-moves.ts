@@ -7,7 +7,10 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
-/** A partition never passes through four voters, where two nodes of one zone could stop it. A copy that has given up its rows helps no candidate. */
+/**
+ * A partition never passes through four voters, where two nodes of one zone could block it. A replica that
+ * has discarded its rows never supports a candidate.
+ */
 export class JointMoves implements Invariant {
   readonly name = 'a copy comes and another goes in one change'
   readonly #rafts = new PerReplica<Raft>()

@@ -10,48 +10,48 @@ import { BrokenInvariant } from './invariant.ts'
 export interface HeldLease {
   readonly kept: RenewedLease
   readonly process: SimulatedProcess
-  /** Of the process: another one does not hold it. */
+  /** The incarnation of the process that holds the lease. */
   readonly incarnation: number
-  /** The holder was told that it is over. */
+  /** Whether the holder was notified of the loss. */
   isLost: boolean
-  /** The holder released it, or keeps it no more. */
+  /** Whether the holder released it or stopped renewing it. */
   isLetGo: boolean
 }
 
-/** A timer of the holder that was due in the same moment gets this long. */
+/** The grace period for a holder's timer that was due at the same moment. */
 const TOLD_WITHIN_MS = 1
-/** Two clocks that drift apart as far as they may. */
+/** The rate of one clock relative to another at maximum drift. */
 const RATE_MIN = 0.99
 
 /**
- * What holders of leases rely on: none expires for the cluster before it is over for its holder, by the holder's own
- * clock, and the holder is told then; nothing with a time to live goes before that time has passed in the world; one call
- * for a lease grants one; and tokens grow in the order of the grants.
+ * Checks the guarantees of leases. No lease expires in the cluster before it does by the holder's own clock,
+ * and the holder is notified by then. Nothing with a TTL expires early in real time. One call grants one
+ * lease, and tokens increase in grant order.
  */
 export class KeptLeases implements StepEvents {
   readonly counts = { granted: 0, expired: 0, ended: 0, keysExpired: 0 }
   readonly #world: Simulation
   readonly #held = new Map<LeaseId, HeldLease>()
   readonly #isTtlOfOneCall: boolean
-  /** Live leases by the time that they asked for. */
+  /** Live leases by their requested TTL. */
   readonly #byTtl = new Map<number, LeaseId>()
   readonly #ttlOf = new Map<LeaseId, number>()
-  /** By the value that was put: no earlier than this. */
+  /** The earliest expiry time of each value that was put. */
   readonly #dueMs = new Map<string, number>()
   #newestToken = 0
 
-  /** Where each time to live is asked for by one call only, it tells of a lease whose call it was. */
+  /** If each TTL is requested by only one call, it identifies the call that a lease belongs to. */
   constructor(world: Simulation, isTtlOfOneCall: boolean) {
     this.#world = world
     this.#isTtlOfOneCall = isTtlOfOneCall
   }
 
-  /** Of the newest lease whose grant was answered. */
+  /** The token of the newest acknowledged grant. */
   get newestToken(): number {
     return this.#newestToken
   }
 
-  /** A call for a lease was answered that began when `newestToken` was `before`. */
+  /** Records an acknowledged grant whose call began when `newestToken` was `before`. */
   taken(held: HeldLease, token: number, before: number): void {
     if (token <= before) {
       const message = `the grant of token ${token} began after that of token ${before} was answered`
@@ -61,7 +61,7 @@ export class KeptLeases implements StepEvents {
     this.#held.set(held.kept.id, held)
   }
 
-  /** This value is put now, for the first time. */
+  /** Records the first attempt to put this value. */
   put(value: string, ttlMs: number): void {
     this.#dueMs.set(value, this.#world.nowMs + ttlMs * RATE_MIN)
   }
@@ -92,7 +92,7 @@ export class KeptLeases implements StepEvents {
       const message = `lease ${lease} expired ${leftMs} ms before it was over for ${held.process.name}`
       throw new BrokenInvariant('a lease outlives what its holder believes', message)
     }
-    // Paused until now, the holder hears of it when its timers come.
+    // A paused holder is notified when its timers fire.
     if (held.process.isPaused) return
     this.#world.after(TOLD_WITHIN_MS, () => {
       if (held.isLost || !isHeld(held) || held.process.isPaused) return

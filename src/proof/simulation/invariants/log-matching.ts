@@ -4,7 +4,7 @@ import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
-/** An entry at some index; `next` is one of another term at the same index, and there seldom is one. */
+/** An entry at some index. `next` links the rare entry of another term at the same index. */
 interface Known {
   readonly term: number
   readonly sum: number

@@ -5,7 +5,7 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
-/** Clocks run at most so much too fast. */
+/** The maximum rate of a fast clock. */
 const RATE_MAX = 1.003
 /** Stamps are whole milliseconds. */
 const ROUNDING_MS = 1
@@ -13,21 +13,24 @@ const ROUNDING_MS = 1
 interface Reign {
   readonly term: number
   lastIndex: number
-  /** The most that its log clock can say, and when that was so. */
+  /** The upper bound of the leader's log clock, and when it applied. */
   mostMs: number
   atMs: number
-  /** Entries up to an index were proposed when its clock said no more than this. Oldest first; those not synced yet. */
+  /**
+   * The clock's upper bound when the entries up to each index were proposed. Holds unsynced entries, oldest
+   * first.
+   */
   readonly proposals: { readonly lastIndex: number; readonly mostMs: number }[]
 }
 
 /**
- * Log time is made of time that passes while somebody leads: from one command to the next a leader adds no more than went
- * by, and begins with what it has applied. No clock that jumps has a part in it.
+ * Log time advances only while a node leads. A leader starts from its applied time, and between two commands
+ * adds no more than the time that passed. Clock jumps have no effect.
  */
 export class LogTime implements Invariant {
   readonly name = 'log time passes no faster than time'
   readonly #nowMs: () => number
-  /** Of what was applied anywhere. */
+  /** The highest log time applied on any node. */
   readonly #appliedMs: () => number
   readonly #reigns = new Map<NodeId, Reign>()
 
@@ -53,7 +56,7 @@ export class LogTime implements Invariant {
     reign.proposals.push({ lastIndex, mostMs: reign.mostMs })
   }
 
-  /** The first look that is had at what was proposed. */
+  /** This is the first hook that sees proposed entries. */
   persisted(
     node: NodeId,
     group: GroupId,

@@ -12,8 +12,8 @@ interface Seen {
 }
 
 /**
- * A node's commit index never goes back while it runs, nor its term; after a restart it begins no lower than what its
- * disk had been told. A leader's log only grows within its term (leader append-only, paper, figure 3).
+ * A running node's commit index and term never decrease. After a restart, it starts no lower than what it had
+ * persisted. A leader's log only grows within its term (leader append-only, paper, figure 3).
  */
 export class MonotonicCommit implements Invariant {
   readonly name = 'monotonic commit index'

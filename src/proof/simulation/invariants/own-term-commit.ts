@@ -4,8 +4,8 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * A leader moves its commit index only to entries of its own term; those of earlier terms go along with them (paper,
- * 5.4.2). What figure 8 of the paper shows to be lost otherwise takes four elections in the right order, so the rule
+ * A leader advances its commit index only to entries of its own term, which commits earlier entries with them
+ * (paper, 5.4.2). The loss in figure 8 of the paper needs four elections in a specific order, so the rule
  * itself is checked.
  */
 export class OwnTermCommit implements Invariant {

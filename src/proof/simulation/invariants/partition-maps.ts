@@ -6,7 +6,10 @@ import { applyPlannedSplits } from '../../../protocols/partitions/planned-splits
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
-/** In every map the partitions cover all keys once, and have their copies on different nodes. An id keeps its range for good, and never comes back. */
+/**
+ * In every map, the partitions cover each key exactly once, and each has its replicas on distinct nodes. An
+ * id keeps its range permanently, and is never reused.
+ */
 export class PartitionMaps implements Invariant {
   readonly name = 'one partition for each key'
   /** The newest that any node has applied. */

@@ -1,8 +1,8 @@
 import type { GroupId, NodeId } from '../../../foundation/ids.ts'
 
 /**
- * What an invariant remembers of each node's copy of each group. It is looked up after every event: two array accesses
- * instead of a key to put together and to hash.
+ * An invariant's state for each node's replica of each group. It is read after every event, so it uses two
+ * array lookups instead of a hashed composite key.
  */
 export class PerReplica<State> {
   readonly #byGroup: (State | undefined)[][] = []
@@ -24,7 +24,7 @@ export class PerReplica<State> {
     if (byNode !== undefined && node < byNode.length) byNode[node] = undefined
   }
 
-  /** Of all groups: the node started again. */
+  /** Discards the node's state for all groups, after a restart. */
   forget(node: NodeId): void {
     for (const byNode of this.#byGroup) if (node < byNode.length) byNode[node] = undefined
   }

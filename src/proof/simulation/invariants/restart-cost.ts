@@ -4,21 +4,21 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
-/** A flush may be late by a stalled table, twice, and by a pause. */
+/** A flush may be delayed by two table stalls and a pause. */
 const LATE_MS_MAX = 14_000
 const SAMPLE_MS = 500
 
 interface Life {
-  /** Applied, now and then: newest last. */
+  /** Periodic samples of the applied index, newest last. */
   readonly samples: { readonly timeMs: number; readonly index: number }[]
   lastMs: number
-  /** The table must hold everything up to here when the next life begins. */
+  /** The table must hold everything up to this index at the next start. */
   mustHold: number
 }
 
 /**
- * A restart costs the tail of the log and not the whole data set: what was applied longer ago than a flush may take is
- * in the table and is not applied again.
+ * A restart replays only the tail of the log, not the whole data set: entries applied longer ago than the
+ * maximum flush delay are in the table, and are not applied again.
  */
 export class RestartCost implements Invariant {
   readonly name = 'a restart applies the tail only'
@@ -56,7 +56,7 @@ export class RestartCost implements Invariant {
 
   restarted(node: NodeId): void {
     for (const life of this.#lives.of(node)) {
-      // Nothing was applied since the last restart: what had to be there still has to.
+      // Nothing was applied since the last restart, so the previous requirement still holds.
       const held = life.samples.findLast(({ timeMs }) => timeMs <= life.lastMs - this.#boundMs)
       life.mustHold = Math.max(life.mustHold, held?.index ?? 0)
       life.samples.length = 0

@@ -3,7 +3,10 @@ import { encodeCommandResult } from '../../../cluster/wire/command/result-codec.
 import { unreachable } from '../../../foundation/assert.ts'
 import { equalBytes } from '../../../foundation/bytes.ts'
 
-/** Whether two nodes answered an entry with the same; `undefined` is the answer to what is no command. */
+/**
+ * Whether two nodes returned the same result for an entry. An entry without a command has the result
+ * `undefined`.
+ */
 export function sameResult(left: CommandResult | undefined, right: CommandResult | undefined): boolean {
   if (left === right) return true
   if (left === undefined || right === undefined) return false

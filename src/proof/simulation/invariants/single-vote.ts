@@ -6,16 +6,16 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * A node votes for at most one candidate in a term, across restarts, and the term on its disk never goes back (paper,
- * 5.2). A vote is given when its answer leaves, or, for oneself, when others are asked for theirs; whoever comes back in
- * its term still knows it, or another one could ask and get a second vote.
+ * A node votes for at most one candidate per term, across restarts, and its persisted term never decreases
+ * (paper, 5.2). A vote counts when its response is sent or, for a self-vote, when the vote requests are. A
+ * node that restarts in the same term must remember its vote, or it could grant a second one.
  */
 export class SingleVote implements Invariant {
   readonly name = 'single vote'
   /** By term. */
   readonly #votes = new PerReplica<Map<number, NodeId>>()
   readonly #terms = new PerReplica<number>()
-  /** Its vote was looked at since its node started. */
+  /** Whether the vote was checked since the node started. */
   readonly #checked = new PerReplica<true>()
 
   sent(node: NodeId, group: GroupId, message: Message): void {

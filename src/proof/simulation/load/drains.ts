@@ -20,7 +20,7 @@ export function drainPeriodically(
     await setDrained(cluster, drained ?? nodeId(random.integer(1, nodeCount)), drained === undefined)
     await setBalancing(cluster, random.next() < 0.5)
   }
-  // On a bad day it does not happen.
+  // Failures are expected during faults, and are ignored.
   for (let atMs = EVERY_MS; atMs < faultPhaseMs; atMs += EVERY_MS)
     runtime.timer(atMs, () => void change().catch(() => {}))
 }

@@ -9,12 +9,12 @@ import type { HistoryRecorder, OpenOperation } from '../../verify/history/histor
 import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability/key-value-operation.ts'
 
 export interface MixedClientOptions {
-  /** Clients contend for so many keys. */
+  /** The number of keys that clients contend for. */
   readonly keyCount: number
-  /** Between an answer and the next call, about. */
+  /** The approximate delay between a response and the next call. */
   readonly thinkMs: number
   readonly timeoutMs: number
-  /** Told the version of every write that was acknowledged. */
+  /** Called with the version of every acknowledged write. */
   readonly acknowledged?: (version: Version) => void
 }
 
@@ -24,8 +24,8 @@ const LARGE_SHARE = 0.08
 export type Recorder = HistoryRecorder<KeyValueInput, KeyValueOutput>
 
 /**
- * The other key of a commit over two: always the same one, so that the checker meets pairs of keys and not all of them
- * tied together, which would be too hard to decide.
+ * The second key of a two-key commit. It is fixed, so that the checker sees independent pairs of keys; one
+ * connected set would be too hard to decide.
  */
 const partnerOf = (key: string, keyCount: number): string => {
   const partner = Number(key.slice(1)) ^ 1
@@ -35,8 +35,8 @@ const partnerOf = (key: string, keyCount: number): string => {
 export const keyName = (i: number): string => `k${String(i).padStart(3, '0')}`
 
 /**
- * One client that does a bit of everything, one call after the other, and writes down what it saw. Every value is
- * written once, so a read tells which write it saw.
+ * A client that makes mixed sequential calls and records their results. Every value is written once, so a
+ * read identifies the write that it saw.
  */
 export class MixedClient {
   readonly #process: number
@@ -45,11 +45,11 @@ export class MixedClient {
   readonly #recorder: Recorder
   readonly #random: Random
   readonly #options: MixedClientOptions
-  /** Versions seen, for comparisons that have a chance. */
+  /** The versions seen, so that comparisons can succeed. */
   readonly #versions = new Map<string, Version>()
   #writes = 0
   #isStopped = false
-  /** Calls that ended with an answer. */
+  /** The number of calls that got a response. */
   completed = 0
 
   constructor(
@@ -108,7 +108,7 @@ export class MixedClient {
     })
   }
 
-  /** All keys from one snapshot: each of them a read between this call and its return. */
+  /** Reads all keys from one snapshot, and records a read of each between this call and its return. */
   #list(): void {
     const keys = Array.from({ length: this.#options.keyCount }, (_, i) => keyName(i))
     const operations = keys.map((key) => this.#recorder.start(this.#process, { kind: 'get', key }))

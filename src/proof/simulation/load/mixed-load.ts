@@ -17,7 +17,7 @@ import { startAt } from './start-at.ts'
 
 const CALL_TIMEOUT_MS = 3_000
 
-/** The load of the standing check: clients with callbacks that do a bit of everything, each key linearizable. */
+/** The default load: callback-based clients with mixed operations, checked for linearizability per key. */
 export class MixedLoad implements SeedLoad {
   readonly clients: MixedClient[] = []
   readonly invariants: readonly [AppliedOnce] = [new AppliedOnce()]
@@ -29,7 +29,7 @@ export class MixedLoad implements SeedLoad {
   #addresses: readonly string[] = []
   #isRead = false
 
-  /** `acknowledged` is told the version of every write that was. */
+  /** `acknowledged` is called with the version of every acknowledged write. */
   constructor(world: Simulation, scenario: Scenario, acknowledged: (version: Version) => void) {
     this.#world = world
     this.#scenario = scenario
@@ -86,7 +86,7 @@ export class MixedLoad implements SeedLoad {
     }
   }
 
-  /** What is there at the end, for the history: an acknowledged write that was lost shows here at the latest. */
+  /** Records a final read of every key, which reveals any lost acknowledged write. */
   #readAll(runtime: Runtime): void {
     const client = new Client(runtime, new RemoteTransport(runtime, this.#addresses))
     const read = (i: number): void => {

@@ -3,10 +3,10 @@ import type { KeyValueInput, KeyValueOutput } from '../../verify/linearizability
 import type { AppliedOnce } from '../invariants/applied-once.ts'
 
 /**
- * Tells the checker what became of writes whose clients never learned it. A simulation sees the log: a value that was
- * committed is a write that took effect at some time after its call, with that version; one that never was is a write
- * that did not happen. This leaves the checker less freedom than "unknown" would, so it convicts more and searches less.
- * Deletes write no value and stay unknown.
+ * Resolves writes whose clients never learned the outcome, using the simulation's view of the log. A
+ * committed value took effect after its call, with that version; any other value was never written. This is
+ * stricter than "unknown", so the checker detects more and searches less. Deletes write no value and stay
+ * unknown.
  */
 export function resolveUnknownWrites(
   history: History<KeyValueInput, KeyValueOutput>,

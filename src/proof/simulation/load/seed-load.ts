@@ -1,29 +1,29 @@
 import type { Invariant } from '../invariants/invariant.ts'
 
-/** What clients do to the cluster of a seed, and how what they saw is judged. */
+/** The client load of a seed, and the check of its results. */
 export interface SeedLoad {
-  /** What of it must be told of every event. */
+  /** The load's invariants, which receive every event. */
   readonly invariants: readonly Invariant[]
   /** Calls that were made. */
   readonly calls: number
   /** Calls that were answered. */
   readonly answered: number
-  /** Those that must get answers again once all is mended. */
+  /** The clients that must get responses again after the faults are repaired. */
   readonly clients: readonly LoadClient[]
   start(addresses: readonly string[]): void
-  /** No further calls; what is there in the end is read. */
+  /** Stops the load and starts the final reads. */
   end(): void
-  /** How long that may take, with all mended. */
+  /** How long that may take on a healthy cluster. */
   readonly endWithinMs: number
-  /** After `end`: all calls have come to their end, and all was read. */
+  /** After `end`: whether all calls and final reads have finished. */
   readonly isOver: boolean
-  /** After that: what is wrong with what clients saw. */
+  /** Checks the clients' history, once `isOver`. */
   judge(): LoadVerdict
 }
 
 export interface LoadClient {
   readonly name: string
-  /** Calls that ended with an answer. */
+  /** The number of calls that got a response. */
   readonly completed: number
 }
 

@@ -1,3 +1,3 @@
-/** The addresses of a cluster, from another one on for each client: not all of them ask the same node first. */
+/** Rotates a cluster's addresses for each client, so that clients start at different nodes. */
 export const startAt = (addresses: readonly string[], i: number): readonly string[] =>
   addresses.map((_, n) => addresses[(n + i) % addresses.length]!)

@@ -19,17 +19,17 @@ import { startAt } from './start-at.ts'
 
 const CALL_TIMEOUT_MS = 3_000
 const PREFIX = 'load/'
-/** Of final reads; virtual time. */
+/** The limit for the final reads, in virtual time. */
 const FINAL_READS_MS_MAX = 60_000
 const RETRY_MS = 100
-/** After them, until all nodes stand at the same place: a snapshot in small chunks on a slow disk takes a minute. */
+/** The limit for all nodes to converge afterwards. A snapshot in small chunks on a slow disk takes a minute. */
 const SETTLED_WITHIN_MS = 150_000
 
 /** A workload of `proof/workloads` as the load of a seed: each worker with a client in a process of its own. */
 export class WorkloadLoad implements SeedLoad {
   readonly invariants = []
   readonly endWithinMs = FINAL_READS_MS_MAX + SETTLED_WITHIN_MS
-  /** Some workers wait for others: what counts is that all of them together get on. */
+  /** Some workers wait for others, so progress is measured for all of them together. */
   readonly clients: readonly LoadClient[] = [new Together(this)]
   readonly #world: Simulation
   readonly #scenario: Scenario
@@ -62,7 +62,7 @@ export class WorkloadLoad implements SeedLoad {
     return this.#workload.name
   }
 
-  /** Rounds of answers: as many as there are workers. */
+  /** The number of responses divided by the number of workers. */
   get rounds(): number {
     return Math.floor(this.#answers / this.#workers)
   }
@@ -139,7 +139,7 @@ export class WorkloadLoad implements SeedLoad {
       try {
         return await this.#plan.prepare?.(this.#stores[worker]!, runtime)
       } catch {
-        // A cluster has bad days from its first one on.
+        // Faults may strike from the very start, so retry.
         await new Promise<void>((resolve) => {
           runtime.timer(RETRY_MS, resolve)
         })

@@ -10,7 +10,7 @@ import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Logs are cut all the time: what a node knows of a session comes from its table or from a snapshot. */
+/** Logs are truncated constantly, so a node's sessions come from its table or from a snapshot. */
 const storage = { flushBytesMax: 600, flushIntervalMs: 50, logKeepBytes: 0, segmentBytes: 8_192 }
 const KEY = 'nobody wrote it'
 
@@ -56,7 +56,7 @@ const commit = (cluster: ScenarioCluster, session: SessionId, sequence: number):
     lowWater: 1,
     idempotencyKey: '',
     comparisons: [],
-    // Of a key that is not there: its version tells when it ran.
+    // Delete an absent key. The result's version shows when the command ran.
     operations: [{ kind: 'delete', key: utf8(KEY) }],
   })
 

@@ -6,7 +6,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 import type { SimulatedProcess } from '../../../runtime/simulated/simulated-process.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 
-/** What a client does in a process of its own, which may be ended from outside. */
+/** Runs `work` in a client process of its own, which a test can crash. */
 export async function byClient(
   cluster: ScenarioCluster,
   work: (store: ClientStore, runtime: Runtime, client: Client) => Promise<unknown>,

@@ -13,9 +13,9 @@ const [one, two] = [nodeId(1), nodeId(2)]
 class Swarm {
   readonly ids: readonly NodeId[]
   readonly cores = new Map<NodeId, Swim>()
-  /** These neither tick nor hear. */
+  /** Nodes that neither tick nor receive messages. */
   readonly stopped = new Set<NodeId>()
-  /** Nodes that any other one has ever taken to be in a state. */
+  /** The nodes that any other node has ever reported in each state. */
   readonly called = { alive: new Set<NodeId>(), suspect: new Set<NodeId>(), dead: new Set<NodeId>() }
   isCut: (from: NodeId, to: NodeId) => boolean = () => false
   loss = 0

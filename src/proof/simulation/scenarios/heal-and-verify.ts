@@ -12,9 +12,9 @@ import type { ScenarioCluster } from './scenario-cluster.ts'
 const READ_TIMEOUT_MS = 10_000
 
 /**
- * The end of every scenario: everything is mended, all members must come to the same state, and what clients and
- * proposers saw, with a last look at every key, must be linearizable. So whatever was acknowledged is still there, and
- * whatever failed is not.
+ * Ends every scenario: repairs all faults, waits for the members to converge, reads every key, and checks
+ * that the whole history is linearizable. So every acknowledged write is still present, and no failed write
+ * is.
  */
 export function healAndVerify(cluster: ScenarioCluster): void {
   const { world, clients } = cluster
@@ -49,7 +49,7 @@ function membersOf(cluster: ScenarioCluster, leader: NodeId): readonly NodeId[] 
   return [...voters, ...learners].filter((id) => cluster.present.includes(id))
 }
 
-/** Rows of users alone: sessions become rows at a flush, which every node does in its own time. */
+/** Covers only user rows, because sessions become rows at a flush, whose timing differs between nodes. */
 function sumOf(cluster: ScenarioCluster, id: NodeId): number {
   let sum = 0
   for (const { key, value } of cluster.group(id).table.scan(new Uint8Array([space.user]), undefined)) {
@@ -58,7 +58,7 @@ function sumOf(cluster: ScenarioCluster, id: NodeId): number {
   return sum
 }
 
-/** Reads every key that anybody wrote to, from one snapshot. */
+/** Reads every key that was written, from one snapshot. */
 function readEverything(cluster: ScenarioCluster): void {
   const { world, recorder } = cluster
   const keys = new Set(recorder.history().flatMap(({ input }) => keyValueModel.keysOf(input)))

@@ -15,7 +15,10 @@ import type { ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
 export const available = { copy: 'quorum', copies: 3, write: 1, read: 1, conflicts: 'newest' } as const
 export const strict = { ...available, write: 2, read: 2 } as const
 
-/** Over keyspace `features`, which is gone at the end: what is left is checked against what scenarios write themselves. */
+/**
+ * Runs a scenario on the keyspace `features`, and removes it at the end, because the final check expects only
+ * the scenarios' own rows.
+ */
 export function overFeatures(
   seeds: readonly number[],
   settings: KeyspaceSettings,
@@ -31,7 +34,7 @@ export function overFeatures(
     scenario(cluster)
     cluster.heal()
     write(cluster, cluster.leader(), settingsKey('features'), undefined)
-    // What was on its way is told by then.
+    // Lets the messages in flight arrive.
     cluster.run(1_000)
     write(cluster, cluster.leader(), stableMembersKey, undefined)
     write(cluster, cluster.leader(), leavingMembersKey, undefined)

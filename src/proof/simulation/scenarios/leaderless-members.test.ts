@@ -20,7 +20,7 @@ function keysOf(nodes: readonly number[], count: number): string[] {
   return keys.filter(isKept).slice(0, 2)
 }
 
-/** Each node either has what was acknowledged, or says that it cannot tell. Answers how many it found. */
+/** Each node either returns the acknowledged value or reports that it cannot know. Returns how many it found. */
 function findAll(cluster: ScenarioCluster, nodes: readonly NodeId[], keys: readonly string[]): number {
   let found = 0
   for (const node of nodes) {

@@ -104,7 +104,7 @@ test('a read finds what was acknowledged before, or says that it cannot', () => 
       const [writer, reader] = cluster.others(node) as [NodeId, NodeId]
       put(cluster, writer, 'user-7', `without ${node}`)
       cluster.reconnect(node)
-      // Who could not be reached a moment ago is asked again after a while.
+      // A node that was recently unreachable is tried again only after a while.
       cluster.until('it reaches enough copies', () => ask(cluster, node, read('user-7')).status === 'value')
       expect(get(cluster, node, 'user-7')).toBe(`without ${node}`)
       expect(get(cluster, reader, 'user-7')).toBe(`without ${node}`)
@@ -161,7 +161,7 @@ test('that a key was deleted is forgotten by all nodes at once, when none of the
     const [first, away] = cluster.ids as [NodeId, NodeId]
     const keys = Array.from({ length: 5 }, (_, i) => `user-${i}`)
     for (const key of keys) put(cluster, first, key, key)
-    // While copies move, nothing is forgotten anyway.
+    // Tombstones are not removed while replicas move.
     cluster.until('the members are settled', () =>
       cluster.ids.every((node) => !cluster.node(node).leaderlessStatistics.isMoving),
     )

@@ -6,7 +6,7 @@ import { overSeeds } from './over-seeds.ts'
 import type { ScenarioCluster } from './scenario-cluster.ts'
 import { describeSeeds, testSeeds } from './test-seeds.ts'
 
-// One takes as long as all of many other scenarios.
+// One seed takes as long as many other scenarios together.
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 

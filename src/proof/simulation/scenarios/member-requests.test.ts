@@ -156,7 +156,7 @@ test('a leader that crashes in the middle leaves a change that can be asked for 
       cluster.crash(leader)
       ends(cluster, answer)
       const { response } = answer
-      // Whatever was answered is so: done is done, failed never happened, and of all else nothing is said.
+      // Each response must be true: `done` took effect, `failed` did not, and any other promises nothing.
       if (response?.status === 'done') {
         const isKnown = (): boolean => cluster.raft(other!).membership.learners.includes(node)
         cluster.until('what was answered holds without who answered', isKnown)

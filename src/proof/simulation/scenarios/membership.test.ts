@@ -14,7 +14,7 @@ test('AddMembership: nodes that join learn everything, and then count', () => {
     cluster.changeMembers(...joined.map((node) => ({ kind: 'add-voter', node }) as const))
     expect(cluster.raft(cluster.leader()).membership.voters).toEqual(cluster.ids)
 
-    // Until everybody has heard that the joint configuration was left, some may still ask for its two majorities.
+    // Until all nodes know that the joint configuration has ended, some may still require both majorities.
     cluster.agree({ on: 5 })
     // Three of five are a majority now, also with both newcomers among them.
     const founders = cluster.others(...joined)

@@ -8,7 +8,7 @@ import type { Runtime } from '../../../runtime/runtime.ts'
 
 export type MessageKind = Message['type']
 
-/** What asks for something; the rest answers. */
+/** The request kinds. All other kinds are responses. */
 const requestKinds: readonly MessageKind[] = [
   'vote-request',
   'append-request',
@@ -17,14 +17,14 @@ const requestKinds: readonly MessageKind[] = [
   'timeout-now',
 ]
 
-/** Whether a Raft message is lost; whatever travels with it is not. */
+/** Whether to drop a Raft message. Other envelopes in the same network message are delivered. */
 export type Loss = (from: NodeId, to: Endpoint, group: GroupId) => boolean
 
-/** Holds messages back that carry a Raft message for which this gives more than 0. */
+/** The delay for a network message that carries this Raft message; 0 for none. */
 export type Slowness = (from: NodeId, to: Endpoint, message: Message) => number
 
 /**
- * Counts what nodes send to one another, by kind, and can hold some of it back. Stands between a node and its runtime.
+ * Counts the messages between nodes by kind, and can delay or drop some. It wraps a node's runtime.
  *
  * ```ts
  * const tally = new MessageTally()
@@ -38,7 +38,7 @@ export class MessageTally {
   #slowness: Slowness | undefined
   #loss: Loss | undefined
 
-  /** Raft messages of these kinds, all kinds unless given. */
+  /** Counts the Raft messages of these kinds, or of all kinds by default. */
   count(...kinds: readonly MessageKind[]): number {
     let sum = 0
     for (const [kind, count] of this.#counts) if (kinds.length === 0 || kinds.includes(kind)) sum += count
@@ -59,12 +59,12 @@ export class MessageTally {
     this.#bytes = 0
   }
 
-  /** From now on; undefined ends it. */
+  /** Applies from now on. Undefined removes the delay. */
   slowDown(slowness: Slowness | undefined): void {
     this.#slowness = slowness
   }
 
-  /** From now on; undefined ends it. */
+  /** Applies from now on. Undefined removes the loss. */
   lose(loss: Loss | undefined): void {
     this.#loss = loss
   }

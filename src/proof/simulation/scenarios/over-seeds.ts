@@ -1,7 +1,7 @@
 import { healAndVerify } from './heal-and-verify.ts'
 import { type ClusterShape, ScenarioCluster } from './scenario-cluster.ts'
 
-/** Plays a scenario once for each seed; what fails says with which one. */
+/** Runs a scenario once for each seed. A failure names its seed. */
 export function overSeeds(
   seeds: readonly number[],
   shape: ClusterShape,

@@ -81,7 +81,7 @@ test.for(seeds)('a transaction whose client dies happens everywhere or nowhere (
       const found = (await store.getMany(names.map(keyOf))).map(({ value }) => text(value!))
       expect(new Set(found).size, `${found}`).toBe(1)
       ends.add(found[0]!)
-      // Nobody holds a key for long.
+      // No transaction holds a key for long.
       for (const name of names) await store.put(keyOf(name), utf8('0'), { timeoutMs: 3_000 })
     })
   }
@@ -109,14 +109,14 @@ test.for(seeds)(
         for await (const { value } of store.range(prefixRange(keyOf('')))) found.push(text(value))
         return found
       }
-      // It is not decided: it has not happened.
+      // An undecided transaction is not visible.
       await hold('first')
       expect(await read()).toEqual(['old', 'old', 'old'])
-      // It is, and nobody has done anything about it.
+      // Now it is committed, but not yet finished.
       const parts = [{ group, keys: [characters(key)] }]
       await there!.put(recordKey({ id: 'first' }), encodeRecord({ state: 'committed', parts }))
       expect(await read()).toEqual(['first', 'first', 'first'])
-      // Whoever wants the key ends one that is not decided, and then it cannot happen any more.
+      // A writer that needs the key aborts an undecided transaction, which then can never commit.
       await hold('second')
       await store.put(key, utf8('new'))
       expect(await read()).toEqual(['new', 'new', 'new'])

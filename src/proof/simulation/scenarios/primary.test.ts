@@ -18,7 +18,10 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Over a keyspace `logs` with three copies on four nodes, which is gone at the end: what is left is checked against what scenarios write. */
+/**
+ * Runs a scenario on a keyspace `logs` with three replicas on four nodes, and removes it at the end, because
+ * the final check expects only the scenarios' own rows.
+ */
 function overLogs(acknowledge: Acknowledge, scenario: (cluster: ScenarioCluster) => void): void {
   overSeeds(seeds, { nodes: 4 }, (cluster) => {
     cluster.becomeQuiet()

@@ -38,33 +38,33 @@ export interface ClusterShape
   readonly unreliable?: boolean
   /** What else the network does, until it is made reliable. */
   readonly network?: Partial<NetworkFaults>
-  /** Beside those that every scenario is checked against. */
+  /** Invariants in addition to those that every scenario checks. */
   readonly invariants?: readonly Invariant[]
 }
 
-/** A value on its way: written under a key of its own. */
+/** A proposed value, written under its own key. */
 export interface Proposal {
   readonly key: string
   outcome: 'open' | 'committed' | 'failed' | 'unknown'
 }
 
-/** `response` undefined while nobody has answered. */
+/** `response` is undefined until one arrives. */
 export interface MemberAnswer {
   response: Response | undefined
 }
 
 const ELECTION_MS_MAX = 5_000
 const AGREEMENT_MS_MAX = 20_000
-/** How long a leader is given to get a value to everybody before another one is asked. */
+/** How long a leader gets to replicate a value before another node is tried. */
 const ATTEMPT_MS_MAX = 2_000
 const REQUEST_TIMEOUT_MS = 5_000
 
-/** Tables that just work, cut into several chunks. */
+/** Tables without faults, whose snapshots have several chunks. */
 const calmTables = { delayMs: () => 1, flushError: () => undefined, chunkBytes: 1_024 }
 
 /**
- * A small cluster for one test, told what to do in sentences. Time is virtual and moves only inside of its calls. Every
- * event is checked against the invariants; `overSeeds` ends each run with `settle`.
+ * A small scripted cluster for one test. Time is virtual, and advances only inside its methods. Every event
+ * is checked against the invariants, and `overSeeds` ends each run with `healAndVerify`.
  *
  * ```ts
  * overSeeds([1, 2, 3], { nodes: 3 }, (cluster) => {
@@ -137,7 +137,7 @@ export class ScenarioCluster {
     this.world.run({ untilMs: this.world.nowMs + forMs })
   }
 
-  /** Runs until it holds, and fails when it does not. */
+  /** Runs until the condition holds, and throws if it does not within `withinMs`. */
   until(what: string, condition: () => boolean, withinMs = AGREEMENT_MS_MAX): void {
     if (this.world.runUntil(condition, { withinMs })) return
     throw new Error(`${what}: not within ${withinMs} ms of virtual time`)
@@ -154,7 +154,7 @@ export class ScenarioCluster {
     return this.ids.filter((id) => this.isUp(id) && !this.#cutOff.has(id))
   }
 
-  /** All that belong to the cluster: not those that were retired. */
+  /** All nodes that have not been retired. */
   get present(): readonly NodeId[] {
     return this.ids.filter((id) => !this.#retired.has(id))
   }
@@ -209,21 +209,21 @@ export class ScenarioCluster {
     this.#node(id).process.resume()
   }
 
-  /** Its machine is taken away for good. */
+  /** Removes the node's machine permanently. */
   retire(id: NodeId): void {
     this.#retired.add(id)
     this.crash(id)
     this.#process(id).retire()
   }
 
-  /** Changes a row of one node behind the back of its state machine. The node may stop because of it, and is replaced then. */
+  /** Changes a row of one node, bypassing its state machine. A node that stops as a result is replaced. */
   damage(id: NodeId, change: RowChange): void {
     const { table } = this.group(id)
     table.commit([change], table.position)
     this.#node(id).lostItsData = true
   }
 
-  /** Why its process ended itself, or did not start. */
+  /** Why the node's process aborted or refused to start. */
   problemOf(id: NodeId): Error | undefined {
     return this.#process(id).abortReason ?? this.#node(id).refused
   }
@@ -265,7 +265,7 @@ export class ScenarioCluster {
     this.#network.jitterMs = 26
   }
 
-  /** Two thirds of all answers come very late, and so in any order. */
+  /** Delays two thirds of all responses by a long time, which also reorders them. */
   delayAnswers(): void {
     const { random } = this
     this.messages.slowDown((_from, _to, { type }) =>
@@ -281,7 +281,7 @@ export class ScenarioCluster {
 
   // Leaders.
 
-  /** Who leads, followed by a majority. Waits for an election when it must. */
+  /** The leader that a majority follows. Waits for an election if necessary. */
   leader(): NodeId {
     this.until(
       'a leader that a majority follows',
@@ -291,7 +291,7 @@ export class ScenarioCluster {
     return this.#followedLeader()!
   }
 
-  /** As it is now: the leader of the newest term among those that are connected. */
+  /** The leader of the newest term among the connected nodes, without waiting. */
   get presentLeader(): NodeId | undefined {
     let leader: NodeId | undefined
     for (const id of this.connected) {
@@ -318,7 +318,7 @@ export class ScenarioCluster {
 
   // Values.
 
-  /** Hands a value to one node and goes on at once. */
+  /** Proposes a value to one node, without waiting for the result. */
   propose(to: NodeId, options: { readonly key?: string; readonly bytes?: number } = {}): Proposal {
     const number = ++this.#proposals
     const { key = this.newKey(), bytes = 0 } = options
@@ -351,7 +351,7 @@ export class ScenarioCluster {
     return proposal
   }
 
-  /** Runs until all nodes have told each other where they listen and what they know: then nothing is written that a test did not ask for. */
+  /** Runs until all nodes have exchanged their addresses and versions. After that, only the test causes writes. */
   becomeQuiet(): void {
     const knowsAll = (id: NodeId): boolean =>
       this.connected.every((other) => this.group(id).stateMachine.members.get(other) !== undefined)
@@ -371,12 +371,9 @@ export class ScenarioCluster {
     return this.ids.filter((id) => this.isUp(id) && this.group(id).stateMachine.get(bytes).exists).length
   }
 
-  /**
-   * Brings one value to so many nodes, whoever leads, with as many attempts as it takes: all that are connected unless
-   * said.
-   */
+  /** Replicates one value to `on` nodes (default all connected ones), retrying with any leader. */
   agree(options: { readonly on?: number; readonly bytes?: number } = {}): void {
-    // Also those that are starting still: they will be there.
+    // Include the nodes that are still starting.
     const reached = this.ids.filter((id) => this.#process(id).isRunning && !this.#cutOff.has(id))
     const { on = reached.length, bytes = 0 } = options
     const key = this.newKey()
@@ -397,7 +394,7 @@ export class ScenarioCluster {
     throw new Error(`${key} did not reach ${on} nodes within ${AGREEMENT_MS_MAX} ms of virtual time`)
   }
 
-  /** Brings what was applied into the tables and cuts the logs behind it. */
+  /** Flushes the nodes' tables and truncates their logs. */
   compact(...ids: readonly NodeId[]): void {
     let waiting = 0
     for (const id of ids) {
@@ -407,7 +404,7 @@ export class ScenarioCluster {
     this.until('flushed', () => waiting === 0 || !ids.every((id) => this.isUp(id)))
   }
 
-  /** Clients that do a bit of everything, all the time. */
+  /** Starts clients that continuously make mixed calls. */
   startClients(count: number, options: { readonly keyCount?: number; readonly thinkMs?: number } = {}): void {
     const { keyCount = 6, thinkMs = 20 } = options
     for (let i = 0; i < count; i++) {
@@ -428,12 +425,12 @@ export class ScenarioCluster {
 
   // Members.
 
-  /** A new node, started and known to nobody; `empty` as one that `dure member add` starts. */
+  /** Starts a new node that is not yet a member. With `empty` it starts as after `dure member add`. */
   join(options: { readonly empty?: boolean } = {}): NodeId {
     return this.#cluster.join(options).id
   }
 
-  /** One request to one node, as an operator's client sends it; how it ended, as time goes on. */
+  /** Sends one membership request to one node. The returned object receives the response later. */
   askMember(
     change: MemberRequest['change'],
     node: NodeId,
@@ -454,7 +451,7 @@ export class ScenarioCluster {
     return answer
   }
 
-  /** Asks again and again, now this node and now that one, until it is done. */
+  /** Retries the change on different nodes until it is done. */
   changeMember(change: MemberRequest['change'], node: NodeId): void {
     const giveUpMs = this.world.nowMs + AGREEMENT_MS_MAX
     for (let attempt = 0; this.world.nowMs < giveUpMs; attempt++) {
@@ -473,7 +470,7 @@ export class ScenarioCluster {
     throw new Error(`${change} ${node} was not done within ${AGREEMENT_MS_MAX} ms of virtual time`)
   }
 
-  /** Asks the leader, whoever it is, until it is so. */
+  /** Asks the current leader until the change is in effect. */
   changeMembers(...steps: readonly MembershipStep[]): void {
     const isDone = (): boolean => {
       const leader = this.presentLeader

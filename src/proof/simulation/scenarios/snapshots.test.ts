@@ -12,7 +12,7 @@ const FLUSH_BYTES = 600
 const VALUE_BYTES = 40
 const LOG_BYTES_MAX = 8_192
 
-/** Tables are flushed and logs cut all the time, and nothing is kept for those who were away. */
+/** Tables are flushed and logs truncated constantly, and no log is kept for absent nodes. */
 const storage = { flushBytesMax: FLUSH_BYTES, flushIntervalMs: 200, logKeepBytes: 0, segmentBytes: 8_192 }
 
 test('SnapshotBasic: logs are cut as tables are flushed, and nothing is missed', () => {

@@ -5,8 +5,8 @@ const FIXED_SEEDS = [1]
 const SEED_MAX = 2 ** 32 - 1
 
 /**
- * The seeds of a test: one that never changes and one that is fresh. `DURE_SEED` names the only one, to see a failure
- * again, or a range of them, as in `1-500`.
+ * The seeds of a test: one fixed and one random. `DURE_SEED` selects one seed to reproduce a failure, or a
+ * range such as `1-500`.
  *
  * ```ts
  * const seeds = testSeeds(process.env.DURE_SEED)

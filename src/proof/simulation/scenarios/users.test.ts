@@ -110,7 +110,10 @@ test('a node without a copy of a partition passes the user on as well', async ()
   expect(answer()).toMatchObject({ code: 'forbidden' })
 })
 
-/** How many of a quiet user's 20 writes are committed at the first try, each right behind a burst that would fill the leader's queue. */
+/**
+ * How many of a quiet user's 20 writes commit on the first attempt, each right after a burst that would fill
+ * the leader's queue.
+ */
 function servedBesideNoise(limits: UserLimits): number {
   const cluster = new ScenarioCluster(1, { nodes: 3, raft: { uncommittedBytesMax: 32 << 10 } })
   cluster.becomeQuiet()
@@ -118,7 +121,7 @@ function servedBesideNoise(limits: UserLimits): number {
   const leader = cluster.leader()
   let served = 0
   for (let round = 0; round < 20; round++) {
-    // It does not wait when it is told to.
+    // The noisy user ignores requests to back off.
     for (let i = 0; i < 50; i++)
       cluster.node(leader).request(writing(key, new Uint8Array(1_024)), 5_000, () => {}, noisy)
     cluster.run(0.1)

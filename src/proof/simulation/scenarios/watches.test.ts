@@ -15,9 +15,9 @@ import { WatchingClient, type WatchingOptions } from './watching-client.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Tables are flushed and logs cut all the time: who was away gets a snapshot. */
+/** Tables are flushed and logs truncated constantly, so a node that was away needs a snapshot. */
 const storage = { flushBytesMax: 2_000, flushIntervalMs: 200, logKeepBytes: 0, segmentBytes: 16_384 }
-/** Copies, and messages that overtake each other. */
+/** Duplicated and reordered messages. */
 const disorder = {
   lossProbability: 0.02,
   duplicateProbability: 0.1,
@@ -33,7 +33,7 @@ const ranges = [
   { from: utf8('k0005'), to: utf8('k003x') },
 ]
 
-/** Watchers of all kinds of ranges look on while clients write and `happens` does. */
+/** Runs watchers on all kinds of ranges while clients write and `happens` runs. */
 function watched(
   shape: Partial<ClusterShape>,
   happens: (cluster: ScenarioCluster, watchers: readonly WatchingClient[]) => void,

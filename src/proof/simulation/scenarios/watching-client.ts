@@ -11,13 +11,13 @@ import type { ScenarioCluster } from './scenario-cluster.ts'
 
 export interface WatchingOptions {
   readonly windowBytes?: number
-  /** Between one batch and the next, at most; else everything is taken at once. */
+  /** The maximum delay between batches. By default all batches are taken immediately. */
   readonly thinkMs?: number
 }
 
 /** A process that watches a range for as long as the scenario lasts, and checks all that it is given. */
 export class WatchingClient {
-  /** How often it had to begin anew. */
+  /** How often it had to restart after `compacted`. */
   compacted = 0
   seen = 0
   error: DureError | undefined
@@ -42,7 +42,7 @@ export class WatchingClient {
     })
   }
 
-  /** Has shown everything up to there. */
+  /** Whether it has received every change up to this index. */
   hasReached({ index }: { readonly index: number }): boolean {
     const { position, isEmpty } = this.#stream ?? {}
     return position !== undefined && isEmpty === true && position.index >= index
@@ -83,7 +83,7 @@ export class WatchingClient {
 
   #takeAll(): void {
     while (this.#takeOne());
-    // What was said beside the changes, too.
+    // Also check the position that the stream reports without changes.
     if (this.#checked !== undefined) this.#checked.upTo(this.#stream!.position!)
   }
 

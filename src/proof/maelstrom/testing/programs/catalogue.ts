@@ -3,7 +3,7 @@ import { broadcast, counter, gSet } from './gossip.ts'
 import { kafka, linKv, transactions } from './on-services.ts'
 import { echo, uniqueIds } from './simple.ts'
 
-/** A program for each workload: right, and one mistake that it can be made to make. */
+/** A correct program for each workload, each with one optional bug. */
 export const programs: Readonly<Record<string, Program>> = {
   echo,
   'unique-ids': uniqueIds,

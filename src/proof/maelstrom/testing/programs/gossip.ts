@@ -2,7 +2,7 @@ import type { Program, ProgramNode } from '../program-node.ts'
 
 const GOSSIP_MS = 200
 
-/** Tells each neighbour what it has not confirmed yet. Wrong: tells it once, and what is lost is lost. */
+/** Resends to each neighbor until it confirms. Bug: sends only once, so lost messages stay lost. */
 export const broadcast: Program = (node, isWrong) => {
   const seen = new Set<unknown>()
   const confirmed = new Map<string, Set<unknown>>()
@@ -43,7 +43,7 @@ export const broadcast: Program = (node, isWrong) => {
   })
 }
 
-/** Wrong: the first node hears of nothing. */
+/** Bug: the first node receives no updates. */
 export const gSet: Program = (node, isWrong) => {
   const elements = new Set<unknown>()
   node.on('add', ({ body }) => {
@@ -61,7 +61,7 @@ export const gSet: Program = (node, isWrong) => {
   )
 }
 
-/** What each node added and took, by its name. Wrong: one number, which the greater one replaces. */
+/** Tracks each node's increments and decrements. Bug: keeps one number and merges by maximum. */
 export const counter: Program = (node, isWrong) => {
   const counts = new Map<string, { readonly added: number; readonly taken: number }>()
   node.on('add', ({ body }) => {

@@ -1,7 +1,7 @@
 import type { Body } from '../../protocol/message.ts'
 import { type Program, ProgramError, type ProgramNode } from '../program-node.ts'
 
-/** Passes requests on to a store of the network. Wrong: to one that is only consistent in the end. */
+/** Forwards requests to a store service. Bug: uses an eventually consistent one. */
 export const linKv: Program = (node, isWrong) => {
   for (const type of ['read', 'write', 'cas']) {
     node.on(type, async ({ body: { msg_id: _, ...body } }) => {
@@ -13,7 +13,7 @@ export const linKv: Program = (node, isWrong) => {
 
 type Step = readonly [f: string, key: number, value: unknown]
 
-/** All data under one key, replaced as a whole if it is as it was read. Wrong: replaced whatever it is. */
+/** Keeps all data under one key, replaced by compare-and-set. Bug: replaces it unconditionally. */
 export const transactions: Program = (node, isWrong) => {
   node.on('txn', async ({ body }) => {
     const before = await read(node, 'data')
@@ -27,14 +27,14 @@ export const transactions: Program = (node, isWrong) => {
       if (isWrong) await node.rpc('lin-kv', { type: 'write', key: 'data', value: data })
       else await exchange(node, 'data', before, data, 30)
     } else if (!isWrong) {
-      // What was read is still so.
+      // Verify that the data is unchanged.
       await exchange(node, 'data', before, before ?? {}, 30)
     }
     return { type: 'txn_ok', txn }
   })
 }
 
-/** Each log under a key. Wrong: two nodes that send at once overwrite one another. */
+/** Keeps each log under one key. Bug: concurrent sends from two nodes overwrite each other. */
 export const kafka: Program = (node, isWrong) => {
   const logOf = async (key: string) => (await read(node, `log ${key}`)) as unknown[] | undefined
   node.on('send', async ({ body: { key, msg } }) => {
@@ -79,7 +79,7 @@ async function read(node: ProgramNode, key: string): Promise<unknown> {
   }
 }
 
-/** Answers with `refusal` when somebody else was first. */
+/** Responds with `refusal` if another writer came first. */
 async function exchange(
   node: ProgramNode,
   key: string,

@@ -1,6 +1,6 @@
 import type { Program } from '../program-node.ts'
 
-/** Wrong: now and then what somebody else said. */
+/** Bug: occasionally echoes another client's message. */
 export const echo: Program = (node, isWrong) => {
   let last: unknown = 'nothing'
   node.on('echo', ({ body }) => {
@@ -10,7 +10,7 @@ export const echo: Program = (node, isWrong) => {
   })
 }
 
-/** Wrong: two nodes give the same numbers. */
+/** Bug: two nodes generate the same numbers. */
 export const uniqueIds: Program = (node, isWrong) => {
   let count = 0
   node.on('generate', () => {

@@ -1,6 +1,9 @@
 import type { NodeId } from '../../../../foundation/ids.ts'
 
-/** Is shown what an honest node saves, at each event that changes it, and what it had saved before. Answers the rule that is broken. */
+/**
+ * Receives an honest node's new and previous saved state whenever it changes. Returns the rule that is
+ * violated, if any.
+ */
 export type SavedInvariants<Saved> = (
   node: NodeId,
   saved: Saved,

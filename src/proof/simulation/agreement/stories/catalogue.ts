@@ -29,10 +29,10 @@ export interface StoryRequest {
   readonly nodes?: number | undefined
 }
 
-/** Nobody stands in another's way here, and the liar of Paxos leads. */
+/** A seed without competing proposers, in which the Byzantine Paxos node leads. */
 const SEED = 51
 
-/** Errors: `invalid` where the protocol has no such story, or not with so many nodes. */
+/** Throws `invalid` if the protocol has no such story, or none for this number of nodes. */
 export function playStory({ protocol, fault, seed = SEED, nodes }: StoryRequest): Story {
   const faults = faultsOf(protocol)
   if (!faults.includes(fault)) {

@@ -5,7 +5,8 @@ const COLUMN = 4
 const TIME_WIDTH = 6
 
 /**
- * Time goes down, each node is a column, and each line is a step: arrows go from who speaks to who hears it.
+ * Draws a story with time running downwards, one column per node and one line per step. Arrows go from sender
+ * to receiver.
  *
  * ```
  *     ms  1   2   3

@@ -6,7 +6,7 @@ export interface Cast {
   readonly liars: readonly NodeId[]
 }
 
-/** `nodes 2 and 3`, or `all others` where that is everybody but the one on the other side of the messages. */
+/** `nodes 2 and 3`, or `all others` if that is every node except the messages' counterpart. */
 export function nameNodes(
   named: readonly NodeId[],
   { nodes, liars }: Cast,

@@ -19,7 +19,7 @@ import { constantDelayNetwork, injectFault, type StoryOptions } from './story-se
 
 /** After all have voted, and before the coordinator knows it. */
 const DIES_AT_MS = 15
-/** The coordinator has just told everybody what follows from the votes. */
+/** The coordinator has just sent the result of the vote to all participants. */
 const SPLITS_AT_MS = 25
 const FAULT_LASTS_MS = 1_000
 

@@ -14,7 +14,7 @@ const PROPOSE_AGAIN_MS = 200
 const DECIDES_WITHIN_MS = 10_000
 const PAUSE_MS = 30
 
-/** Clients ask for “A”, then something goes wrong, and they ask for “B”. */
+/** Clients propose “A”, a fault occurs, and then they propose “B”. */
 export function playLogStory<Message extends object, Saved>(
   protocol: LogProtocol<Message, Saved>,
   telling: Narration<Message>,

@@ -7,13 +7,13 @@ export interface Sentence extends Words {
   readonly what?: Words
 }
 
-/** How the messages of a protocol are told. */
+/** How the messages of a protocol are narrated. */
 export interface Narration<Message> {
-  /** Undefined: not worth a step. */
+  /** Returns undefined if the message does not deserve a step. */
   readonly say: (message: Message) => Sentence | undefined
-  /** Who sends such a message leads, unless another one has done so with a higher number. */
+  /** The sender of such a message leads, unless another node has sent one with a higher number. */
   readonly leads: (message: Message) => number | undefined
-  /** Whoever gets such a message knows a decision, so that this needs no step of its own. */
+  /** Whether the message informs its receiver of a decision, which then needs no separate step. */
   readonly tellsDecision: (message: Message) => boolean
 }
 
@@ -30,14 +30,14 @@ interface Told {
 /** Messages take 10 ms, and what a node does takes microseconds. */
 const SAME_MOMENT_MS = 2
 
-/** Makes steps of what happens in a simulation: messages of one kind that arrive at the same moment are one step. */
+/** Turns the events of a simulation into steps. Messages of one kind that arrive together form one step. */
 export class StoryRecorder<Message> {
   readonly #cast: Cast
   readonly #telling: Narration<Message>
   readonly #steps: StoryStep[] = []
   readonly #has = new Map<NodeId, readonly string[]>()
   readonly #down = new Set<NodeId>()
-  /** Nodes repeat themselves, and a story does not. */
+  /** Nodes repeat messages, but the story mentions each only once. */
   readonly #said = new Set<string>()
   #last: Told | undefined
   #moment: Told[] = []
@@ -67,7 +67,7 @@ export class StoryRecorder<Message> {
     this.#tell(sentence, this.#telling.tellsDecision(message)).messages.push([from, to])
   }
 
-  /** What a node has now, and a sentence where that is news. */
+  /** Records a node's current state, with a sentence if it is news. */
   has(atMs: number, node: NodeId, has: readonly string[], sentence?: Sentence): void {
     this.#go(atMs)
     this.#has.set(node, has)
@@ -92,7 +92,7 @@ export class StoryRecorder<Message> {
     this.#end(atMs)
   }
 
-  /** `apart` is one of the sides; empty when the network is whole again. */
+  /** `apart` is one side of the partition; empty when the network is healed. */
   split(atMs: number, apart: readonly NodeId[], sentence: Sentence): void {
     this.#end(atMs)
     this.#tell(sentence)
@@ -120,7 +120,7 @@ export class StoryRecorder<Message> {
     return told
   }
 
-  /** What was told of this moment becomes steps, and the next one begins. */
+  /** Converts the current moment's events to steps, and starts the next moment. */
   #end(nextMs: number): void {
     const nodes = this.#cast.nodes.map((node) => {
       return { node, isRunning: !this.#down.has(node), has: this.#has.get(node) ?? [] }
@@ -138,7 +138,7 @@ export class StoryRecorder<Message> {
     this.#momentMs = nextMs
   }
 
-  /** Some of those who have just said it say it again. */
+  /** Whether this only repeats the last step, from some of the same senders. */
   #isEcho({ sentence, messages }: Told): boolean {
     const last = this.#last
     if (messages.length === 0 || last?.sentence.en !== sentence.en || sentence.what !== undefined)
@@ -163,7 +163,7 @@ export class StoryRecorder<Message> {
   }
 }
 
-/** The same nodes say the same of several values: that is one step. */
+/** Merges events in which the same nodes say the same about several values. */
 function joined(moment: readonly Told[]): readonly Told[] {
   const all = new Map<string, Told>()
   for (const told of moment) {

@@ -9,7 +9,7 @@ import type { StoryRecorder } from './story-recorder.ts'
 
 const MESSAGE_MS = 10
 
-/** Every message takes as long, so that what happens at once is seen at once. */
+/** Every message has the same delay, so simultaneous events appear together. */
 export const constantDelayNetwork = {
   ...noFaults(),
   network: { ...noFaults().network, delayMs: { min: MESSAGE_MS, max: MESSAGE_MS }, jitterMs: 0 },
@@ -25,11 +25,11 @@ interface Blow {
   readonly fault: StoryFault
   readonly leader: NodeId
   readonly processes: ReadonlyMap<NodeId, SimulatedProcess>
-  /** How a crash of the leader is told. */
+  /** The narration of a leader's crash. */
   readonly news: Words
 }
 
-/** Answers who has to do without the others, and how to mend it. */
+/** Injects the fault. Returns the nodes that are cut off from the others, and a function that repairs it. */
 export function injectFault<Message>(
   world: Simulation,
   scribe: StoryRecorder<Message>,

@@ -2,7 +2,7 @@ import type { Words } from '../../../../../protocols/story/story.ts'
 
 export const words = (en: string, ko: string): Words => ({ en, ko })
 
-/** A value; with its place in the log where several may be on their way at once. */
+/** Describes a value, with its log position if several may be in flight at once. */
 export function valueAt(value: string, place?: number): Words {
   if (place === undefined) return words(`“${value}”`, `‘${value}’`)
   return words(`“${value}” for place ${place + 1}`, `${place + 1}번 자리의 ‘${value}’`)
