@@ -8,7 +8,8 @@ export interface ProtocolError {
 }
 
 /**
- * The codes of the protocol. From 1000 on a program may have its own; those, and what stands in no table, are indefinite.
+ * The protocol's error codes. Codes from 1000 on are program-specific. Those and all other unlisted codes are
+ * indefinite.
  *
  * ```ts
  * errorOf(22) // { code: 22, name: 'precondition-failed', isDefinite: true, … }

@@ -24,7 +24,7 @@ const broadcastRpc = rpc('broadcast', {})
 const readMessagesRpc = rpc('read', { messages: list }, '"messages": [message, …]')
 const topologyRpc = rpc('topology', {})
 
-/** Every message reaches every node in the end; each node is told whom to count as its neighbours. */
+/** Every message must eventually reach every node. Each node is sent the list of its neighbors. */
 export const broadcast: MaelstromWorkload = {
   ...described('broadcast'),
   readsEachNode: true,

@@ -117,7 +117,7 @@ function make(directory: string): void {
 function link(path: string, target: string): void {
   const beside = `${path}.${process.pid}`
   try {
-    // A junction, which Windows lets everybody make, needs the whole path.
+    // A junction, which needs no privileges on Windows, requires an absolute path.
     const to = process.platform === 'win32' ? resolve(target) : relative(join(path, '..'), target)
     symlinkSync(to, beside, 'junction')
     renameSync(beside, path)

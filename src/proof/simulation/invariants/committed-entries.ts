@@ -16,8 +16,8 @@ interface Committed {
 /**
  * State-machine safety and leader completeness (paper, figure 3).
  *
- * All nodes apply the same entry at an index, in order, with the same result; and whoever becomes leader holds the
- * newest committed entry of an earlier term, hence, by log matching, all of them.
+ * All nodes apply the same entry at an index, in order, with the same result. A new leader holds the newest
+ * committed entry of an earlier term and therefore, by log matching, all of them.
  */
 export class CommittedEntries implements Invariant {
   readonly name = 'state machine safety'

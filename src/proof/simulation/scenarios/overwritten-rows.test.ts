@@ -7,7 +7,10 @@ beforeAll(() => console.log(describeSeeds(seeds)))
 
 const WRITES = 300
 const WRITE_BYTES = 200
-/** One row never fills the table's memory, and time is long: only the log tells that a flush is due. */
+/**
+ * One row never fills the table's memory and the flush interval is long, so only the log size triggers a
+ * flush.
+ */
 const storage = {
   flushBytesMax: 1 << 20,
   flushIntervalMs: 600_000,
@@ -28,7 +31,7 @@ test('one row, written again and again, does not make the log grow', () => {
       }
     }
     cluster.agree()
-    // A flush takes its time, and meanwhile writes go on.
+    // Writes continue during a flush.
     expect(longest).toBeLessThan(WRITES / 2)
   })
 })

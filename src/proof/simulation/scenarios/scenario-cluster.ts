@@ -1,4 +1,4 @@
-// Long because it is the one vocabulary of all scenarios: a verb in another file is a verb that nobody finds.
+// Long because it is the single vocabulary of all scenarios, which is easiest to find in one file.
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import type { Group } from '../../../cluster/node/group/group.ts'

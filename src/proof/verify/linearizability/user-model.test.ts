@@ -81,7 +81,7 @@ describe("a user's own model", () => {
 })
 
 describe('a budget', () => {
-  /** Many additions at once, none of which can be told apart from the others until the sum is read. */
+  /** Many concurrent additions, which are indistinguishable until the sum is read. */
   function hard(
     key: string,
     sum: number,

@@ -11,9 +11,8 @@ import {
 } from './exhaustive-search.ts'
 
 /**
- * For tests: consistency models that say nothing of transactions, by trying every order of their single steps. A
- * transaction is here what a client does step by step: others' steps may come in between. Of what aborted no step was
- * done, of what is unknown all or none.
+ * Brute-force definitions of the consistency models that ignore transaction boundaries. Steps of different
+ * clients may interleave. No step of an aborted transaction is applied, and all or none of an unknown one.
  */
 
 /**

@@ -155,7 +155,7 @@ function keeps(guarantee: SessionGuarantee, reads: readonly Read[], order: reado
   }
 }
 
-/** Of what was read at a key, which writes of any key the same client did afterwards. */
+/** For the reads of a key, the later writes of the same client to any key. */
 const writesThatFollow = (
   reads: readonly Read[],
   done: readonly Transaction[],

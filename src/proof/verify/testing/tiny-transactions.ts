@@ -29,7 +29,7 @@ export function tinyTransactions(options: TinyTransactionsOptions): RecordedHist
     Array.from({ length: 1 + below(stepsMax) }, () => ({ key: below(keys), writes: random() < 0.5 })),
   )
 
-  // Of each key, the writes in an order that most reads keep to: by transaction, in some order of those.
+  // For each key, the write order that most reads respect: that of a random order of the transactions.
   const order = shuffled(count, below)
   const lists: HistoryValue[][] = Array.from({ length: keys }, () => [])
   const values = new Map<(typeof plans)[number][number], number>()

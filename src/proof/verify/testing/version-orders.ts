@@ -133,7 +133,8 @@ function dependenciesAt(
         own.push(operation.value)
         continue
       }
-      // What it wrote itself stands at the end of what it reads. What it installs itself, it cannot read before.
+      // A transaction's own writes appear at the end of its reads, and it cannot read its installed version
+      // earlier.
       const place = writers.indexOf(reader)
       const found = versions.flatMap((version, at) =>
         reads(operation, [...version, ...own]) &&

@@ -30,7 +30,7 @@ export class FailedConfigurations<State> {
     this.#bitsHash ^= mix(operation + 1)
   }
 
-  /** The current configuration failed, for a reason that lies in these keys. */
+  /** Records that the current configuration failed because of these keys. */
   add(state: State, reason: KeySet): void {
     const hash = this.#bitsHash ^ this.#model.hash(state)
     this.#count++

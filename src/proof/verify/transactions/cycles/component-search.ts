@@ -119,8 +119,8 @@ export class ComponentSearch {
   }
 
   /**
-   * Every anti-dependency that lies on a nonadjacent cycle is tried, unless there are cycles without any: those rule out
-   * more than this one could.
+   * Tries every anti-dependency on a nonadjacent cycle, unless there are cycles without any anti-dependency,
+   * which rule out more.
    */
   #shortestSingle(
     anti: number,
