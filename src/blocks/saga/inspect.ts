@@ -117,6 +117,7 @@ export async function* listSagas(
   context: BlockContext,
   saga: string,
   options: ListSagasOptions = {},
+  { consistency }: Pick<ReadOptions, 'consistency'> = {},
 ): AsyncGenerator<SagaSummary> {
   checkListOptions(context, options)
   const { state, key, after, limit = Number.POSITIVE_INFINITY, signal, timeoutMs } = options
@@ -125,7 +126,8 @@ export async function* listSagas(
   const pageRows = state === undefined && key === undefined ? Math.min(limit, PAGE_ROWS) : PAGE_ROWS
   for (let left = limit; ; ) {
     const page: StoredRow[] = []
-    for await (const row of context.store.range(range, { signal, timeoutMs, limit: pageRows })) page.push(row)
+    for await (const row of context.store.range(range, { signal, timeoutMs, consistency, limit: pageRows }))
+      page.push(row)
     const nowMs = context.runtime.clock.wallMs()
     for (const row of page) {
       const id = text(row.key).split('\0')[3]!

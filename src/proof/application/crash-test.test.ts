@@ -243,3 +243,8 @@ describe('a scenario that cannot be tested gets an error', () => {
     expect(await failureOf({ ...oneJob(3), ...change })).toContain(message)
   })
 })
+
+test('a check that returns false fails', async () => {
+  const failure = await failureOf({ ...oneJob(1), check: (_dure, runs) => runs.length <= 1 })
+  expect(failure).toContain('check returned false')
+})

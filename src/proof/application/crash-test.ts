@@ -32,7 +32,7 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   readonly deploy?: AppProcesses<World>
   /** Acts as the user: starts the work, and may wait for it. Time passes by itself. */
   readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
-  /** Throws if the outcome is wrong. It gets what `run` returned, `settleMs` after that and after the last fault. */
+  /** Throws, or returns false, if the outcome is wrong. It gets what `run` returned, `settleMs` after that and after the last fault. */
   readonly check: (dure: TestDure, world: World, result: Result) => unknown
   /** The kinds of faults (default: all). */
   readonly faults?: readonly CrashFault[]
@@ -42,7 +42,7 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   readonly settleMs?: number
   /** Virtual time after which a `run` that has not finished fails (default a year). */
   readonly timeoutMs?: number
-  /** Replays one run. A failure names the value. */
+  /** Replays one run, and shows its whole timeline. A failure names the value. */
   readonly only?: number | readonly [number, number]
 }
 
@@ -105,7 +105,7 @@ export async function crashTest<World = undefined, Result = unknown>(
     return { faults, numbers: [...earlier.numbers, number], record }
   }
   const verified = (run: Run): Run => {
-    throwIfFailed(run.record, run.faults, run.numbers)
+    throwIfFailed(run.record, run.faults, run.numbers, only !== undefined)
     return run
   }
   const first: Run = { faults: [], numbers: [], record: baseline }
@@ -139,11 +139,13 @@ interface Run {
 }
 
 function throwIfFailed(
-  { failure, timeline }: RunRecord,
+  { failure, timeline: entries }: RunRecord,
   faults: readonly PlannedFault[],
   numbers: readonly number[],
+  isReplay = false,
 ): void {
   if (failure === undefined) return
+  const timeline = entries.format(isReplay)
   const { problem, cause, isNondeterministic } = failure
   const options = cause === undefined ? undefined : { cause }
   if (isNondeterministic) {

@@ -120,7 +120,10 @@ class ScenarioRun<World, Result> {
     while (clock.nowMs < settledAtMs() && this.#failure === undefined)
     if (this.#injected < this.#plan.faults.length) this.#diverged('it made fewer writes')
     this.#isChecking = true
-    await this.#complete('check', () => check(dure, this.#outside, result as Result))
+    await this.#complete('check', async () => {
+      if ((await check(dure, this.#outside, result as Result)) === false)
+        throw new Error('check returned false')
+    })
     return {
       boundaries: this.#boundaries,
       shapes: this.#shapes,
@@ -151,7 +154,7 @@ class ScenarioRun<World, Result> {
     const isOver = (): boolean => ended !== undefined || this.#failure !== undefined
     if (!(await this.#world.runUntil(this.#world.clock.nowMs + timeoutMs, isOver)))
       this.#fail({
-        problem: `${name} did not finish within its timeoutMs of ${timeoutMs} ms of virtual time: it waits for something that never happens`,
+        problem: `${name} did not finish within its timeoutMs of ${timeoutMs} ms of virtual time: it waits for something that never happens; check that app starts a worker for each queue and saga, under the same name`,
       })
     if (name === 'run' && ended !== undefined) this.#timeline.add('test', 'run has returned')
     return ended?.value

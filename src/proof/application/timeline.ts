@@ -21,12 +21,13 @@ export class Timeline {
     this.#entries.push({ atMs: this.#elapsedMs(), process, text: text.split('\n')[0]!, isFault })
   }
 
-  /** The entries around each fault, and the last ones. */
-  toString(): string {
+  /** Unless `isWhole`, only the entries around each fault, and the last ones. */
+  format(isWhole: boolean): string {
     const entries = this.#entries
     const faults = entries.flatMap(({ isFault }, at) => (isFault ? [at] : []))
     const last = faults.length > 0 ? SHOWN.last : SHOWN.before + SHOWN.after
     const isShown = (at: number): boolean =>
+      isWhole ||
       at >= entries.length - last ||
       faults.some((fault) => at >= fault - SHOWN.before && at <= fault + SHOWN.after)
     const width = Math.max(0, ...new Set(entries.map(({ process }) => process.length)))

@@ -105,7 +105,12 @@ const readers: Readers = {
   },
   async *sagas(store) {
     for await (const kind of sagaNames(store, READING)) {
-      for await (const saga of listSagas({ store, runtime: nodeTime }, kind, READING)) {
+      for await (const saga of listSagas(
+        { store, runtime: nodeTime },
+        kind,
+        { timeoutMs: READING.timeoutMs },
+        READING,
+      )) {
         const name = `${saga.saga}/${saga.id}`
         const { saga: _kind, id: _id, version: _version, ...shown } = saga
         yield { name, load: () => ({ name, ...shown }) }
