@@ -91,7 +91,15 @@ export {
   type StartOptions,
 } from '../blocks/saga/saga.ts'
 export { SagaRun, type SendOptions } from '../blocks/saga/saga-run.ts'
-export type { JobsOptions, ReceiveOptions, Step, StepOptions, Steps, Winner } from '../blocks/saga/steps.ts'
+export type {
+  AfterStepError,
+  JobsOptions,
+  ReceiveOptions,
+  Step,
+  StepOptions,
+  Steps,
+  Winner,
+} from '../blocks/saga/steps.ts'
 export type { CatchUp, When } from '../blocks/schedule/due-times.ts'
 export type {
   ComparedEntries,

@@ -20,7 +20,7 @@ export interface Step extends Claim {
 }
 
 /** What `onError` of a step may return. */
-type AfterStepError = 'fail' | 'retry' | RetryLater | undefined
+export type AfterStepError = 'fail' | 'retry' | RetryLater | undefined
 
 export interface StepOptions<Result = unknown> {
   /**
