@@ -99,7 +99,8 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     await mail.pause()
     await mail.resume()
     const keyed = dure.queue<number, number>('mail', {
-      key: String,
+      // Either worker may get the jobs without a key, so this function must not have one for them.
+      key: (data) => (data === 2 ? 'two' : undefined),
       perKey: { concurrency: 1, perSecond: 500 },
     })
     await using _keyedWorker = await keyed.work(({ data }) => data + 1)
