@@ -41,6 +41,7 @@ import { styleFor } from './output/style.ts'
 import { addPacelcCommand } from './pacelc/pacelc-command.ts'
 import { withEngineAddress } from './parse/engine-address.ts'
 import { addPartitionCommands } from './partition/partition-commands.ts'
+import { addPostgresCommand } from './postgres/postgres-command.ts'
 import { addProjectionCommand } from './projection/projection-command.ts'
 import { addJobCommands } from './queue/job-commands.ts'
 import { addQueueCommands } from './queue/queue-commands.ts'
@@ -131,6 +132,7 @@ export function createProgram(context: CommandContext, version: string, args: re
   addServiceCommands(program, context)
   addTraceCommands(program, context)
   addDatabaseCommand(program, context)
+  addPostgresCommand(program, context)
   program.commandsGroup('Operations:')
   addDashboardCommand(program, context)
   addMigrateCommand(program, context)

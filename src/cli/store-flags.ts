@@ -134,6 +134,15 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     does: 'works on the directories of stopped nodes',
   },
   dashboard: anyStore,
+  postgres: {
+    uses: [],
+    harmless: ['kafka'],
+    does: 'starts a server of its own',
+    advice: {
+      directory: 'use --data instead of --directory',
+      'base-port': 'use --port instead of --base-port',
+    },
+  },
   migrate: ({ sql }) =>
     sql ? noStore : { uses: ['postgres'], harmless: ['kafka'], does: 'works on PostgreSQL' },
   'database status': (_own, urls) => (urls.length > 0 ? noStore : anyStore),

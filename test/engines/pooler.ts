@@ -2,9 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
-import { asNobody, chownToNobody } from '../../src/proof/clusters/processes/as-nobody.ts'
 import { OwnedProcess } from '../../src/proof/clusters/processes/owned-process.ts'
 import { waitFor } from '../../src/proof/clusters/wait-for.ts'
+import { asNobody, chownToNobody } from '../../src/runtime/node/programs/as-nobody.ts'
 import { ask } from './ask.ts'
 
 /** Starts a PgBouncer in front of a server, and returns its URL. */

@@ -1,10 +1,10 @@
 import { execFile } from 'node:child_process'
-import { mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
+import { once } from 'node:events'
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
-import { testPostgres } from '../../src/entries/testing.ts'
 import { codeBlocks, readPage } from './page.ts'
 
 const importSources = new URL('../promises/programs/import-sources.ts', import.meta.url).href
@@ -18,7 +18,15 @@ test('the programs of the quick start print what the page shows', async () => {
   cleanup.defer(() => rm(cwd, { recursive: true, force: true }))
   await symlink(join(import.meta.dirname, '../../node_modules'), join(cwd, 'node_modules'))
   for (const [index, name] of names.entries()) await writeFile(join(cwd, name), programs[index]!.code)
-  const env = { ...process.env, DATABASE_URL: cleanup.use(await testPostgres()).urls[0] }
+  const main = join(import.meta.dirname, '../../src/cli/main.ts')
+  const server = promisify(execFile)(process.execPath, [main, 'postgres', '--port', '0'], { cwd })
+  cleanup.defer(async () => {
+    server.child.kill('SIGINT')
+    await server
+  })
+  await Promise.race([once(server.child.stdout!, 'data'), server])
+  const urlFile = /DATABASE_URL=\$\(cat (.+)\)/.exec(page)![1]!
+  const env = { ...process.env, DATABASE_URL: (await readFile(join(cwd, urlFile), 'utf8')).trim() }
   const node = (...args: string[]) =>
     promisify(execFile)(process.execPath, ['--import', importSources, ...args], { cwd, env })
 

@@ -66,6 +66,7 @@ const programSuites: readonly Suite[] = [
       'src/cli/completion/complete-command.test.ts',
       'src/cli/main.test.ts',
       'src/cli/member/member-command.test.ts',
+      'src/cli/postgres/postgres-command.test.ts',
       'src/cli/service/service-commands.test.ts',
       'src/proof/clusters/start-test-cluster.test.ts',
       'test/application/examples.test.ts',

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { hostname } from 'node:os'
 import { concatBytes } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { canExitWithParent } from '../../proof/clusters/exit-with-parent.ts'
+import { canExitWithParent } from '../../runtime/node/programs/exit-with-parent.ts'
 import { pause } from '../service/pause.ts'
 import { encode, faultKey, readFault, type ServiceFault, type Victim, victimKey } from './fault-rows.ts'
 

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { DureError } from '../../foundation/errors.ts'
-import { exitWithParent } from '../../proof/clusters/exit-with-parent.ts'
+import { exitWithParent } from '../../runtime/node/programs/exit-with-parent.ts'
 import { requireProgram } from '../maelstrom/child-launcher.ts'
 import { Descendants } from './descendants.ts'
 

@@ -3,8 +3,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, onTestFinished, test } from 'vitest'
-import { canExitWithParent } from '../../proof/clusters/exit-with-parent.ts'
 import { waitFor } from '../../proof/clusters/wait-for.ts'
+import { canExitWithParent } from '../../runtime/node/programs/exit-with-parent.ts'
 import { requireProgram } from './child-launcher.ts'
 
 /** Starts a node, pauses it, prints its pid, and keeps running. */

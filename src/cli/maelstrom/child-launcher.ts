@@ -13,8 +13,8 @@ import { delimiter, dirname, join, resolve } from 'node:path'
 import type { Writable } from 'node:stream'
 import { StringDecoder } from 'node:string_decoder'
 import { DureError } from '../../foundation/errors.ts'
-import { exitWithParent } from '../../proof/clusters/exit-with-parent.ts'
 import type { LaunchedNode, NodeEvents, NodeLauncher } from '../../proof/maelstrom/run/node-launcher.ts'
+import { exitWithParent } from '../../runtime/node/programs/exit-with-parent.ts'
 
 export interface ChildLauncherOptions {
   /** The program to run as each node. `args` are its arguments. */

@@ -1,8 +1,8 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { DureError } from '../../../foundation/errors.ts'
+import { exitWithParent } from '../../../runtime/node/programs/exit-with-parent.ts'
 import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-under-test.ts'
-import { exitWithParent } from '../exit-with-parent.ts'
 import { WaitAborted, waitFor } from '../wait-for.ts'
 
 export interface ChildCommand {

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { closeSync, openSync } from 'node:fs'
-import { exitWithParent } from '../exit-with-parent.ts'
+import { exitWithParent } from '../../../runtime/node/programs/exit-with-parent.ts'
 
 export interface OwnedProcessOptions {
   readonly program: string

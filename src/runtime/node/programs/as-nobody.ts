@@ -1,12 +1,12 @@
 import { chownSync } from 'node:fs'
 
-const NOBODY = 65_534
+export const NOBODY = 65_534
 export const isRoot = process.getuid?.() === 0
 
 /** Wraps a database command, which must not run as root, so that root runs it as the user `nobody`. */
 export const asNobody = (program: string, args: readonly string[]): readonly [string, readonly string[]] =>
   isRoot
-    ? // Whoever becomes somebody else would outlive its parent, so it says again that it does not.
+    ? // A change of user clears the parent-death signal, so it is set again.
       [
         'setpriv',
         [
