@@ -15,8 +15,8 @@ if (isCheckout) {
     )
     process.exit(1)
   }
-  const { enableCompileCache } = await import('node:module')
+  const { createRequire, enableCompileCache } = await import('node:module')
   // Node 20 has no such thing.
   enableCompileCache?.()
-  await import('../dist/cli/main.js')
+  createRequire(import.meta.url)('../dist/cli/main.cjs')
 }

@@ -16,14 +16,20 @@ export const pages = [
 }))
 
 export function arePagesBuilt() {
-  return pages.every(({ output }) => {
-    const builtMs = modifiedMs(output)
-    if (builtMs === undefined) return false
-    const [header] = readFileSync(output, 'utf8').split('\n', 1)
-    if (!header.startsWith(INPUTS_PREFIX)) return false
-    const inputs = [...JSON.parse(header.slice(INPUTS_PREFIX.length)), 'bin/build-pages.js']
-    return inputs.every((path) => (modifiedMs(join(root, path)) ?? Infinity) <= builtMs)
+  return pages.every((page) => {
+    const builtMs = modifiedMs(page.output)
+    const inputs = builtMs === undefined ? undefined : pageInputs(page)
+    if (inputs === undefined) return false
+    return [...inputs, 'bin/build-pages.js'].every(
+      (path) => (modifiedMs(join(root, path)) ?? Infinity) <= builtMs,
+    )
   })
+}
+
+/** The files that a page's bundle was built from, relative to the root; undefined if the bundle does not list them. */
+export function pageInputs({ output }) {
+  const [header] = readFileSync(output, 'utf8').split('\n', 1)
+  return header.startsWith(INPUTS_PREFIX) ? JSON.parse(header.slice(INPUTS_PREFIX.length)) : undefined
 }
 
 const modifiedMs = (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs

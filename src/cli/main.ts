@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module'
 import { DureError } from '../foundation/errors.ts'
+import { runMain } from '../runtime/node/run-main.ts'
 import { exitCodes } from './exit-code.ts'
 import { runCommandLine } from './program.ts'
 
@@ -30,20 +31,22 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 
 const { version } = createRequire(import.meta.url)('../../package.json') as { version: string }
 
-process.exitCode = await runCommandLine(
-  process.argv.slice(2),
-  {
-    stdin: process.stdin,
-    stdout: process.stdout,
-    stderr: process.stderr,
-    env: process.env,
-    interrupted: interrupted.signal,
-    killed: killed.signal,
-    // Imported lazily, which halves the startup time of `dure status`.
-    connect: async (options) => {
-      const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
-      return connectRemote({ token: process.env.DURE_USER_TOKEN, ...options })
+runMain(async () => {
+  process.exitCode = await runCommandLine(
+    process.argv.slice(2),
+    {
+      stdin: process.stdin,
+      stdout: process.stdout,
+      stderr: process.stderr,
+      env: process.env,
+      interrupted: interrupted.signal,
+      killed: killed.signal,
+      // Imported lazily, which halves the startup time of `dure status`.
+      connect: async (options) => {
+        const { connectRemote } = await import('../cluster/client/remote/connect-remote.ts')
+        return connectRemote({ token: process.env.DURE_USER_TOKEN, ...options })
+      },
     },
-  },
-  version,
-)
+    version,
+  )
+})

@@ -1,3 +1,4 @@
+import { runMain } from '../runtime/node/run-main.ts'
 import { runNodeProcess } from './process/node-process.ts'
 
-await runNodeProcess(process.argv.slice(2))
+runMain(() => runNodeProcess(process.argv.slice(2)))

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -153,32 +153,54 @@ describe('the packed package', { timeout: 300_000 }, () => {
   })
 
   test('loads for the checks nothing but the checks', async () => {
+    const sources = await loadedSources("await import('dure/verify')")
+    expect(sources).toContainEqual(expect.stringMatching(/^src\/proof\/verify\//))
+    const allowed =
+      /^src\/(entries\/verify\.ts$|foundation\/|proof\/(verify|files)\/|runtime\/node\/read-chunks\.ts$)/
+    expect(sources.filter((path) => !allowed.test(path))).toEqual([])
+  })
+
+  test('loads no engine, server or command with its main entry', async () => {
+    const sources = await loadedSources("await import('dure')")
+    expect(sources).toContain('src/app/open.ts')
+    expect(
+      sources.filter((path) =>
+        /^(node_modules\/(hono|zod)|src\/(cli|server|engines|proof|cluster\/storage))\//.test(path),
+      ),
+    ).toEqual([])
+  })
+
+  test('takes less than 8 MB without its dependencies', async () => {
+    const sizes = await Promise.all(packedFiles.map((path) => stat(join(project, 'node_modules/dure', path))))
+    expect(sizes.reduce((sum, { size }) => sum + size, 0)).toBeLessThan(8_000_000)
+  })
+
+  test('ships the licence of each package that it bundles', async () => {
+    const notices = await readFile(join(project, 'node_modules/dure/dist/THIRD-PARTY-LICENSES.md'), 'utf8')
+    for (const name of ['commander', 'hono', 'preact', 'zod']) expect(notices).toContain(`## ${name} `)
+  })
+
+  test('gives import and require the same classes, and readable stack traces', async () => {
     const program = `
-      import { registerHooks } from 'node:module'
-      registerHooks({
-        load(url, context, next) {
-          console.log(url)
-          return next(url, context)
-        },
-      })
-      await import('dure/verify')
+      import { createRequire } from 'node:module'
+      import { DureError } from 'dure'
+      const require = createRequire(import.meta.url)
+      const error = await require('dure').open({}).catch((error) => error)
+      console.log(error instanceof DureError, /at checkOpenOptions /.test(error.stack))
     `
     const { stdout } = await execute(process.execPath, ['--input-type=module', '--eval', program], {
       cwd: project,
     })
-    const loaded = stdout.trim().split('\n')
-    expect(loaded).toContainEqual(expect.stringMatching(/dure\/dist\/entries\/verify\.js$/))
-    const others = loaded.filter(
-      (url) =>
-        !/\/dure\/dist\/(entries\/verify\.js$|foundation\/|proof\/(verify|files)\/|runtime\/node\/read-chunks\.js$)/.test(
-          url,
-        ) && url !== 'node:fs',
-    )
-    expect(others).toEqual([])
+    expect(stdout).toBe('true true\n')
+  })
+
+  test('simulates on threads by its command', async () => {
+    const command = join(project, 'node_modules/dure/bin/dure.js')
+    await execute(process.execPath, [command, 'simulate', '--seeds', '1'], { cwd: project })
   })
 
   test('has no generic Uint8Array in the declarations of the library, which TypeScript 5.2 would reject', async () => {
-    const declarations = packedFiles.filter((path) => /^dist\/(?!cli|server).*\.d\.ts$/.test(path))
+    const declarations = packedFiles.filter((path) => path.endsWith('.d.ts'))
     expect(declarations.length).toBeGreaterThan(100)
     const generic: string[] = []
     for (const path of declarations) {
@@ -219,6 +241,8 @@ describe('the packed package', { timeout: 300_000 }, () => {
   })
 
   test('type-checks in a strict project', async () => {
+    // The types of dure/hono are those of the project's own Hono.
+    await symlink(join(root, 'node_modules/hono'), join(project, 'node_modules/hono'), 'junction')
     const entries = await entryPoints()
     const lines = entries.map((entry, i) => `import * as entry${i} from '${entry}'\nexport { entry${i} }`)
     await writeFile(join(project, 'use.ts'), lines.join('\n'))
@@ -260,6 +284,22 @@ describe('the packed package', { timeout: 300_000 }, () => {
     await execute(process.execPath, [join(root, 'node_modules/typescript/bin/tsc'), '-p', project])
   }
 
+  /** The source files whose code a program loads: the bundler names each in a comment. */
+  async function loadedSources(code: string): Promise<string[]> {
+    const program = `
+      import { createRequire } from 'node:module'
+      ${code}
+      console.log(JSON.stringify(Object.keys(createRequire(import.meta.url).cache)))
+    `
+    const { stdout } = await execute(process.execPath, ['--input-type=module', '--eval', program], {
+      cwd: project,
+    })
+    const texts = await Promise.all((JSON.parse(stdout) as string[]).map((path) => readFile(path, 'utf8')))
+    return texts.flatMap((text) =>
+      [...text.matchAll(/^\/\/ ((?:src|node_modules)\/\S+)$/gm)].map(([, path]) => path!),
+    )
+  }
+
   async function entryPoints(): Promise<string[]> {
     const manifest = JSON.parse(await readFile(join(project, 'node_modules/dure/package.json'), 'utf8'))
     const paths = Object.keys(manifest.exports).filter((path) => path !== './package.json')
@@ -283,10 +323,18 @@ describe('the packed package', { timeout: 300_000 }, () => {
 
   async function importsEverything(node: string): Promise<void> {
     const entries = await entryPoints()
-    const program = entries
-      .map((entry) => `console.log(Object.keys(await import('${entry}')).length > 0)`)
-      .join('\n')
-    const { stdout } = await execute(node, ['--input-type=module', '--eval', program], { cwd: project })
+    const program = entries.map((entry) => `await compare('${entry}')`).join('\n')
+    const compare = `
+      import { createRequire } from 'node:module'
+      async function compare(entry) {
+        const [imported, required] = [await import(entry), createRequire(import.meta.url)(entry)]
+        const names = Object.keys(required)
+        console.log(names.length > 0 && names.every((name) => imported[name] === required[name]))
+      }
+    `
+    const { stdout } = await execute(node, ['--input-type=module', '--eval', compare + program], {
+      cwd: project,
+    })
     expect(stdout.trim().split('\n')).toEqual(entries.map(() => 'true'))
   }
 })

@@ -79,4 +79,4 @@ const budgetOf = ({ memoryBytes, deadlineMs }: CheckLimits): Budget => ({
 })
 
 // The thread checks one history, posts the verdict and exits.
-parentPort!.postMessage((await respond(workerData as CheckJob)) satisfies CheckResponse)
+void respond(workerData as CheckJob).then((response: CheckResponse) => parentPort!.postMessage(response))

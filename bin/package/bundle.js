@@ -1,0 +1,110 @@
+// Bundles the JavaScript of the package as CommonJS, which `import`, `require`, jest and bundlers can all load. The ES module
+// entries only re-export it, so a program has one copy of every class. Nothing is minified: stack traces show the source's names.
+import { isBuiltin } from 'node:module'
+import { dirname, join, relative, resolve, sep } from 'node:path'
+import { rolldown } from 'rolldown'
+import { esmEntries } from './esm-entries.js'
+import { dist, entryNames, manifest, src } from './layout.js'
+
+const INSTALLED = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
+/** Hono is a peer dependency only for the types of `dure/hono`. Dure's servers run on their own, bundled copy. */
+const EXTERNAL = INSTALLED.filter((name) => name !== 'hono')
+
+/** How the source names a file that it starts as a thread or a process. */
+const PROGRAM_URL = /^(?! *\*)(.*?)new URL\(\s*`([^`$]+)\$\{extname\(import\.meta\.url\)\}`/gm
+
+const INPUT = {
+  platform: 'node',
+  external: (id) => isBuiltin(id) || EXTERNAL.some((name) => id === name || id.startsWith(`${name}/`)),
+  checks: { pluginTimings: false, ineffectiveDynamicImport: false },
+  onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),
+}
+const TARGET = 'node20.15'
+const OUTPUT = {
+  format: 'cjs',
+  strict: true,
+  // jest supports `import()` only behind a flag.
+  dynamicImportInCjs: false,
+  // Doc comments ship in the declarations.
+  comments: { legal: true, annotation: true, jsdoc: false },
+  minifyInternalExports: false,
+}
+
+/** Writes the JavaScript, and returns the paths of all files that it was built from. */
+export async function bundle() {
+  const names = [...entryNames.map((name) => `entries/${name}`), 'cli/main']
+  await using build = await rolldown({
+    ...INPUT,
+    input: Object.fromEntries(names.map((name) => [name, join(src, `${name}.ts`)])),
+    transform: { target: TARGET, define: { 'import.meta.url': 'dureHost.url' } },
+    plugins: [await embedWriterThread(), relocate(), importKafka, esmEntries],
+  })
+  const { output } = await build.write({
+    ...OUTPUT,
+    dir: dist,
+    entryFileNames: '[name].cjs',
+    chunkFileNames: 'chunks/[name].cjs',
+  })
+  return output.flatMap((file) => file.moduleIds ?? [])
+}
+
+/** Embeds the storage writer's thread as a string: see start-writer-thread.ts. */
+async function embedWriterThread() {
+  const define = { 'import.meta.url': "require('node:worker_threads').workerData.packagesFrom" }
+  await using build = await rolldown({
+    ...INPUT,
+    input: join(src, 'cluster/storage/table/lmdb/writer-thread.ts'),
+    transform: { target: TARGET, define },
+  })
+  const [{ code }] = (await build.generate(OUTPUT)).output
+  return {
+    name: 'embed-writer-thread',
+    load: {
+      filter: { id: /writer-thread-code\.ts$/ },
+      handler: () => `export const writerThreadCode = ${JSON.stringify(code)}`,
+    },
+    // Bundlers resolve this URL even in a branch that never runs, and the package has no such file.
+    transform: {
+      filter: { id: /start-writer-thread\.ts$/ },
+      handler: (source) => source.replace("new URL('./writer-thread.ts', import.meta.url)", "''"),
+    },
+  }
+}
+
+/**
+ * Builds the files that run as threads and processes, and rewrites paths that are relative to a source file. Every output file
+ * is one folder below dist/, so one relative path is valid in all of them.
+ */
+function relocate() {
+  const emitted = new Set()
+  function handler(source, id) {
+    if (!resolve(id).startsWith(src + sep)) return undefined
+    const code = source
+      .replace(PROGRAM_URL, (_match, before, path) => {
+        const program = join(dirname(id), path)
+        const [folder, ...rest] = relative(src, program).split(sep)
+        const fileName = `${folder}/${rest.join('-')}.cjs`
+        if (!emitted.has(fileName)) this.emitFile({ type: 'chunk', id: `${program}.ts`, fileName })
+        emitted.add(fileName)
+        return `${before}new URL('../${fileName}'`
+      })
+      .replace(/createRequire\(import\.meta\.url\)\('(\.\.\/)+package\.json'\)/g, () =>
+        JSON.stringify({ version: manifest.version }),
+      )
+    if (/^(?! *\*).*(import\.meta\.(?!url)|extname\(import\.meta)/m.test(code)) {
+      this.error(`${id} uses import.meta in a way that bundling would break; use the form in PROGRAM_URL`)
+    }
+    return code
+  }
+  return { name: 'relocate', transform: { filter: { code: 'import.meta' }, handler } }
+}
+
+/** The Kafka client is an ES module, which a user's bundler must see as an `import()`. */
+const importKafka = {
+  name: 'import-kafka',
+  renderChunk: (code) =>
+    code.replace(
+      /Promise\.resolve\(\)\.then\(\(\) => [^\n]*?require\(("@platformatic\/kafka")\)(, 1)?\)\)/g,
+      'import($1)',
+    ),
+}

@@ -1,0 +1,45 @@
+// Writes the declarations that the entries reach into dist/types.
+import { execFile } from 'node:child_process'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import { root } from '../paths.js'
+import { dist, entryNames } from './layout.js'
+
+const RELATIVE_IMPORT = /(?:from |import ?\(?)['"](\.[^'"]*)\.[jt]s['"]/g
+
+export async function writeDeclarations() {
+  const emitted = mkdtempSync(join(tmpdir(), 'dure-declarations-'))
+  try {
+    await emit(emitted)
+    copyReachable(emitted, join(dist, 'types'))
+  } finally {
+    rmSync(emitted, { recursive: true, force: true })
+  }
+  // Both module formats can import CommonJS declarations. One copy also keeps classes with private fields assignable between them.
+  writeFileSync(join(dist, 'types/package.json'), '{ "type": "commonjs" }\n')
+}
+
+/** `npm run check` checks the types; skipping that here halves the time. */
+async function emit(outDir) {
+  const compiler = join(root, 'node_modules/typescript/bin/tsc')
+  const args = ['-p', join(root, 'tsconfig.build.json'), '--noCheck', '--outDir', outDir]
+  await promisify(execFile)(process.execPath, [compiler, ...args]).catch((cause) => {
+    throw new Error(`tsc could not write the declarations:\n${cause.stdout}`, { cause })
+  })
+}
+
+function copyReachable(from, to) {
+  const reached = new Set(entryNames.map((name) => join('entries', `${name}.d.ts`)))
+  for (const path of reached) {
+    const text = readFileSync(join(from, path), 'utf8')
+    mkdirSync(dirname(join(to, path)), { recursive: true })
+    writeFileSync(join(to, path), text)
+    for (const [, specifier] of text.matchAll(RELATIVE_IMPORT)) {
+      const imported = join(dirname(path), `${specifier}.d.ts`)
+      // Examples in doc comments import files that do not exist.
+      if (existsSync(join(from, imported))) reached.add(imported)
+    }
+  }
+}
