@@ -141,7 +141,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
       .toBe('"by 1"')
     await cluster.run('heal')
     const strong = await cluster.run('get', 'user-7', ...of, '--consistency', 'strong')
-    expect(strong.stderr).toContain('features is kept without a leader and cannot do a strong read')
+    expect(strong.stderr).toContain('features is leaderless and does not support a strong read')
     let told = ''
     await vi.waitFor(async () => {
       const { code, stdout } = await cluster.run('keyspace', 'repair', 'features')
@@ -321,7 +321,7 @@ describe('without a cluster', () => {
 
   test.for([
     [['status'], 3, 'no cluster was started in'],
-    [['kill', '1'], 3, 'no cluster runs in'],
+    [['kill', '1'], 3, 'no cluster is running in'],
     [['statsu'], 64, 'Did you mean status?'],
     [['list', '--lmit', '3'], 64, 'Did you mean --limit?'],
     [['put', 'only-a-key'], 64, "missing required argument 'value'"],

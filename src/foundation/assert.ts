@@ -13,7 +13,7 @@ export function assert(condition: unknown, invariant: string): asserts condition
  * Ends an exhaustive `switch`. The compiler checks that no case is left, and the call throws if one occurs at run time.
  */
 export function unreachable(value: never): never {
-  throw new AssertionError(`no case is left for ${JSON.stringify(value)}`)
+  throw new AssertionError(`unhandled case: ${JSON.stringify(value)}`)
 }
 
 /** A broken invariant: always a bug in Dure, never a consequence of input. */

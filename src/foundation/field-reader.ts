@@ -45,7 +45,7 @@ export class FieldReader {
     } else if (wireType === FIXED_32) {
       this.#low = this.#readFixed32()
       this.#high = 0
-    } else throw new Error(`a protobuf field of wire type ${wireType}, which is not in use`)
+    } else throw new Error(`a protobuf field of wire type ${wireType}, which is not supported`)
     return true
   }
 
@@ -87,7 +87,7 @@ export class FieldReader {
 
   #take(length: number): Uint8Array {
     if (this.#offset + length > this.#message.length)
-      throw new Error('a protobuf field reaches beyond its message')
+      throw new Error('a protobuf field extends beyond the end of its message')
     return this.#message.subarray(this.#offset, (this.#offset += length))
   }
 

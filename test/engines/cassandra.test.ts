@@ -101,9 +101,9 @@ describe.runIf(jars)('three nodes of a real Cassandra', { timeout: 300_000 }, ()
   })
 
   test.for([
-    [{ write: 1 }, 'was made as "dure 1: 4 buckets, strong"'],
-    [{ buckets: 8 }, 'was made as "dure 1: 4 buckets, strong"'],
-    [{ copies: 2 }, 'give copies: 3'],
+    [{ write: 1 }, 'was created as "dure 1: 4 buckets, strong"'],
+    [{ buckets: 8 }, 'was created as "dure 1: 4 buckets, strong"'],
+    [{ copies: 2 }, 'pass copies: 3'],
     [{ dataCenter: 'seoul' }, 'datacenter1'],
   ] as const)('%j does not fit what is there', async ([options, says]) => {
     await expect(readWith(options)).rejects.toMatchObject({

@@ -68,7 +68,7 @@ describe.runIf(requireEtcd())('what people import, on etcd', { timeout: 60_000 }
     const refused: readonly [Parameters<typeof etcd>[0], string][] = [
       [{ endpoints: [] }, 'at least one'],
       [{ endpoints: ['localhost'] }, 'use host:port'],
-      [{ endpoints: ['http://localhost:2379'], tls: {} }, 'without TLS'],
+      [{ endpoints: ['http://localhost:2379'], tls: {} }, 'does not use TLS'],
       [{ endpoints, username: 'me' }, 'both or neither'],
       [{ endpoints, tls: { cert: 'x' } }, 'both or neither'],
       [{ endpoints, keyPrefix: 'x'.repeat(2_000) }, 'at most'],

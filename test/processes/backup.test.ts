@@ -132,7 +132,7 @@ test('dure restore makes a cluster that dure up starts, and that refuses what be
       sha256,
     })
     const refused = await old.run('backup', file)
-    expect(refused).toMatchObject({ code: 64, stderr: expect.stringContaining('is there already') })
+    expect(refused).toMatchObject({ code: 64, stderr: expect.stringContaining('already exists') })
     expect(await old.run('backup', join(directory, 'nowhere', 'snapshot.dure'))).toMatchObject({
       code: 64,
       stderr: expect.stringContaining('there is no directory'),

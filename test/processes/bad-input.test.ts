@@ -74,7 +74,7 @@ const getKey = (key: Uint8Array): Envelope => request({ kind: 'get', key, consis
 
 describe('over TCP', () => {
   test.for([
-    ['a request over HTTP, without a greeting', utf8('GET / HTTP/1.1\r\n\r\n'), 'HTTP has a port of its own'],
+    ['a request over HTTP, without a greeting', utf8('GET / HTTP/1.1\r\n\r\n'), 'HTTP has its own port'],
     ['a text without a greeting', utf8('HELO example.org\r\n'), 'is the other side a Dure'],
     ['a frame of an unknown greeting', frame(utf8('HELLO')), 'did not begin with a Dure greeting'],
     ['a greeting larger than any', frame(new Uint8Array(2_000)), 'at most 1024 are allowed'],

@@ -111,7 +111,7 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
   expect(readFileSync(file).includes('9602000')).toBe(false)
   const verify = ['backup', '--verify', file]
   expect((await runInProcess(verify, { env })).stdout).toContain('cluster     shop')
-  expect((await runInProcess(verify)).stderr).toContain('is sealed: set DURE_BACKUP_PASSPHRASE')
+  expect((await runInProcess(verify)).stderr).toContain('is encrypted: set DURE_BACKUP_PASSPHRASE')
 
   // A user needs no certificate, only the token.
   const administer = (...words: readonly string[]) =>

@@ -125,13 +125,7 @@ describe('a node that has run and stopped', () => {
     const aside = `${directory}.aside`
     renameSync(directory, aside)
     try {
-      expectRefusal(
-        await refuse(),
-        'forgotten',
-        'node 1',
-        'which is empty',
-        'under a number that was never used',
-      )
+      expectRefusal(await refuse(), 'forgotten', 'node 1', 'which is empty', 'whose id was never used')
     } finally {
       rmSync(directory, { recursive: true, force: true })
       renameSync(aside, directory)
@@ -171,7 +165,7 @@ test('a read-only directory is refused', async ({ skip }) => {
   await cluster.stop(1)
   disk.remount('ro')
   const refusal = await refusedStart(cluster.argsOf(1))
-  expectRefusal(refusal, 'disk', directory, 'this process may not write there', 'check the mount')
+  expectRefusal(refusal, 'disk', directory, 'this process has no write permission', 'check the mount')
   disk.remount('rw')
   await cluster.start(1)
 })
@@ -202,7 +196,7 @@ test('a node whose disk is full stops, the others go on, and with more space it 
   expect(cluster.endingOf(1), cluster.logOf(1).slice(-2_000)).toBe('exit code 3')
   const last = cluster.logOf(1).trimEnd().split('\n').at(-1)!
   expect(last).toContain('no space is left')
-  expect(last).toContain('free some, then start again')
+  expect(last).toContain('free some, then restart')
 
   // Restarted without more space, it stops again: during the start, or at the next write that needs space.
   await cluster.start(1).catch(() => {})

@@ -38,7 +38,7 @@ test('refusals describe the kind of keyspace', async () => {
   const refusals = {
     'put a 1 --keyspace likes': 'holds counters',
     'keyspace add newest a 1': 'type counter or set',
-    'keyspace add alone a 1': 'has a primary of its own and stores plain values',
+    'keyspace add alone a 1': 'has its own primary and stores plain values',
     'keyspace add plain a 1': 'is an ordinary keyspace',
   }
   for (const [line, message] of Object.entries(refusals))

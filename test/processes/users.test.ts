@@ -204,7 +204,7 @@ test('every route refuses a stranger, and those whose roles are for something el
         continue
       }
       const { code, message } = (await response.json()) as { code: string; message: string }
-      const [status, reason] = name === 'stranger' ? [401, 'is not known here'] : [403, 'may not']
+      const [status, reason] = name === 'stranger' ? [401, 'is unknown or no longer valid'] : [403, 'may not']
       expect([response.status, code, message], `${route} refuses ${name}`).toEqual([
         status,
         'forbidden',

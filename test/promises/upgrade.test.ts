@@ -104,6 +104,6 @@ test('a node of release 8c670ad cannot vote in a cluster that uses a newer proto
   })
   expect(refused.status).toBe(400)
   expect(await refused.text()).toContain(
-    `runs Dure 0.1.0 and knows protocol version 2, while the cluster uses ${PROTOCOL_VERSION_MAX}`,
+    `runs Dure 0.1.0 and supports protocol version 2, while the cluster uses ${PROTOCOL_VERSION_MAX}`,
   )
 })

@@ -105,7 +105,7 @@ describe('nothing is left of a restore that is refused', () => {
   test('because it was cut off, with the byte where it ends', async () => {
     writeFileSync(file, backup.subarray(0, 100))
     expect((await refusal()).message).toBe(
-      `${file}, byte 100: it ends here, in the middle. The backup was cut off, damaged or edited: use another copy, or take a new backup`,
+      `${file}, byte 100: it ends unexpectedly. The backup was truncated, damaged or edited: use another copy, or take a new backup`,
     )
     expect(existsSync(into)).toBe(false)
   })

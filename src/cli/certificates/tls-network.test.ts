@@ -99,7 +99,7 @@ describe('connections with certificates', () => {
     const client = await open({ clusterId: '' })
     client.onMessage(() => {})
     client.send(client.connect(one.address!), utf8('let me in'))
-    await expect.poll(() => client.problems[0]?.message).toContain('give `tls` or --certificates')
+    await expect.poll(() => client.problems[0]?.message).toContain('pass `tls` or --certificates')
   })
 
   test('a client is no member, and a member no other one, whatever they say', async () => {

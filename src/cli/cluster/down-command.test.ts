@@ -9,7 +9,7 @@ test('a cluster is stopped from another terminal, and starts again with its data
     const down = await cluster.run('down')
     expect([down.code, down.stderr]).toEqual([0, expect.stringContaining('stopped; its data is kept')])
     await expect.poll(() => cluster.messages, { timeout: 20_000 }).toContain('stopped')
-    expect((await cluster.run('down')).stderr).toContain('no cluster runs in')
+    expect((await cluster.run('down')).stderr).toContain('no cluster is running in')
     await cluster.up()
     expect((await cluster.run('get', 'a')).stdout).toBe('1')
   } finally {

@@ -133,8 +133,8 @@ export class Call<Value> {
   }
 
   #outOfTime(problem: string | undefined): DureError {
-    const reason = problem ?? this.#problem ?? 'no node answered'
-    return this.#error('timeout', `the call did not end within ${Math.round(this.#timeoutMs)} ms: ${reason}`)
+    const reason = problem ?? this.#problem ?? 'no node responded'
+    return this.#error('timeout', `the call timed out after ${Math.round(this.#timeoutMs)} ms: ${reason}`)
   }
 
   #refused({ code, message, outcome, retryable, retryAfterMs }: ErrorResponse): DureError {
@@ -162,7 +162,7 @@ export interface ParkedCall {
 export const unexpected = (response: Response): DureError =>
   new DureError(
     'protocol',
-    `the node answered with '${response.status}', which is no answer to this request`,
+    `unexpected response '${response.status}' to this request: check that the client and the nodes run compatible versions of Dure`,
     {
       outcome: 'unknown',
     },

@@ -73,7 +73,7 @@ test('a put whose lease is full says so, and how to go on; the same put again wo
     outcome: 'failed',
     retryable: false,
     message:
-      'the lease 5 has 4096 keys, and the put would give it more: a lease holds at most 4096; delete keys of it, or take another lease',
+      'the put would exceed the limit of the lease 5, which has 4096 keys: a lease holds at most 4096; delete some of its keys, or use another lease',
   })
   expect(lease.signal.aborted).toBe(false)
 })
@@ -86,7 +86,7 @@ test('a lease beyond as many as the cluster may hold is refused by that name, an
     code: 'overloaded',
     outcome: 'failed',
     retryable: true,
-    message: expect.stringContaining('as many leases as it may: release those that nobody needs'),
+    message: expect.stringContaining('maximum number of leases: release unused leases'),
   })
 })
 
@@ -181,5 +181,7 @@ test('a lease that a client over HTTP holds is named by its id', async () => {
 })
 
 test.for(['', '0', '-1', '1.5', 'five', '99999999999999999'])('the id %j is no lease', (id) => {
-  expect(() => store.manualLeases.named(id)).toThrow('give the id that its grant answered with')
+  expect(() => store.manualLeases.named(id)).toThrow(
+    'pass the id that was returned when the lease was granted',
+  )
 })

@@ -389,7 +389,7 @@ const firstOnly: ReadonlySet<GroupId> = new Set([FIRST_GROUP])
 const noCursorInPartitions = (name: string): DureError =>
   new DureError(
     'compacted',
-    `the watch began at a place that says nothing about the partitions of ${name}: watch from now, then read the keys again`,
+    `the cursor of the watch has no position for the partitions of ${name}: watch from now, then read the keys again`,
   )
 
 const isRange = (range: KeyRange | undefined): boolean =>

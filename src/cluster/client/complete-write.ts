@@ -47,14 +47,14 @@ export function completeRefusedWrite(
       return call.fail(
         new DureError(
           'invalid',
-          `the lease ${result.lease} has ${limits.leaseKeysMax} keys, and the put would give it more: a lease holds at most ${limits.leaseKeysMax}; delete keys of it, or take another lease`,
+          `the put would exceed the limit of the lease ${result.lease}, which has ${limits.leaseKeysMax} keys: a lease holds at most ${limits.leaseKeysMax}; delete some of its keys, or use another lease`,
         ),
       )
     case 'too-many-leases':
       return call.fail(
         new DureError(
           'overloaded',
-          'the cluster holds as many leases as it may: release those that nobody needs, or wait until some expire',
+          'the cluster has reached its maximum number of leases: release unused leases, or wait until some expire',
           { retryable: true, retryAfterMs: 1_000 },
         ),
       )
@@ -69,7 +69,7 @@ export function completeRefusedWrite(
       return call.fail(
         new DureError(
           'overloaded',
-          'the cluster remembers as many answers for retries as it may: slow down',
+          'the cluster has reached its maximum number of stored responses for retries: slow down',
           {
             retryable: true,
             outcome: call.isUnknown ? 'unknown' : 'failed',
@@ -96,7 +96,7 @@ export function completeRefusedWrite(
       return call.fail(
         new DureError(
           'protocol',
-          `the cluster answered with '${result.kind}', which is no answer to this command`,
+          `unexpected result '${result.kind}' of this command: check that the client and the nodes run compatible versions of Dure`,
           {
             outcome: 'unknown',
           },
@@ -110,6 +110,6 @@ export function completeRefusedWrite(
 export const sessionExpired = (): DureError =>
   new DureError(
     'session-expired',
-    'the record of this write is gone, so it cannot be told whether an earlier attempt happened: read to find out',
+    'the record of this write is gone, so it is unknown whether an earlier attempt was applied: read to find out',
     { outcome: 'unknown' },
   )

@@ -40,7 +40,7 @@ export function writeRequirements(
   if (replaces === undefined) return after === 0 ? undefined : { after, replaces }
   const prefix = contextOf(key, new Uint8Array(0))
   if (replaces.context?.startsWith(prefix)) return { after, replaces: replaces.context.slice(prefix.length) }
-  refuseArgument('`replaces` is the entry of another key', 'give what get returned for this key')
+  refuseArgument('`replaces` is the entry of another key', 'pass the entry that get returned for this key')
 }
 
 /**

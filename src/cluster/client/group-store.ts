@@ -285,7 +285,7 @@ export class GroupStore implements KeyValueStore {
     // The lease releases are the last calls that the store accepts.
     if (this.#partition === undefined) this.#leases.giveUp(timeoutMs)
     await this.#drained(timeoutMs)
-    const closed = new DureError('closed', 'the store was closed while this call was open', {
+    const closed = new DureError('closed', 'the store was closed while this call was in flight', {
       outcome: 'unknown',
     })
     for (const call of this.#open.all()) call.fail(closed)
@@ -324,7 +324,7 @@ export class GroupStore implements KeyValueStore {
     if (result.committed) return result
     throw new DureError(
       'comparison-failed',
-      `asked to ${operation.kind} only at version ${ifVersion}, found version ${result.found[0]} (0 means absent): read the key and decide again`,
+      `asked to ${operation.kind} only at version ${ifVersion}, found version ${result.found[0]} (0 means absent): read the key again before you retry`,
     )
   }
 
@@ -378,7 +378,7 @@ export class GroupStore implements KeyValueStore {
     if (!isKnown && options.replaces !== undefined) {
       throw new DureError(
         'unsupported',
-        'a node names a version of Dure without `replaces`: try again if it is catching up, or update the nodes',
+        'a node runs a version of Dure without `replaces`: try again if it is catching up, or update the nodes',
         { retryable: true },
       )
     }

@@ -40,7 +40,7 @@ test.for(['', '0', '055', '55-', '55-0', '55-01', '55-1-1', '-1', '9007199254740
 test('a store of one group says so when it is asked for another one', () => {
   expect(positionOf(cursorFromText('7-14-1'))).toEqual(position)
   expect(() => positionOf(cursorFromText('7-14-1-3'))).toThrow(
-    'the cursor 7-14-1-3 belongs to group 3, and this store has group 0 only: use it with the store that gave it',
+    'the cursor 7-14-1-3 belongs to group 3, and this store has group 0 only: use it with the store that returned it',
   )
   expect(leaseOf('55')).toBe(55)
   expect(() => leaseOf('55-3')).toThrow('the lease 55-3 belongs to group 3')

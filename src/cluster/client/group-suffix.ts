@@ -19,6 +19,6 @@ export const groupSuffix = (group: GroupId, radix: 10 | 36): string =>
 /** Throws `invalid` for any group but the first. */
 export function requireFirstGroup(group: GroupId, what: string): void {
   if (group === FIRST_GROUP) return
-  const advice = 'use it with the store that gave it'
+  const advice = 'use it with the store that returned it'
   refuseArgument(`${what} belongs to group ${group}, and this store has group ${FIRST_GROUP} only`, advice)
 }

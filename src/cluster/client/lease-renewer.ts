@@ -46,7 +46,10 @@ export class LeaseRenewer {
     for (const [lease, batch] of [...this.#batches]) {
       batch.remove(lease)
       lease.lost(
-        new DureError('lease-lost', `the client of the lease ${lease.id} was closed: nobody keeps it alive`),
+        new DureError(
+          'lease-lost',
+          `the client of the lease ${lease.id} was closed, so the lease is no longer renewed`,
+        ),
       )
     }
   }

@@ -24,7 +24,7 @@ export function parseLeaseString(text: string): { readonly group: GroupId; reado
   }
   throw new DureError(
     'invalid',
-    `the lease is ${JSON.stringify(text)}: give the id that its grant answered with`,
+    `the lease is ${JSON.stringify(text)}: pass the id that was returned when the lease was granted`,
   )
 }
 

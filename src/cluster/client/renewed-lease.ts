@@ -32,5 +32,5 @@ export const leaseExpired = (id: LeaseId): DureError =>
 export const leaseDoubtful = (id: LeaseId, ttlMs: number): DureError =>
   new DureError(
     'lease-lost',
-    `no keep-alive of the lease ${id} got through within its ${ttlMs} ms, so it may be gone: stop what relies on it`,
+    `no keep-alive of the lease ${id} was acknowledged within its ${ttlMs} ms, so it may have expired: stop the work that relies on it`,
   )

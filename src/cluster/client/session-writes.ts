@@ -50,7 +50,7 @@ export class SessionWrites {
       this.#queue.push(
         call.park(
           () => this.send(call, write),
-          () => `${WRITES_IN_FLIGHT_MAX} writes of this client are under way already`,
+          () => `this client already has ${WRITES_IN_FLIGHT_MAX} writes in flight`,
         ),
       )
     })

@@ -85,7 +85,10 @@ export class SessionManager {
         if (response.result.kind === 'elsewhere')
           return opening.fail(notSent('unsupported', response.result.message))
         opening.fail(
-          notSent('overloaded', 'the cluster has as many sessions as it may: close clients that are done'),
+          notSent(
+            'overloaded',
+            'the cluster has reached its maximum number of sessions: close unused clients',
+          ),
         )
       },
     )

@@ -240,7 +240,7 @@ export class WatchStream {
       (first.version - position.index === 0 && first.ordinal > position.ordinal)
     if (!isAfter || compareFeedPositions(upTo, position) < 0) {
       const found = `a batch up to ${upTo.index}.${upTo.ordinal} does not follow ${position.index}.${position.ordinal}`
-      return this.#fail(new DureError('protocol', `the node sent changes out of their order: ${found}`))
+      return this.#fail(new DureError('protocol', `the node sent changes out of order: ${found}`))
     }
     this.#position = { history: position.history, index: upTo.index, ordinal: upTo.ordinal }
     if (changes.length > 0) {

@@ -19,7 +19,7 @@ export async function askSupervisor(directory: string, request: ControlRequest):
   )
   const parsed = controlResponse.safeParse(parseJson(response))
   if (!parsed.success)
-    throw new DureError('unavailable', `the supervisor of ${directory} ended before it answered`)
+    throw new DureError('unavailable', `the supervisor of ${directory} exited before it responded`)
   if (parsed.data.ok) return parsed.data.nodes
   throw new DureError(parsed.data.code, parsed.data.message)
 }
@@ -29,7 +29,7 @@ function exchange(address: string, line: string): Promise<string> {
     const socket = connect(address)
     socket.setTimeout(RESPONSE_TIMEOUT_MS, () => {
       socket.destroy(
-        new DureError('timeout', `the supervisor did not answer within ${RESPONSE_TIMEOUT_MS} ms`),
+        new DureError('timeout', `the supervisor did not respond within ${RESPONSE_TIMEOUT_MS} ms`),
       )
     })
     socket.once('error', reject)
@@ -47,6 +47,6 @@ function parseJson(line: string): unknown {
 }
 
 function nobody(directory: string, cause?: unknown): DureError {
-  const advice = 'start one with `npm start` or `dure up`, or say where it is with --directory'
-  return new DureError('unavailable', `no cluster runs in ${directory}: ${advice}`, { cause })
+  const advice = 'start one with `npm start` or `dure up`, or pass its location with --directory'
+  return new DureError('unavailable', `no cluster is running in ${directory}: ${advice}`, { cause })
 }

@@ -20,7 +20,7 @@ export async function listenForControl(
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause) => {
       reject(
-        new DureError('data-directory', `the control socket ${address} cannot be made: ${cause.message}`, {
+        new DureError('data-directory', `cannot create the control socket ${address}: ${cause.message}`, {
           cause,
         }),
       )

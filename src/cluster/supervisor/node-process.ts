@@ -93,7 +93,7 @@ export class NodeProcess {
     await Promise.race([stays, this.#exited])
     clearTimeout(timer)
     if (this.#state === 'dead')
-      throw this.#unready(`served, and died at once: ${this.#reason ?? this.#ending}`)
+      throw this.#unready(`started, and exited immediately: ${this.#reason ?? this.#ending}`)
   }
 
   /** Kills the process immediately, with SIGKILL. */
@@ -152,7 +152,7 @@ export class NodeProcess {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         child.kill('SIGKILL')
-        reject(this.#unready(`did not serve within ${READY_TIMEOUT_MS / 1_000} s`))
+        reject(this.#unready(`was not ready within ${READY_TIMEOUT_MS / 1_000} s`))
       }, READY_TIMEOUT_MS)
       const lines = createInterface({ input: child.stdout! })
       lines.on('line', (line) => {
@@ -168,7 +168,7 @@ export class NodeProcess {
       child.once('close', () => {
         clearTimeout(timer)
         lines.close()
-        reject(this.#unready(this.#reason ?? `ended before it served (${this.#ending})`))
+        reject(this.#unready(this.#reason ?? `exited before it was ready (${this.#ending})`))
       })
     })
   }

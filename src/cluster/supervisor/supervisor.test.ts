@@ -103,7 +103,7 @@ test('a node that says why it cannot go on is quoted', async () => {
     { reason: null },
   ])
   await expect(askSupervisor(directory, { command: 'start', node: 2 })).rejects.toThrow(
-    /^node 2: served, and died at once: no space is left/,
+    /^node 2: started, and exited immediately: no space is left/,
   )
 })
 
@@ -122,7 +122,7 @@ test('stopping is graceful, also of a paused node, and leaves no socket', async 
   expect(supervisor.nodes.map(({ ending }) => ending)).toEqual(['exit code 0', 'exit code 0', 'exit code 0'])
   expect(events.filter(({ event }) => event === 'died')).toEqual([])
   await expect(askSupervisor(directory, { command: 'nodes' })).rejects.toThrow(
-    `no cluster runs in ${directory}`,
+    `no cluster is running in ${directory}`,
   )
 })
 

@@ -46,7 +46,7 @@ export class CassandraStore implements KeyValueStore {
   readonly guarantees: Guarantees
   readonly #session: Session
   readonly #levels: Settings['levels']
-  readonly #calls = new Calls('no node of Cassandra answered')
+  readonly #calls = new Calls('no Cassandra node responded')
   #closing: Promise<void> | undefined
 
   constructor(session: Session) {
@@ -163,7 +163,7 @@ export class CassandraStore implements KeyValueStore {
     if (result.committed) return result
     throw new DureError(
       'comparison-failed',
-      `the key was expected at version ${expected[0]} and has version ${result.found[0]}: read it again and decide anew`,
+      `the key was expected at version ${expected[0]} and has version ${result.found[0]}: read it again before you retry`,
     )
   }
 
@@ -185,7 +185,7 @@ export class CassandraStore implements KeyValueStore {
 
 function refuseExtras({ key, idempotencyKey, ttlMs }: PutOptions & { readonly key?: Uint8Array }): void {
   // A job is one row, so it could be enqueued, but no worker could ever claim it.
-  if (key?.[0] === BLOCK_ROW) refuse('blocks but keyspaces')
+  if (key?.[0] === BLOCK_ROW) refuse('blocks other than keyspaces')
   if (idempotencyKey !== undefined) refuse('idempotency keys')
   if (ttlMs !== undefined) refuse('times to live')
 }
@@ -193,13 +193,13 @@ function refuseExtras({ key, idempotencyKey, ttlMs }: PutOptions & { readonly ke
 function refuse(what: string): never {
   throw new DureError(
     'unsupported',
-    `the engine cassandra has no ${what}: it reads, writes and lists single keys. Keep the rest on Dure's own nodes, PostgreSQL or etcd`,
+    `the engine cassandra has no ${what}: it reads, writes and lists single keys. For the rest, use Dure's own nodes, PostgreSQL or etcd`,
   )
 }
 
 function refuseIfLastWriteWins(what: string): never {
   throw new DureError(
     'unsupported',
-    `${what} was asked of a Cassandra where the newest write stays: use one that is opened without \`write\` and \`read\``,
+    `${what} is not supported in last-write-wins mode on Cassandra: open the store without \`write\` and \`read\``,
   )
 }

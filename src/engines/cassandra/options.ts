@@ -72,11 +72,11 @@ export function settingsOf(options: CassandraOptions): Settings {
   if (!Array.isArray(endpoints) || endpoints.length === 0 || !endpoints.every(isEndpoint)) {
     refuseArgument(
       `endpoints is ${described(endpoints)}`,
-      "give addresses of nodes, for example ['127.0.0.1:9042']",
+      "pass the addresses of nodes, for example ['127.0.0.1:9042']",
     )
   }
   if (typeof dataCenter !== 'string' || dataCenter === '') {
-    refuseArgument(`dataCenter is ${described(dataCenter)}`, 'give the name that `nodetool status` shows')
+    refuseArgument(`dataCenter is ${described(dataCenter)}`, 'pass the name that `nodetool status` shows')
   }
   if (typeof keyspace !== 'string' || !/^[a-z][a-z0-9_]{0,47}$/.test(keyspace)) {
     refuseArgument(`keyspace is ${described(keyspace)}`, 'use up to 48 of a-z, 0-9 and "_", a letter first')
@@ -111,7 +111,7 @@ export function levelOf(name: string, count: number | undefined, copies: number)
   return (
     level ??
     refuseArgument(
-      `${name} is ${count} of ${copies} copies, for which Cassandra has no level`,
+      `${name} is ${count} of ${copies} replicas, for which Cassandra has no consistency level`,
       `use 1, 2, 3, a majority (${majority}) or all`,
     )
   )

@@ -12,7 +12,7 @@ export async function prepareSchema(client: Client, settings: Settings): Promise
   const findOrMake = async (select: string, create: string) => {
     const find = async () => (await client.execute(select, [keyspace])).first()
     const found = (await find()) ?? (await client.execute(create).then(find))
-    if (found === null) throw new Error(`not all nodes know ${table} yet`)
+    if (found === null) throw new Error(`the table ${table} has not propagated to all nodes yet`)
     return found
   }
 
@@ -25,8 +25,8 @@ export async function prepareSchema(client: Client, settings: Settings): Promise
   const kept = Object.values(factors).reduce((sum, factor) => sum + Number(factor), 0)
   if (kept !== copies) {
     refuseArgument(
-      `copies is ${copies}, and the keyspace ${keyspace} of Cassandra keeps ${kept}`,
-      `give copies: ${kept}, or name another keyspace`,
+      `copies is ${copies}, and the Cassandra keyspace ${keyspace} has the replication factor ${kept}`,
+      `pass copies: ${kept}, or name another keyspace`,
     )
   }
 
@@ -41,8 +41,8 @@ export async function prepareSchema(client: Client, settings: Settings): Promise
   )
   if (comment !== layout) {
     refuseArgument(
-      `the options mean "${layout}", and the table ${table} was made as "${comment}"`,
-      'give buckets, write and read as they were then, or name another keyspace',
+      `the options specify "${layout}", but the table ${table} was created as "${comment}"`,
+      'pass the original buckets, write and read, or name another keyspace',
     )
   }
 }

@@ -110,7 +110,7 @@ export class Session {
       isWrongOption(cause) ||
       (cause instanceof errors.ResponseError &&
         [syntaxError, unauthorized, invalid, configError].includes(cause.code))
-    if (isFinal) throw call.error('invalid', `Cassandra refused: ${cause.message}`, { cause })
+    if (isFinal) throw call.error('invalid', `Cassandra rejected the request: ${cause.message}`, { cause })
     call.problem = cause.message
   }
 }

@@ -58,14 +58,14 @@ export async function writeConditionally(
     if (since < 0 || since >= WRITERS_MAX) {
       throw call.error(
         'unavailable',
-        'the key changed too often to tell whether this write happened: read it',
+        'the key changed too often to determine whether this write was applied: read it to find out',
         { retryable: true },
       )
     }
     const taker = (row!.writers as Buffer).subarray(since * WRITER_BYTES, (since + 1) * WRITER_BYTES)
     if (taker.equals(writer)) return { committed: true, version, existed: [exists] }
     call.isOutcomeUnknown = false
-    call.problem = 'others wrote the key faster'
+    call.problem = 'concurrent writes to the key kept winning'
   }
 }
 

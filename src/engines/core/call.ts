@@ -17,7 +17,7 @@ export class Call {
   /** Why the last attempt failed. */
   problem: string
 
-  constructor(timeoutMs: number = TIMEOUT_MS, problem = 'there was no answer') {
+  constructor(timeoutMs: number = TIMEOUT_MS, problem = 'there was no response') {
     this.timeoutMs = timeoutMs
     this.problem = problem
     this.#deadlineMs = performance.now() + timeoutMs
@@ -100,7 +100,7 @@ export class Call {
   }
 
   timeoutError(): DureError {
-    const message = `the call did not end within ${Math.round(this.timeoutMs)} ms: ${this.problem}`
+    const message = `the call timed out after ${Math.round(this.timeoutMs)} ms: ${this.problem}`
     return this.error('timeout', message, { retryable: true })
   }
 
@@ -133,7 +133,7 @@ export class Calls {
     const signal = options?.signal
     if (signal?.aborted === true) throw aborted(signal)
     const call = new Call(options?.timeoutMs, this.#problem)
-    const abort = (): void => call.interrupt('aborted', 'the signal fired during this call', signal?.reason)
+    const abort = (): void => call.interrupt('aborted', 'the call was aborted by its signal', signal?.reason)
     signal?.addEventListener('abort', abort)
     this.#open.add(call)
     try {
@@ -161,4 +161,4 @@ export class Calls {
 }
 
 export const aborted = (signal: AbortSignal): DureError =>
-  new DureError('aborted', 'the signal fired before this call took effect', { cause: signal.reason })
+  new DureError('aborted', 'the call was aborted before it took effect', { cause: signal.reason })

@@ -88,7 +88,7 @@ export const etcdGuarantees: Guarantees = {
 /** Implements the key-value port on an etcd cluster. */
 export class EtcdStore implements KeyValueStore {
   readonly guarantees: Guarantees = etcdGuarantees
-  readonly #calls = new Calls('no member of etcd answered')
+  readonly #calls = new Calls('no etcd member responded')
   readonly #keys: Keys
   readonly #connections: Connections
   readonly #rpc: Rpc
@@ -221,7 +221,7 @@ export class EtcdStore implements KeyValueStore {
     if (result.committed) return result
     throw new DureError(
       'comparison-failed',
-      `the key was expected at version ${ifVersion} and has version ${result.found[0]}: read it again and decide anew`,
+      `the key was expected at version ${ifVersion} and has version ${result.found[0]}: read it again before you retry`,
     )
   }
 

@@ -55,7 +55,7 @@ export class Keys {
     if (key[0] === 0 && this.isReserved(this.#prefixed(key))) {
       refuseArgument(
         'the key begins with "\\0dure/"',
-        'the etcd engine keeps its own keys there: use another name',
+        'the etcd engine reserves that prefix: use another name',
       )
     }
     return this.#prefixed(key)

@@ -47,21 +47,21 @@ export function readEndpoints(options: EtcdOptions): readonly Endpoint[] {
   checkNames('the options of etcd', options, names, { prefix: { meant: 'keyPrefix' } })
   const { endpoints, username, password, tls, keyPrefix } = options
   if (endpoints !== undefined && !Array.isArray(endpoints)) {
-    refuseArgument(`endpoints is ${described(endpoints)}`, "give a list, for example ['127.0.0.1:2379']")
+    refuseArgument(`endpoints is ${described(endpoints)}`, "pass an array, for example ['127.0.0.1:2379']")
   }
   if (endpoints === undefined || endpoints.length === 0) {
-    refuseArgument('no endpoint of etcd was given', "give at least one, for example '127.0.0.1:2379'")
+    refuseArgument('no endpoint of etcd was given', "pass at least one, for example '127.0.0.1:2379'")
   }
   if ((username === undefined) !== (password === undefined)) {
-    refuseArgument('one of username and password is missing', 'give both or neither')
+    refuseArgument('one of username and password is missing', 'pass both or neither')
   }
   if ((tls?.cert === undefined) !== (tls?.key === undefined)) {
-    refuseArgument('one of tls.cert and tls.key is missing', 'give both or neither')
+    refuseArgument('one of tls.cert and tls.key is missing', 'pass both or neither')
   }
   if (keyPrefix !== undefined && Buffer.byteLength(keyPrefix) > KEY_PREFIX_BYTES_MAX) {
     refuseArgument(
       `the keyPrefix has ${Buffer.byteLength(keyPrefix)} bytes`,
-      `at most ${KEY_PREFIX_BYTES_MAX} are accepted`,
+      `at most ${KEY_PREFIX_BYTES_MAX} are allowed`,
     )
   }
   return endpoints.map((endpoint) => readEndpoint(endpoint, tls))
@@ -76,8 +76,8 @@ function readEndpoint(endpoint: string, tls: EtcdTls | undefined): Endpoint {
   const [, scheme, authority] = match
   if (scheme === 'http' && tls !== undefined) {
     refuseArgument(
-      `the endpoint ${described(endpoint)} is without TLS, and tls is given`,
-      'use https:// or leave tls out',
+      `the endpoint ${described(endpoint)} does not use TLS, but the option tls is set`,
+      'use https:// or omit tls',
     )
   }
   return { authority: authority!, tls: tls ?? (scheme === 'https' ? {} : undefined) }

@@ -53,7 +53,7 @@ export class Rpc {
         connection.call(path, message, attemptMs, token, resolve),
       )
       if (ended === undefined) {
-        call.problem = `${connection.endpoint.authority} did not answer in ${Math.round(attemptMs)} ms`
+        call.problem = `${connection.endpoint.authority} did not respond within ${Math.round(attemptMs)} ms`
         this.connections.failOver(connection)
         if (options.once === true) throw call.timeoutError()
         continue

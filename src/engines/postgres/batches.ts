@@ -108,13 +108,13 @@ export class Batches<Request, Response> {
 
   async #send(batch: readonly Waiting<Request, Response>[]): Promise<void> {
     const { sendBatch, hasEffect } = this.#options
-    const shared = new Call(BATCH_MS, this.#obstacle ?? 'PostgreSQL did not answer')
+    const shared = new Call(BATCH_MS, this.#obstacle ?? 'PostgreSQL did not respond')
     let keptUntilMs = 0
     const check = setInterval(() => {
       // A caller that times out reports what the batch last ran into.
       for (const { call } of batch) call.problem = shared.problem
       if (performance.now() >= keptUntilMs && batch.every(({ isAbandoned }) => isAbandoned))
-        shared.interrupt('aborted', 'all callers of the batch have left')
+        shared.interrupt('aborted', 'all callers of the batch have aborted or timed out')
     }, CHECK_MS)
     const effective = batch.filter(({ request }) => hasEffect?.(request))
     for (const { call } of effective) call.isOutcomeUnknown = true

@@ -166,7 +166,7 @@ export class Connections {
       throw explainPrivileges(error, this.schemaName)
     })
     if (state?.format !== FORMAT) {
-      const message = `the schema ${schema} has format ${String(state?.format)}, and this release knows ${FORMAT}: use a newer one`
+      const message = `the schema ${schema} has format ${String(state?.format)}, and this release supports ${FORMAT}: upgrade Dure`
       throw new DureError('data-directory', message)
     }
     this.durability = durabilityOf(state, this.#servers.length - 1)

@@ -148,7 +148,7 @@ export class Leases {
     const kept = this.#held.get(lease)
     if (kept === undefined) return true
     if (performance.now() < kept.fromMs + lease.ttlMs) return false
-    this.#lose(lease, `no keep-alive was answered within its ${lease.ttlMs} ms`)
+    this.#lose(lease, `no keep-alive was acknowledged within its ${lease.ttlMs} ms`)
     return true
   }
 

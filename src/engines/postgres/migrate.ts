@@ -25,7 +25,7 @@ export async function applyMigration(
   checkOptions({ url, schema })
   const connections = await Connections.open({ url, schema })
   try {
-    const call = new Call(timeoutMs, 'PostgreSQL did not answer')
+    const call = new Call(timeoutMs, 'PostgreSQL did not respond')
     const before = await connections.prepare(call)
     if (role !== undefined) await connections.query(call, { text: grantsSql(schema, role) })
     return { before, revision: Math.max(before, REVISION) }

@@ -37,7 +37,7 @@ export interface PostgresPoolOptions extends SchemaOption {
 
 export type EngineOptions = PostgresOptions | PostgresPoolOptions
 
-const URL_ADVICE = 'give a URL such as "postgres://app@127.0.0.1/shop", or a pool of pg as pool'
+const URL_ADVICE = 'pass a URL such as "postgres://app@127.0.0.1/shop", or a pg.Pool as pool'
 
 const names: Names<EngineOptions> = { url: true, pool: true, replicas: true, schema: true }
 
@@ -59,7 +59,7 @@ function checkUrls({ url, replicas = [] }: PostgresOptions): void {
     refuseArgument(`url is ${typeof url === 'string' ? 'not a PostgreSQL URL' : described(url)}`, URL_ADVICE)
   }
   if (!Array.isArray(replicas) || !replicas.every(isPostgresUrl)) {
-    refuseArgument('replicas is not an array of PostgreSQL URLs', 'give one URL for each replica')
+    refuseArgument('replicas is not an array of PostgreSQL URLs', 'pass one URL for each replica')
   }
   checkPasswordIsEscaped('url', url)
   for (const [i, replica] of replicas.entries()) checkPasswordIsEscaped(`replicas[${i}]`, replica)
@@ -67,16 +67,16 @@ function checkUrls({ url, replicas = [] }: PostgresOptions): void {
 
 function checkPool({ pool, url, replicas }: PostgresPoolOptions): void {
   if (url !== undefined || replicas !== undefined) {
-    refuseArgument('pool is given together with url or replicas', 'give either the pool or the URLs')
+    refuseArgument('pool is given together with url or replicas', 'pass either the pool or the URLs')
   }
   if (typeof pool?.connect !== 'function' || typeof pool.idleCount !== 'number' || !('options' in pool)) {
-    refuseArgument('pool is not a pool of pg', 'pass the result of new pg.Pool(…), or give url instead')
+    refuseArgument('pool is not a pg.Pool', 'pass the result of new pg.Pool(…), or pass url instead')
   }
   // Only the routed pools of `dure.databases` define their counts on the instance.
   if (Object.hasOwn(pool, 'idleCount')) {
     refuseArgument(
       'pool belongs to dure.databases, and may read from replicas',
-      'give url and replicas instead',
+      'pass url and replicas instead',
     )
   }
 }

@@ -70,7 +70,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
   /** `durability` follows the server's settings after its first response. */
   readonly guarantees: Guarantees
   readonly #connections: Connections
-  readonly #calls = new Calls('PostgreSQL did not answer')
+  readonly #calls = new Calls('PostgreSQL did not respond')
   readonly #reads: Reads
   readonly #shortRanges: ShortRanges
   readonly #writes: Writes

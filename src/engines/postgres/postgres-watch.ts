@@ -115,5 +115,5 @@ export class PostgresWatch implements Watch {
   }
 
   readonly #aborted = (): void =>
-    this.end(new DureError('aborted', 'the signal of this watch fired', { cause: this.#signal?.reason }))
+    this.end(new DureError('aborted', 'the watch was aborted by its signal', { cause: this.#signal?.reason }))
 }

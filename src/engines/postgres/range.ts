@@ -88,7 +88,7 @@ export async function* readRange(
 }
 
 function checkOpen(calls: Calls, { signal }: RangeOptions): void {
-  if (calls.isClosed) throw new DureError('closed', 'the store was closed during this range')
+  if (calls.isClosed) throw new DureError('closed', 'the store was closed during this range read')
   if (signal?.aborted)
-    throw new DureError('aborted', 'the signal fired during this range', { cause: signal.reason })
+    throw new DureError('aborted', 'the range read was aborted by its signal', { cause: signal.reason })
 }

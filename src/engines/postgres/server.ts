@@ -30,7 +30,7 @@ export interface Server {
 export async function openServers(options: EngineOptions): Promise<readonly Server[]> {
   if (options.pool !== undefined) return [borrowedServer(options.pool as Pool)]
   const { default: pg } = await import('pg').catch((cause: unknown) => {
-    throw new DureError('unsupported', 'the engine for PostgreSQL needs the package pg: npm install pg', {
+    throw new DureError('unsupported', 'the PostgreSQL engine needs the package pg: npm install pg', {
       cause,
     })
   })

@@ -90,7 +90,7 @@ describe('a hybrid clock', () => {
     const clock = new HybridClock(() => 5 * HOUR_MS)
     const before = clock.tick()
     expect(() => clock.receive(wrong.tick())).toThrow(
-      "a time is 14400 seconds ahead of this machine's clock, and 0.5 are allowed",
+      "a timestamp is 14400 seconds ahead of this machine's clock, and at most 0.5 are allowed",
     )
     expect(clock.time).toBe(before)
     const patient = new HybridClock(() => 5 * HOUR_MS, { aheadMsMax: 4 * HOUR_MS })

@@ -102,8 +102,8 @@ export class HybridClock {
   #tooFarAhead(aheadMs: number): DureError {
     return new DureError(
       'invalid',
-      `a time is ${aheadMs / 1_000} seconds ahead of this machine's clock, and ${this.#aheadMsMax / 1_000} are allowed: ` +
-        'set the clock of the sender, or that of this machine',
+      `a timestamp is ${aheadMs / 1_000} seconds ahead of this machine's clock, and at most ${this.#aheadMsMax / 1_000} are allowed: ` +
+        'correct the clock of the sender, or that of this machine',
     )
   }
 }

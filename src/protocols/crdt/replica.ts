@@ -91,7 +91,7 @@ export class Replica {
       throw new DureError(
         'invalid',
         `there are changes by ${described(this.#actor)} that were not made here: either two replicas have this name, or this one was ` +
-          'started from an old state. Give each replica a name of its own, and a new one when its last state may be lost',
+          'started from an old state. Give each replica a unique name, and a new one if its latest state may have been lost',
       )
     }
     this.#merge(state)

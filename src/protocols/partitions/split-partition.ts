@@ -98,7 +98,7 @@ function splitPointAt(map: PartitionMap, at: string): SplitPoint {
 function middleSplitPoint(map: PartitionMap, id: number): SplitPoint {
   if (map.rule.split !== 'ring') {
     refuse(
-      `the keyspace is split by ${map.rule.split}, whose partitions have no middle`,
+      `the keyspace is split by ${map.rule.split}, whose partitions have no midpoint to split at`,
       advice[map.rule.split],
     )
   }

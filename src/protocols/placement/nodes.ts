@@ -34,12 +34,12 @@ export function readNodes(given: readonly (string | RingNode)[]): PlacedNode[] {
   if (nodes.length === 0) throw invalid('a ring needs at least one node')
   if (nodes.length > NODES_MAX) {
     throw invalid(
-      `a ring has at most ${NODES_MAX} nodes, and ${nodes.length} were given: let one name stand for several machines`,
+      `a ring has at most ${NODES_MAX} nodes, and ${nodes.length} were given: use one name for a group of machines`,
     )
   }
   const twice = nodes.find(({ name }, i) => name === nodes[i + 1]?.name)
   if (twice !== undefined)
-    throw invalid(`there are two nodes called ${described(twice.name)}: name each once`)
+    throw invalid(`there are two nodes called ${described(twice.name)}: node names must be unique`)
   checkWeights(nodes)
   checkZones(nodes)
   return nodes
@@ -67,8 +67,8 @@ function checkWeights(nodes: readonly PlacedNode[]): void {
   const heaviest = byWeight.at(-1)!
   if (heaviest.weight / lightest.weight > WEIGHT_RATIO_MAX) {
     throw invalid(
-      `${described(heaviest.name)} weighs ${heaviest.weight} and ${described(lightest.name)} ${lightest.weight}: ` +
-        `keep weights within ${WEIGHT_RATIO_MAX} times of each other`,
+      `${described(heaviest.name)} has the weight ${heaviest.weight} and ${described(lightest.name)} has ${lightest.weight}: ` +
+        `keep weights within a factor of ${WEIGHT_RATIO_MAX} of each other`,
     )
   }
 }

@@ -56,7 +56,7 @@ export class Placement {
       const there = this.nodes.length === 1 ? 'is 1 node' : `are ${this.nodes.length} nodes`
       throw new DureError(
         'invalid',
-        `${copies} copies were asked for, and there ${there}: add nodes, or ask for fewer copies`,
+        `${copies} copies were requested, and there ${there}: add nodes, or request fewer copies`,
       )
     }
   }

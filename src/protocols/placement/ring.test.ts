@@ -153,12 +153,12 @@ test.for([
   [() => ring(['']), 'name must be a non-empty string; got ""'],
   [() => ring([{ name: 'db-1', wieght: 2 } as never]), 'did you mean "weight"?'],
   [() => ring([{ name: 'db-1', weight: 0 }]), 'the weight of "db-1" is 0: pass a number above 0'],
-  [() => ring([{ name: 'a', weight: 1e6 }, 'b']), '"a" weighs 1000000 and "b" 1'],
+  [() => ring([{ name: 'a', weight: 1e6 }, 'b']), '"a" has the weight 1000000 and "b" has 1'],
   [() => ring([{ name: 'a', zone: 'x' }, 'b']), '"b" has no zone, and "a" has one'],
   [() => ring(['db-1']).remove('db-2'), '"db-2" is not in the ring, which has db-1'],
   [() => ring(['db-1']).nodeFor(undefined as never), 'a string or a number; got undefined'],
   [() => ring(['db-1']).nodeFor(Number.NaN), 'a string or a number; got NaN'],
-  [() => ring(['db-1']).nodesFor('a', 3), '3 copies were asked for, and there is 1 node'],
+  [() => ring(['db-1']).nodesFor('a', 3), '3 copies were requested, and there is 1 node'],
   [() => ring(['db-1']).nodesFor('a', 0), 'copies must be a whole number, 1 or more; got 0'],
 ] as const)('%s is refused: %s', ([call, message]) => {
   expect(call).toThrow(message)

@@ -39,7 +39,7 @@ export class Siblings extends Replica {
     if (this.#values.length >= SIBLINGS_MAX) {
       throw new DureError(
         'invalid',
-        `the key has ${this.#values.length} siblings that this write does not replace, and ${SIBLINGS_MAX} are the limit: get the key, merge them, and put with that entry as \`replaces\``,
+        `the key has ${this.#values.length} siblings that this write does not replace, and the limit is ${SIBLINGS_MAX}: get the key, merge them, and put with that entry as \`replaces\``,
       )
     }
     this.put([], value, [])
@@ -55,7 +55,7 @@ export const contextIn = ({ changes }: MergeableState): string =>
 
 function seenIn(context: string): SeenState {
   if (context.length > CONTEXT_LENGTH_MAX) {
-    const found = `has ${context.length} characters, and ${CONTEXT_LENGTH_MAX} are the limit`
+    const found = `has ${context.length} characters, and the limit is ${CONTEXT_LENGTH_MAX}`
     throw new DureError('invalid', `the context in \`replaces\` ${found}: pass the entry that get returned`)
   }
   const seen = new Map<string, number[]>()
@@ -63,7 +63,7 @@ function seenIn(context: string): SeenState {
   if (dots.length > DOTS_MAX) {
     throw new DureError(
       'invalid',
-      `\`replaces\` names ${dots.length} siblings, and ${DOTS_MAX} are the limit: pass the entry that get returned, or put without it`,
+      `\`replaces\` names ${dots.length} siblings, and the limit is ${DOTS_MAX}: pass the entry that get returned, or put without it`,
     )
   }
   for (const dot of dots) {

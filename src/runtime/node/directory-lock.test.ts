@@ -90,7 +90,7 @@ describe('the lock of a directory', () => {
     // Modules are loaded as root. Then the process becomes the user `nobody`, which may not write there.
     const code = `await lock.acquire(directory); lock.release(); process.seteuid(65534); attempt(${locking})`
     expect((await elsewhere(code)).said).toMatch(
-      /^read-only cannot lock .*lock: this process may not write there \(EACCES\)/,
+      /^read-only cannot lock .*lock: this process has no write permission \(EACCES\)/,
     )
   })
 })

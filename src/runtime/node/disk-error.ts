@@ -28,13 +28,13 @@ function reasonOf(code: string | undefined): DiskError['reason'] {
 function explanationOf(reason: DiskError['reason'], cause: NodeJS.ErrnoException): string {
   switch (reason) {
     case 'full':
-      return `no space is left (${cause.code}); free some, then start again`
+      return `no space is left (${cause.code}); free some, then restart`
     case 'read-only':
-      return `this process may not write there (${cause.code}); check the mount and the owner of the directory`
+      return `this process has no write permission (${cause.code}); check the mount and the owner of the directory`
     case 'missing':
       return 'there is no such file or directory'
     case 'exists':
-      return 'it exists already'
+      return 'it already exists'
     case 'locked':
     case 'failed':
       return cause.message

@@ -26,7 +26,8 @@ export function identifyCaller(
   const name = peerNameOf(socket)
   if (name === undefined) {
     return {
-      refusal: 'a certificate of the cluster’s authority is needed, or a token (dure user add makes one)',
+      refusal:
+        'a certificate signed by the cluster’s certificate authority is required, or a token (dure user add creates one)',
     }
   }
   return name === ADMINISTRATOR || nodeOfName(name) !== undefined ? 'everybody' : { name }

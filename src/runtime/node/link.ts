@@ -262,8 +262,8 @@ export class Link {
     const { tls, persistent } = this.#options
     if (this.#state !== 'greeting' || tls !== undefined || persistent || !socket.readableEnded)
       return undefined
-    const advice = 'if it has certificates, give `tls` or --certificates'
-    const message = `${this.address} cannot be reached, because it hung up without a greeting: ${advice}`
+    const advice = 'if it uses TLS, pass `tls` or --certificates'
+    const message = `${this.address} cannot be reached, because it closed the connection without a greeting: ${advice}`
     return new DureError('unavailable', message, { retryable: true })
   }
 

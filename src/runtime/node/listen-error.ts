@@ -10,9 +10,13 @@ export function listenError(address: string, cause: NodeJS.ErrnoException): Dure
         { cause },
       )
     case 'EACCES':
-      return new DureError('invalid', `cannot listen on ${address}: this process may not use that port`, {
-        cause,
-      })
+      return new DureError(
+        'invalid',
+        `cannot listen on ${address}: this process has no permission to use that port`,
+        {
+          cause,
+        },
+      )
     case 'EADDRNOTAVAIL':
     case 'ENOTFOUND':
       return new DureError('invalid', `cannot listen on ${address}: this machine has no such address`, {

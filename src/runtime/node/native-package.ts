@@ -19,8 +19,8 @@ export function nativePackage(name: string): unknown {
     const [message] = (cause as Error).message.split('\n')
     throw new Error(
       message === `Cannot find module '${name}'`
-        ? `the package ${name} is not installed where ${packagesFrom} can find it: it holds machine code, which bundlers leave out; run \`npm install ${name}\` there`
-        : `the package ${name} does not work on this system (${message}); install the packages again, with those that are optional`,
+        ? `the package ${name} is not installed where ${packagesFrom} can find it: it contains native code, which bundlers leave out; run \`npm install ${name}\` there`
+        : `the package ${name} does not work on this system (${message}); reinstall the packages, including optional dependencies`,
       { cause },
     )
   }

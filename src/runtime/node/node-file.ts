@@ -128,7 +128,7 @@ export class NodeFile implements DiskFile {
   }
 
   #stuck(): DiskError {
-    return diskError('write to', this.#fullPath, new Error('the operating system took no bytes'))
+    return diskError('write to', this.#fullPath, new Error('the operating system wrote no bytes'))
   }
 
   sync(done: DiskCallback): void {

@@ -322,7 +322,7 @@ test('a client that comes when there is no room is told so, and members still ge
     {
       code: 'unavailable',
       message: expect.stringMatching(
-        /refused the connection: this node has 1 clients, as many .* \(ulimit -n\)/,
+        /refused the connection: this node has 1 clients, the most .* \(ulimit -n\)/,
       ),
     },
   ])
@@ -380,7 +380,7 @@ test('an address of HTTP is named as such, and so is a URL', async () => {
   await until(() => client.problems.length === 1)
   expect(client.problems[0]).toMatchObject({
     code: 'protocol',
-    message: `${address}: this port answers in HTTP: give the port for peers and clients, which the node names as peer_address in /status`,
+    message: `${address}: this port serves HTTP: use the port for peers and clients, which the node reports as peer_address in /status`,
   })
   expect(() => client.connect(`http://${address}`)).toThrow(
     'which is a URL: give the host and the port for peers',

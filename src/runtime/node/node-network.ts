@@ -457,11 +457,11 @@ export class NodeNetwork implements Network {
     }
     const { clients } = this.#connections
     if (hello.nodeId === 0 && this.#clients.size >= clients) {
-      const message = `this node has ${clients} clients, as many as the open files of its process allow: use another node, close clients that are done, or raise the limit (ulimit -n)`
+      const message = `this node has ${clients} clients, the most that its open-file limit allows: use another node, close unused clients, or raise the limit (ulimit -n)`
       return { kind: 'refusal', reason: 'full', message }
     }
     if (hello.nodeId !== 0 && hello.nodeId === own) {
-      const message = `the other side calls itself node ${own}, and so does this one; ids must be unique`
+      const message = `the other side claims to be node ${own}, and so does this one; ids must be unique`
       return { kind: 'refusal', reason: 'wrong-node', message }
     }
     return undefined
@@ -470,7 +470,7 @@ export class NodeNetwork implements Network {
   /** A peer that claims to be a member must present that member's certificate. */
   #checkCertificate({ nodeId }: Hello, socket: Socket): Refusal | undefined {
     if (this.#options.tls === undefined || nodeId === 0 || peerNodeOf(socket) === nodeId) return undefined
-    const message = `the other side calls itself node ${nodeId}, and its certificate is not that of node-${nodeId}`
+    const message = `the other side claims to be node ${nodeId}, and its certificate is not that of node-${nodeId}`
     return { kind: 'refusal', reason: 'wrong-node', message }
   }
 

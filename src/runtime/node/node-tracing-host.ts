@@ -47,7 +47,7 @@ async function post(url: URL, given: Readonly<Record<string, string>>, body: str
     })
     // If a host name has several addresses, the connection error has a code but no message.
     sent.on('error', (error: NodeJS.ErrnoException) => reject(new Error(error.message || error.code)))
-    sent.once('timeout', () => sent.destroy(new Error('no answer in time')))
+    sent.once('timeout', () => sent.destroy(new Error('no response in time')))
     sent.end(body)
   })
 }

@@ -87,7 +87,7 @@ class TlsFiles implements TlsSource {
     try {
       return read()
     } catch (cause) {
-      const advice = 'dure certificates create makes them'
+      const advice = 'create certificates with dure certificates create'
       throw new DureError(
         'invalid',
         `cannot read the certificate ${path} (${(cause as Error).message}): ${advice}`,
@@ -174,7 +174,7 @@ export const peerNodeOf = (socket: object): number | undefined => nodeOfName(pee
 export function tlsProblem(address: string, error: Error | undefined): DureError | undefined {
   const code = String((error as { readonly code?: unknown } | undefined)?.code ?? '')
   if (!/^(ERR_SSL|ERR_TLS|CERT_|SELF_SIGNED|DEPTH_ZERO|UNABLE_TO)/.test(code)) return undefined
-  const advice = 'both sides need certificates of the same authority (dure certificates create)'
+  const advice = 'both sides need certificates from the same certificate authority (dure certificates create)'
   return new DureError('wrong-cluster', `no secure connection to ${address} (${error!.message}): ${advice}`, {
     cause: error,
   })

@@ -97,7 +97,7 @@ async function post(url: URL, troubles: readonly Counted[]): Promise<void> {
       const response = await fetch(address, { ...init, signal })
       await response.body?.cancel()
       if (response.ok) return
-      problem = `it answered ${response.status}`
+      problem = `it responded with the status ${response.status}`
     } catch (error) {
       problem = String(error)
     }

@@ -187,7 +187,7 @@ describe('a run fails', () => {
   test('while another one is running in this process', async () => {
     const first = simulate(calm, (world) => world.sleep(5))
     await expect(simulate(calm, (world) => world.sleep(5))).rejects.toThrow(
-      /is running in this process already/,
+      /is already running in this process/,
     )
     await first
   })

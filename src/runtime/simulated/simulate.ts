@@ -69,7 +69,7 @@ export async function simulate(
   if (isRunning) {
     throw new DureError(
       'invalid',
-      'a simulation is running in this process already; await it before the next one',
+      'a simulation is already running in this process; await it before you start the next one',
     )
   }
   isRunning = true

@@ -100,7 +100,7 @@ export class SimulatedService<Service> {
   /** The service of the running incarnation. Throws while the process is down. */
   get service(): Service {
     if (!this.process.isRunning) {
-      throw new DureError('unavailable', `${this.process.name} is down; ask it again after its restart`)
+      throw new DureError('unavailable', `${this.process.name} is down; call it again after its restart`)
     }
     return this.#current as Service
   }

@@ -35,7 +35,7 @@ test('what an exporter writes is read as if it were JSON', () => {
 })
 
 test('bytes that are cut off, and values that are nested without end, are refused', () => {
-  expect(() => readProtobuf(sent.subarray(0, 100))).toThrow('reaches beyond its message')
+  expect(() => readProtobuf(sent.subarray(0, 100))).toThrow('extends beyond the end of its message')
   const inside = (tag: number, inner: readonly number[]): readonly number[] => [tag, inner.length, ...inner]
   let value: readonly number[] = []
   for (let i = 0; i < 12; i++) value = inside(0x2a, inside(0x0a, value))

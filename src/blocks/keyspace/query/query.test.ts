@@ -71,7 +71,7 @@ test('paging continues after a split, and a partition without a majority is skip
   await cluster.sleep(3_000)
   await expect(keyspace().query({ timeoutMs: 2_000 })).rejects.toMatchObject({
     retryable: true,
-    message: expect.stringMatching(/^a read of 4 partitions was asked, and one did not answer/),
+    message: expect.stringMatching(/^cannot read 4 partitions, because one did not respond/),
   })
   const { entries, missing } = await keyspace().query({ timeoutMs: 2_000, partial: true })
   expect(missing).toEqual([2])

@@ -349,7 +349,8 @@ function partsOf(
   { comparisons = [], operations, ranges = [], idempotencyKey }: Transaction,
   { ofKey, ofRange }: KeyLocator,
 ): readonly Part[] {
-  if (idempotencyKey !== undefined) throw notOver('an idempotency key', 'use that of `transact`')
+  if (idempotencyKey !== undefined)
+    throw notOver('an idempotency key', 'use the idempotency key of `transact`')
   const parts = new Map<
     GroupId,
     {
@@ -369,18 +370,21 @@ function partsOf(
   for (const range of ranges) {
     const groups = ofRange(range)
     if (groups.length > 1)
-      throw notOver('a list', 'list what lies in one partition, as --by keeps it together')
+      throw notOver('a list', 'list only keys of one partition; --by keeps related keys together')
     partOf(groups[0]!).ranges.push(range)
   }
   // The first group is always the home, so it never holds intents: clients that predate partitions use it.
   const inOrder = [...parts.values()].sort((a, b) => rankOf(a) - rankOf(b))
   for (const part of inOrder.slice(1)) {
-    if (part.ranges.length > 0) throw notOver('lists in two places', 'list in one partition alone')
+    if (part.ranges.length > 0) throw notOver('lists in two partitions', 'list in one partition only')
     for (const { item } of part.operations) {
       if (item.kind === 'append') throw notOver('an append', 'append in a keyspace that is not split')
     }
     if (uniqueKeys(part).length > HELD_MAX)
-      throw notOver(`more than ${HELD_MAX} keys of one`, 'write them in several')
+      throw notOver(
+        `more than ${HELD_MAX} keys of one partition`,
+        'split the writes across several transactions',
+      )
   }
   return inOrder
 }
@@ -444,12 +448,12 @@ function asFailed(error: unknown): unknown {
 }
 
 const notOver = (asked: string, advice: string): DureError =>
-  new DureError('unsupported', `a transaction over several partitions was asked for ${asked}: ${advice}`)
+  new DureError('unsupported', `a transaction over several partitions does not support ${asked}: ${advice}`)
 
 const tooSlow = (timeoutMs: number): DureError =>
   new DureError(
     'timeout',
-    `older transactions had the keys for ${Math.round(timeoutMs)} ms: nothing was changed; try again`,
+    `older transactions held the keys for ${Math.round(timeoutMs)} ms: nothing was changed; try again`,
     {
       retryable: true,
     },

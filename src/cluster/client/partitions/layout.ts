@@ -70,7 +70,9 @@ export async function changeLayout<Result>(
     const { committed } = await store.commit({ ranges, operations: [{ kind: 'put', ...row }] }, options)
     if (committed) return result
   }
-  throw new DureError('unavailable', 'partitions are changed all the time: try again', { retryable: true })
+  throw new DureError('unavailable', 'the partition map kept changing during this call: try again', {
+    retryable: true,
+  })
 }
 
 export const mapOf = ({ maps }: Layout, name: string): PartitionMap =>
@@ -80,6 +82,9 @@ export const mapOf = ({ maps }: Layout, name: string): PartitionMap =>
 export function rowOfMap({ stored }: Layout, name: string, map: PartitionMap): Row {
   const { length } = map.partitions
   if (length > PARTITIONS_MAX)
-    refuseArgument(`the keyspace ${name} would have ${length} partitions`, `it may have ${PARTITIONS_MAX}`)
+    refuseArgument(
+      `the keyspace ${name} would have ${length} partitions`,
+      `at most ${PARTITIONS_MAX} are allowed`,
+    )
   return { key: partitionsKey(name), value: encodeMap(withSplitsAsPlans(stored.get(name)!, map)) }
 }

@@ -15,7 +15,7 @@ class LockedKey {
 export const keyLockedError = (key: Uint8Array): DureError =>
   new DureError(
     'unavailable',
-    'a transaction over several partitions has the key, and is not decided: nothing was changed; try again',
+    'the key is held by an unresolved transaction over several partitions: nothing was changed; try again',
     { retryable: true, cause: new LockedKey(key) },
   )
 

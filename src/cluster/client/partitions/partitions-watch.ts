@@ -225,8 +225,8 @@ function startsOf(
     partitions.map(({ id, parents = [] }) => {
       const group = [id, ...parents.map((parent) => parent.id)].find((found) => positions.has(found))
       if (group !== undefined) return [group, positions.get(group)]
-      const found = `the cursor ${from} has no place in partition ${id} of the keyspace`
-      return refuseArgument(found, 'give one that a watch of the same keys gave')
+      const found = `the cursor ${from} has no position for partition ${id} of the keyspace`
+      return refuseArgument(found, 'pass a cursor from a watch of the same keys')
     }),
   )
 }

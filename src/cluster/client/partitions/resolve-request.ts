@@ -48,7 +48,7 @@ export const transactionIdOf = (secret: string): string => fingerprintOf(secret)
 export function decodeResolveRequest(json: string): ResolveRequest {
   const found = wellFormed(() => JSON.parse(json) as ResolveRequest, isSettlement)
   if (found !== undefined) return found
-  throw new DureError('invalid', 'the request to settle a transaction is malformed: update the client')
+  throw new DureError('invalid', 'the request to resolve a transaction is malformed: update the client')
 }
 
 /** Returns undefined if the client's input cannot be decoded or fails the check. */

@@ -94,13 +94,13 @@ const isUnavailable = (error: unknown): error is DureError =>
 const notAllResponded = (count: number, cause: DureError): DureError =>
   new DureError(
     cause.code,
-    `a read of ${count} partitions was asked, and one did not answer (${cause.message}): dure status names those without a leader, and a partial query leaves them out`,
+    `cannot read ${count} partitions, because one did not respond (${cause.message}): dure status lists the partitions without a leader, and a partial query skips them`,
     { retryable: cause.retryable, cause },
   )
 
 export const rangeKeptChangingError = (timeoutMs: number): DureError =>
   new DureError(
     'timeout',
-    `a read of several partitions at one moment was asked, and their keys kept changing for ${Math.round(timeoutMs)} ms: try again, or read with consistency 'eventual'`,
+    `cannot read several partitions from one snapshot, because their keys kept changing for ${Math.round(timeoutMs)} ms: try again, or read with consistency 'eventual'`,
     { retryable: true },
   )

@@ -49,7 +49,7 @@ export async function splitAndWait(
   const untilMs = runtime.clock.monotonicMs() + timeoutMs
   const call = () => ({ ...options, timeoutMs: Math.max(1, untilMs - runtime.clock.monotonicMs()) })
   const split = await splitKeyspace(store, name, cut, options)
-  const unfinished = `partition ${split.partition} of ${name} is still being split, and the nodes go on with that: see dure keyspace distribution ${name}`
+  const unfinished = `partition ${split.partition} of ${name} is still being split, and the split continues in the background: see dure keyspace distribution ${name}`
   for (
     let delayMs = 1;
     runtime.clock.monotonicMs() < untilMs;

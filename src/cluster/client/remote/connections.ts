@@ -165,7 +165,7 @@ export class Connections {
     if (outcome === 'accepted') return
     const [code, reason] =
       outcome === 'full'
-        ? (['overloaded', 'the connection is full: slow down'] as const)
+        ? (['overloaded', 'the send buffer of the connection is full: slow down'] as const)
         : this.#whyUnreachable(this.#addressOf(to))
     const requesters = new Set(ids.map((id) => this.#waiting.get(id)?.requester))
     for (const id of ids) this.#finish(id, errorResponse(code, reason, { retryable: true }))
@@ -252,7 +252,7 @@ export class Connections {
         const outcome = changes ? 'unknown' : 'failed'
         this.#finish(
           id,
-          errorResponse('timeout', 'the node did not answer in time', { outcome, retryable: true }),
+          errorResponse('timeout', 'the node did not respond in time', { outcome, retryable: true }),
         )
         requester.leave(endpoint)
       }

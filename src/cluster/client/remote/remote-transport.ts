@@ -24,7 +24,7 @@ export class RemoteTransport implements Transport {
     if (addresses.length === 0) {
       throw new DureError(
         'invalid',
-        'asked to connect without an address: name at least one node, like 127.0.0.1:7001',
+        'cannot connect without an address: pass at least one node, such as 127.0.0.1:7001',
       )
     }
     const { pinned: isPinned = false, group = 0, lastProblem = () => undefined } = options

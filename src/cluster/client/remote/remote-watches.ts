@@ -122,7 +122,7 @@ export class RemoteWatches {
       const outcome = this.#dependencies.runtime.network.send(endpoint, writer.take())
       if (outcome === 'unreachable') this.#endAt(endpoint, this.#dependencies.whyUnreachable(endpoint))
       if (outcome === 'full') {
-        const message = 'the connection is full: slow down'
+        const message = 'the send buffer of the connection is full: slow down'
         this.#endAt(endpoint, errorResponse('overloaded', message, { retryable: true }))
       }
     }
@@ -130,4 +130,7 @@ export class RemoteWatches {
 }
 
 const unexpected = ({ status }: Response): ErrorResponse =>
-  errorResponse('protocol', `the node answered a watch with '${status}': is it of another version?`)
+  errorResponse(
+    'protocol',
+    `unexpected response '${status}' to a watch: check that the client and the node run compatible versions of Dure`,
+  )

@@ -305,7 +305,7 @@ describe('the guard', () => {
     authorizer.countBytes(caller, 200 - key.length)
     expect(action()).toMatchObject({
       code: 'overloaded',
-      message: expect.stringContaining('100 bytes a second'),
+      message: expect.stringContaining('100 bytes per second'),
     })
     // Renewals are exempt, or the user would lose its locks while it waits.
     const keeping = command({ kind: 'keep-leases', logTimeMs: 0, leases: [leaseId(8)] })
@@ -342,7 +342,7 @@ describe('the guard', () => {
     users.changed(userKey('leaver'), undefined)
     expect([ended, refusalOf(caller, request)?.message]).toEqual([
       1,
-      expect.stringContaining('the token of leaver is not known here'),
+      expect.stringContaining('the token of leaver is unknown or no longer valid'),
     ])
   })
 

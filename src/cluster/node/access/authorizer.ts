@@ -183,8 +183,8 @@ export class Authorizer {
     const { name, fingerprint } = caller
     const found =
       fingerprint === undefined
-        ? `nobody has added the user ${name}`
-        : `the token of ${name} is not known here, or no longer good`
+        ? `the user ${name} does not exist`
+        : `the token of ${name} is unknown or no longer valid`
     return `${found}: ask an administrator for a new one (dure user renew ${name})`
   }
 
@@ -354,7 +354,7 @@ function describePermission(permission: RequiredPermission): string {
     case 'watch':
       return `${permission.kind} ${formatKey(permission.from)} and what follows`
     case 'lease':
-      return 'use a lease of somebody else'
+      return 'use a lease of another user'
     case 'operate':
       return permission.what ?? operations[permission.operation].what
     case 'administer':
@@ -367,7 +367,7 @@ function adviceFor(user: string, permission: RequiredPermission): string {
   if (role === undefined) return 'dure role list shows the role of each block'
   // A block often reads before it writes.
   const toRun = role.includes('reader:+')
-    ? `; running the block takes ${role.replace('reader:', 'writer:')}`
+    ? `; running the block requires ${role.replace('reader:', 'writer:')}`
     : ''
   return `dure user change ${user} --role ${role}, and repeat its other roles, which that command replaces${toRun}`
 }

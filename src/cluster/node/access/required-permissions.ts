@@ -48,14 +48,14 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
       if (request.action === 'update') return [{ kind: 'write', key }]
       if (request.action === 'where') return [{ kind: 'read', key }]
       if (request.action === 'distribution') return [{ kind: 'operate', operation: 'view' }]
-      return [{ kind: 'operate', operation: 'keyspaces', what: `look after the keyspace ${request.name}` }]
+      return [{ kind: 'operate', operation: 'keyspaces', what: `administer the keyspace ${request.name}` }]
     }
     case 'member':
       return [{ kind: 'operate', operation: 'members' }]
     case 'checksum-report':
     case 'replica':
     case 'backup':
-      return [{ kind: 'administer', what: 'speak as a node' }]
+      return [{ kind: 'administer', what: 'send requests that are reserved for nodes' }]
   }
 }
 
@@ -83,7 +83,7 @@ export function permissionsForCommand(command: Command): readonly RequiredPermis
     case 'end-lease':
       return [{ kind: 'lease', lease: command.lease }]
     default:
-      return [{ kind: 'administer', what: 'write what only a leader writes' }]
+      return [{ kind: 'administer', what: 'write commands that are reserved for the leader' }]
   }
 }
 

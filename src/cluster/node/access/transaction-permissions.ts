@@ -22,7 +22,7 @@ import type { CommandOperation } from '../../wire/command/command.ts'
 import type { RequiredPermission } from './permission.ts'
 
 const NODES_ONLY: readonly RequiredPermission[] = [
-  { kind: 'administer', what: 'settle a transaction over partitions, which nodes do' },
+  { kind: 'administer', what: 'resolve a transaction over partitions, which is reserved for nodes' },
 ]
 
 /**

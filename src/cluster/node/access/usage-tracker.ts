@@ -61,10 +61,10 @@ export class UsageTracker {
     const { requestsPerSecond, bytesPerSecond, watches } = limits
     const requestsMs = requestsPerSecond === Number.POSITIVE_INFINITY ? 0 : this.#requests.waitMs(name)
     if (requestsMs > 0)
-      return this.#refuse(name, `ask ${requestsPerSecond} times a second of each node`, requestsMs)
+      return this.#refuse(name, `send ${requestsPerSecond} requests per second to each node`, requestsMs)
     const bytesMs = kind === 'keep-leases' ? 0 : this.waitMs(name, limits)
     if (bytesMs > 0)
-      return this.#refuse(name, `read and write ${bytesPerSecond} bytes a second at each node`, bytesMs)
+      return this.#refuse(name, `read and write ${bytesPerSecond} bytes per second at each node`, bytesMs)
     const taken = this.#of(name)
     if (kind === 'watch' && watchesOf(taken.held) >= watches) {
       // Waiting does not close a watch, so the client must report the refusal instead of retrying.
@@ -124,7 +124,7 @@ export class UsageTracker {
 
   #refuse(name: string, what: string, retryAfterMs: number): ErrorResponse {
     this.#of(name).refused++
-    const message = `${name} may ${what}, and takes more: slow down, or ask an administrator (dure user change ${name})`
+    const message = `${name} may ${what}, and has exceeded that limit: slow down, or ask an administrator (dure user change ${name})`
     return errorResponse('overloaded', message, { retryable: true, retryAfterMs })
   }
 }

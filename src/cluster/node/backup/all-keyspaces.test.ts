@@ -249,7 +249,7 @@ test('a partition without a majority is named, and restored empty when that is a
     .slice(0, 2)
   old.crash(...down)
   const asked = [1, 2, 3].find((node) => !down.some((id) => id === node))!
-  await expect(old.open(asked)).rejects.toThrow(`visits (partition ${first!.id} did not answer`)
+  await expect(old.open(asked)).rejects.toThrow(`visits (partition ${first!.id} did not respond`)
   const backup = await old.read(await old.open(asked, true))
   expect(backup.keyspaces).toMatchObject([{ keys: 1, consistency: 'incomplete' }])
 

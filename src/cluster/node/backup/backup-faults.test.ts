@@ -40,7 +40,7 @@ test('a backup names a partition that has no majority, and holds up no transacti
   cluster.run(3_000)
   const { answer, hasEnded } = open(two, 5_000)
   cluster.until('an answer or a pause', () => hasEnded() || isPaused(two, 0))
-  expect(answer.error?.message).toMatch(/partition 2 did not answer/)
+  expect(answer.error?.message).toMatch(/partition 2 did not respond/)
 })
 
 test('a split that copies the pause of a backup does not hold up its next try', async () => {

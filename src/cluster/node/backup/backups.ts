@@ -101,7 +101,10 @@ export class Backups {
         return this.#whenDurable(logIndex(response.position.index - 1), deadlineMs, done)
       }
       if (response.status !== 'error') {
-        return done(new DureError('protocol', `asked for a cursor, got ${response.status}`), undefined)
+        return done(
+          new DureError('protocol', `expected a cursor, got the response ${response.status}`),
+          undefined,
+        )
       }
       const { code, message, retryable } = response
       if (retryable && !this.#isClosed && this.#nowMs() + RETRY_MS < deadlineMs) {

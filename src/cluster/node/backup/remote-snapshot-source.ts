@@ -80,7 +80,7 @@ export class RemoteSnapshotSource implements SnapshotSource {
 
 function errorOf(response: Response): DureError {
   if (response.status !== 'error')
-    return new DureError('protocol', `asked for a backup, got ${response.status}`)
+    return new DureError('protocol', `expected a backup, got the response ${response.status}`)
   const { code, message, retryable } = response satisfies ErrorResponse
   return new DureError(code, message, { retryable })
 }

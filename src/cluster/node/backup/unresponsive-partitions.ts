@@ -37,6 +37,6 @@ export function missingPartitions(
     if (ids.length === 0) return []
     const more = ids.length > NAMED_MAX ? ` and ${ids.length - NAMED_MAX} more` : ''
     const named = `partition${ids.length > 1 ? 's' : ''} ${ids.slice(0, NAMED_MAX).join(', ')}${more}`
-    return [{ keyspace, reason: `${named} did not answer: a majority of each partition's nodes must be up` }]
+    return [{ keyspace, reason: `${named} did not respond: a majority of each partition's nodes must be up` }]
   })
 }

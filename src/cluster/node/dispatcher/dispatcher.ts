@@ -205,7 +205,7 @@ export class Dispatcher {
     if (request.kind === 'status')
       return reply({ status: 'json', json: JSON.stringify(dependencies.statusOf(to)) })
     if (dependencies.open.size >= OPEN_REQUESTS_MAX) {
-      const message = `${OPEN_REQUESTS_MAX} requests are open on this node: slow down`
+      const message = `${OPEN_REQUESTS_MAX} requests are in flight on this node: slow down`
       return reply(errorResponse('overloaded', message, { retryable: true, retryAfterMs: 100 }))
     }
     const boundedMs = Math.min(timeoutMs, REQUEST_TIMEOUT_MS_MAX)

@@ -127,7 +127,7 @@ export class Router {
     outbox.forwards = []
     if (outcome === 'accepted') return
     for (const id of forwards) {
-      const message = `node ${outbox.to} was asked but is ${outcome} from here: nothing was changed; try again`
+      const message = `cannot forward the request to node ${outbox.to}, which is ${outcome} from here: nothing was changed; try again`
       this.onResponse(
         outbox.to,
         id,

@@ -205,7 +205,7 @@ export class Group {
         )
         return this.#dependencies.wake()
       case 'watch': {
-        const message = 'a watch is opened on the node that is asked: it is not passed on'
+        const message = 'a watch cannot be forwarded: open it on the node that serves it'
         return this.#dependencies.open.finish(open, errorResponse('protocol', message))
       }
       case 'end-range':

@@ -134,7 +134,10 @@ export class DataHandover {
     const node = /^[1-9]\d{0,4}$/.test(request.key) ? nodeId(Number(request.key)) : undefined
     if (node === undefined || !['report', 'drain', 'undo'].includes(request.changes)) {
       reply(
-        errorResponse('invalid', 'a request about a departure needs a node id, and report, drain or undo'),
+        errorResponse(
+          'invalid',
+          'a request about a node removal needs a node id and one of the actions report, drain and undo',
+        ),
       )
     } else if (request.changes === 'report') {
       // A removed node may never apply its own removal.
@@ -201,7 +204,7 @@ export class DataHandover {
         if (handedOver.includes(node) && keyspaces.length === 0) return done({ state: 'done' })
         const slow = [...survey.keys()].find((member) => !survey.get(member) && !this.#isDead(member))
         if (slow !== undefined)
-          return fail(later(`node ${slow} did not answer in time: ask again in a moment`))
+          return fail(later(`node ${slow} did not respond in time: ask again in a moment`))
         const blocked = this.#obstacle(node, survey)
         if (blocked !== undefined) return done(blocked)
         if (!leaving.includes(node)) {
@@ -222,14 +225,14 @@ export class DataHandover {
     const silent = [...survey.keys()].filter((member) => survey.get(member) === undefined)
     if (silent.includes(node)) {
       const atRisk = this.replicas.lostWith(node)
-      return { state: 'blocked', isDead: true, reason: 'it does not answer', advice: 'start it', atRisk }
+      return { state: 'blocked', isDead: true, reason: 'it does not respond', advice: 'start it', atRisk }
     }
     const blocked = (reason: string, advice: string): Progress => {
       return { state: 'blocked', isDead: false, reason, advice, atRisk: this.replicas.lostWith(node, silent) }
     }
     const awaited = silent.find((member) => this.#isNeeded(member, node))
     if (awaited !== undefined) {
-      return blocked(`node ${awaited} does not answer`, `start or remove node ${awaited} first`)
+      return blocked(`node ${awaited} does not respond`, `start or remove node ${awaited} first`)
     }
     const [old] = [...survey].find(([, standing]) => standing && standing.isEmpty === undefined) ?? []
     if (old === undefined) return undefined

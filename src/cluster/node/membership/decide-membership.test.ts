@@ -98,7 +98,7 @@ describe('a learner is promoted', () => {
     const behind = decideMembership(ask('promote', 4), view([], 5_000))
     expect(said(behind)).toContain('5000 entries behind')
     expect(behind).toMatchObject({ response: { code: 'unavailable', retryable: true } })
-    expect(said(decideMembership(ask('promote', 4), view([4])))).toContain('does not answer')
+    expect(said(decideMembership(ask('promote', 4), view([4])))).toContain('does not respond')
     expect(said(decideMembership(ask('promote', 4), view([2, 3])))).toContain('3 are needed')
     expect(steps(decideMembership(ask('promote', 4, { force: true }), view([2, 3])))).toHaveLength(1)
   })
@@ -107,10 +107,12 @@ describe('a learner is promoted', () => {
     const older = { ...view(), versions: { dure: '0.1.0', protocol: 2 } }
     const decision = decideMembership(ask('promote', 4, { force: true }), older)
     expect(decision).toMatchObject({ response: { code: 'invalid', retryable: false } })
-    expect(said(decision)).toContain('runs Dure 0.1.0 and knows protocol version 2, while the cluster uses 3')
+    expect(said(decision)).toContain(
+      'runs Dure 0.1.0 and supports protocol version 2, while the cluster uses 3',
+    )
     expect(steps(decideMembership(ask('promote', 4), { ...older, protocolVersion: 2 }))).toHaveLength(1)
     expect(said(decideMembership(ask('promote', 4), { ...view(), versions: undefined }))).toContain(
-      'does not answer',
+      'does not respond',
     )
   })
 
@@ -133,7 +135,7 @@ describe('a member is removed', () => {
 
   test('not when those that are left could decide nothing, unless forced', () => {
     const refused = decideMembership(ask('remove', 2), view([3]))
-    expect(said(refused)).toContain('of the 2 voters that there would be, 1 answer and 2 are needed')
+    expect(said(refused)).toContain('would have 2 voters, of which 1 respond and 2 are needed')
     expect(said(refused)).toContain('start node 3 first')
     expect(steps(decideMembership(ask('remove', 2, { force: true }), view([3])))).toHaveLength(1)
     // The unreachable node itself may be removed.

@@ -48,7 +48,7 @@ export type Decision =
 export function decideMembership(request: MemberRequest, view: LeaderView): Decision {
   const { node, change } = request
   if (node < 1 || node > NODE_ID_MAX)
-    return refuse(`asked to ${change} node ${node}: ids are whole numbers from 1 to ${NODE_ID_MAX}`)
+    return refuse(`asked to ${change} node ${node}: node ids are whole numbers from 1 to ${NODE_ID_MAX}`)
   switch (change) {
     case 'add':
       return add(request, view)
@@ -122,17 +122,17 @@ function promote(request: MemberRequest, view: LeaderView): Decision {
   // wrong.
   if (versions !== undefined && versions.protocol < protocolVersion) {
     return refuse(
-      `asked to promote node ${node}, which runs Dure ${versions.dure} and knows protocol version ${versions.protocol}, while the cluster uses ${protocolVersion}: remove it, and add a node of Dure ${DURE_VERSION} under another id`,
+      `asked to promote node ${node}, which runs Dure ${versions.dure} and supports protocol version ${versions.protocol}, while the cluster uses ${protocolVersion}: remove it, and add a node of Dure ${DURE_VERSION} under another id`,
     )
   }
   if (versions === undefined || !view.isReachable(node)) {
     return wait(
-      `asked to promote node ${node}, which does not answer (it is ${entries} entries behind): start it, and ask again`,
+      `asked to promote node ${node}, which does not respond (it is ${entries} entries behind): start it, and ask again`,
     )
   }
   if (!isCaughtUp) {
     return wait(
-      `asked to promote node ${node}, which is ${entries} entries behind the leader and would hold the others up: wait until it has caught up, and ask again`,
+      `asked to promote node ${node}, which is ${entries} entries behind the leader and would delay commits: wait until it has caught up, and ask again`,
     )
   }
   const problem = force ? undefined : quorumProblem([...view.membership.voters, node], view)
@@ -152,7 +152,7 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
   const left = voters.filter((voter) => voter !== node)
   if (left.length === 0) {
     return refuse(
-      `asked to remove node ${node}, the only voter: add another one and promote it first, or end the cluster by stopping it`,
+      `asked to remove node ${node}, the only voter: add another one and promote it first, or stop it to shut down the cluster`,
     )
   }
   if (view.areReplicasMoving && !force && view.isReachable(node)) {
@@ -170,10 +170,10 @@ function remove(request: MemberRequest, view: LeaderView): Decision {
   const [best] = left.filter(view.isReachable).toSorted((a, b) => compareSuccessors(a, b, view))
   if (best === undefined) {
     return refuse(
-      `asked to remove node ${node}, which leads, and no other voter answers that could lead: start one first`,
+      `asked to remove node ${node}, which is the leader, and no other voter responds that could take over: start one first`,
     )
   }
-  const message = `node ${node} leads and hands over to node ${best} before it is removed: ask again in a moment`
+  const message = `node ${node} is the leader, and transfers leadership to node ${best} before it is removed: ask again in a moment`
   return { kind: 'hand-over', to: best, response: retryLater(message, 100) }
 }
 
@@ -194,7 +194,7 @@ function quorumProblem(voters: readonly NodeId[], view: LeaderView): string | un
   const answering = voters.length - silent.length
   if (answering >= needed) return undefined
   const which = silent.length === 1 ? `node ${silent[0]}` : `nodes ${silent.join(', ')}`
-  return `of the ${voters.length} voters that there would be, ${answering} answer and ${needed} are needed, so nothing could be written: start ${which} first`
+  return `the cluster would have ${voters.length} voters, of which ${answering} respond and ${needed} are needed, so nothing could be written: start ${which} first`
 }
 
 function roleOf({ membership }: LeaderView, node: NodeId): 'voter' | 'learner' | undefined {

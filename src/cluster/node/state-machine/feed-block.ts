@@ -234,7 +234,7 @@ export function decodeReferences(
 const missing = (index: number): DureError =>
   new DureError(
     'corrupt',
-    `the change feed in the table refers to entry ${index}, which the log does not hold: the log was cut beyond what the table needs of it. Stop this node, and ${REPLACE_NODE}`,
+    `the change feed in the table refers to entry ${index}, which the log does not hold: entries that the table needs were truncated. Stop this node, and ${REPLACE_NODE}`,
   )
 
 function putUint32(bytes: Uint8Array, offset: number, value: number): void {

@@ -47,7 +47,7 @@ import { newWork, type Work } from './work.ts'
 const writtenByNewer = (index: LogIndex, cause: UnknownCommandError): DureError =>
   new DureError(
     'data-directory',
-    `the log's entry ${index} was written by a newer version of Dure (${cause.message}): update this node, and it goes on from there`,
+    `the log's entry ${index} was written by a newer version of Dure (${cause.message}): update this node, and it resumes where it stopped`,
     { cause },
   )
 
@@ -304,7 +304,7 @@ export class StateMachine {
   #rowsOfNewer(): DureError {
     return new DureError(
       'data-directory',
-      `the rows of this node were written by a newer version of Dure (its cluster uses protocol version ${this.#protocolVersion}, and this version knows ${this.#knownVersion}): update this node, and it goes on from there`,
+      `the rows of this node were written by a newer version of Dure (its cluster uses protocol version ${this.#protocolVersion}, and this version knows ${this.#knownVersion}): update this node, and it resumes where it stopped`,
     )
   }
 

@@ -98,7 +98,7 @@ export class RemoteWatches {
     // The network duplicated the request.
     if (connection.held.has(id)) return
     if (connection.held.size >= CONNECTION_WATCHES_MAX) {
-      const message = `${CONNECTION_WATCHES_MAX} watches are open on this connection: end some, or open another connection`
+      const message = `${CONNECTION_WATCHES_MAX} watches are open on this connection: close some, or open another connection`
       return this.#router.respond(from, id, errorResponse('overloaded', message, { retryable: true }))
     }
     const watcher = hub.open(connection, id, request)

@@ -11,7 +11,7 @@ export function otherHistory(): ErrorResponse {
 }
 
 export function tooOld({ index }: FeedPosition, compactedIndex: LogIndex): ErrorResponse {
-  const found = `asked for the changes from entry ${index} on, but they are kept from entry ${compactedIndex + 1} on`
+  const found = `asked for the changes from entry ${index} on, but the oldest retained entry is ${compactedIndex + 1}`
   return errorResponse('compacted', `${found}; ${START_AGAIN}`)
 }
 
@@ -42,17 +42,17 @@ export const nodeCloses = (): ErrorResponse =>
 export const partitionGone = (id: GroupId): ErrorResponse =>
   errorResponse(
     'compacted',
-    `partition ${id} was split, and its changes are not kept any more: read the keys again, then watch from now`,
+    `partition ${id} was split, and its changes are no longer retained: read the keys again, then watch from now`,
   )
 
 export const watchesUnwatchable = (keyspace: string): ErrorResponse =>
   errorResponse(
     'unsupported',
-    `the watch includes keys of ${keyspace}, which is kept by quorums or by a primary and cannot be watched: watch a range without that keyspace`,
+    `the watch includes keys of ${keyspace}, which is a quorum or primary keyspace and cannot be watched: watch a range without that keyspace`,
   )
 
 export const watchesSplit = (keyspace: string): ErrorResponse =>
   errorResponse(
     'unsupported',
-    `the watch includes keys of ${keyspace}, which is split over partitions: give that keyspace a watch of its own, from a program that is up to date`,
+    `the watch includes keys of ${keyspace}, which is split over partitions: watch that keyspace separately, with an up-to-date client`,
   )

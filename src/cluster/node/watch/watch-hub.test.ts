@@ -298,7 +298,7 @@ test('who lacks what is no longer kept is told so, when it asks and when it is t
     code: 'compacted',
     retryable: false,
     message:
-      'asked for the changes from entry 3 on, but they are kept from entry 4 on; take a cursor, read the range, and watch from that cursor',
+      'asked for the changes from entry 3 on, but the oldest retained entry is 4; take a cursor, read the range, and watch from that cursor',
   })
   const just = open(prefix('k'), { after: [4, 0] })
   turn()

@@ -88,7 +88,7 @@ export function checkDirectory(claim: DirectoryClaim): DirectoryVerdict {
       if (initialize) return { verdict: 'create' }
       return refuse(
         'forgotten',
-        `${asked}, which is empty. If this is the node's first start, add --initialize this once. If it ran before, its log and its vote are lost: restore the directory, or ${REPLACE_NODE}`,
+        `${asked}, which is empty. If this is the node's first start, add --initialize for this start only. If it ran before, its log and its vote are lost: restore the directory, or ${REPLACE_NODE}`,
       )
     default:
       return unreachable(found)

@@ -31,7 +31,7 @@ export function readDirectory(
         case 'newer':
           return refuse(
             'data-directory',
-            `it has format ${found.format}, written by a newer version of Dure: use that`,
+            `it has format ${found.format}, written by a newer version of Dure: use that version, or a later one`,
           )
         case 'damaged':
           return refuse('corrupt', 'its file "identity" is damaged: restore that file')

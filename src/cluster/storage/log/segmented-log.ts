@@ -291,7 +291,7 @@ export class SegmentedLog implements Log {
     const what = group === undefined ? 'a group' : `group ${group}`
     this.#abort(
       'cannot rewrite a segment of the log',
-      new Error(`segment ${segment} does not hold the entries of ${what} that it should`),
+      new Error(`segment ${segment} lacks expected entries of ${what}`),
     )
   }
 

@@ -86,7 +86,7 @@ export class BackupReader {
     }
     const at = this.#offset + this.#pending.length
     if (at === 0) throw this.#corrupt(0, 'it is empty')
-    throw this.#corrupt(at, 'it ends here, in the middle')
+    throw this.#corrupt(at, 'it ends unexpectedly')
   }
 
   #gather(): void {
@@ -101,7 +101,7 @@ export class BackupReader {
     if (!equalBytes(found, MAGIC.subarray(0, found.length))) {
       throw new DureError(
         'invalid',
-        `${this.#source} is not a backup of Dure: it begins with other bytes. Name a file that dure backup wrote`,
+        `${this.#source} is not a backup of Dure: it does not start with the backup signature. Name a file that dure backup wrote`,
       )
     }
     if (this.#pending.length < PREAMBLE_BYTES) return false
@@ -109,7 +109,7 @@ export class BackupReader {
     if (format > KEYSPACES_FORMAT) {
       throw new DureError(
         'data-directory',
-        `${this.#source} is a backup of format ${format}, and this version of Dure knows formats up to ${KEYSPACES_FORMAT}: use the version that wrote it, or a later one`,
+        `${this.#source} is a backup of format ${format}, and this version of Dure reads formats up to ${KEYSPACES_FORMAT}: use the version that wrote it, or a later one`,
       )
     }
     if (format === 0) throw this.#corrupt(MAGIC.length, 'it has the invalid format 0')
@@ -121,7 +121,7 @@ export class BackupReader {
   #takeRecord(): Row[] | undefined {
     this.#wantedBytes = RECORD_HEADER_BYTES
     if (this.#pending.length === 0) return undefined
-    if (this.#trailer !== undefined) throw this.#corrupt(this.#offset, 'something follows its end')
+    if (this.#trailer !== undefined) throw this.#corrupt(this.#offset, 'there is data after its trailer')
     if (this.#pending.length < RECORD_HEADER_BYTES) return undefined
     const view = viewOf(this.#pending)
     const kind = view.getUint8(0)
@@ -166,7 +166,7 @@ export class BackupReader {
           )
         }
         if (trailer.sha256 !== hex(this.#digest.digest())) {
-          throw this.#corrupt(this.#offset, 'the SHA-256 of what comes before does not match')
+          throw this.#corrupt(this.#offset, 'the SHA-256 of the preceding data does not match')
         }
         this.#trailer = trailer
         return []
@@ -183,7 +183,7 @@ export class BackupReader {
     }
     for (const { key, value } of rows) {
       if (this.#lastKey !== undefined && compareBytes(this.#lastKey, key) >= 0) {
-        throw this.#corrupt(this.#offset, 'rows are not in the order of their keys')
+        throw this.#corrupt(this.#offset, 'rows are not in key order')
       }
       this.#lastKey = key
       this.#rowBytes += key.length + value.length
@@ -213,7 +213,7 @@ export class BackupReader {
   #corrupt(offset: number, found: string): DureError {
     return new DureError(
       'corrupt',
-      `${this.#source}, byte ${offset}: ${found}. The backup was cut off, damaged or edited: use another copy, or take a new backup`,
+      `${this.#source}, byte ${offset}: ${found}. The backup was truncated, damaged or edited: use another copy, or take a new backup`,
     )
   }
 }

@@ -112,7 +112,7 @@ describe('a backup that is not as it was written is refused', () => {
     for (let length = 0; length < small.length; length++) {
       const error = refusal(small.subarray(0, length))
       expect(error.code).toBe('corrupt')
-      expect(error.message).toContain(length === 0 ? 'it is empty' : `byte ${length}: it ends here`)
+      expect(error.message).toContain(length === 0 ? 'it is empty' : `byte ${length}: it ends unexpectedly`)
     }
   })
 
@@ -138,7 +138,7 @@ describe('a backup that is not as it was written is refused', () => {
 
   test('with anything after its end', () => {
     expect(refusal(concatBytes([small, utf8('\n')])).message).toContain(
-      `snapshot.dure, byte ${small.length}: something follows its end`,
+      `snapshot.dure, byte ${small.length}: there is data after its trailer`,
     )
   })
 
@@ -148,7 +148,7 @@ describe('a backup that is not as it was written is refused', () => {
     expect(refusal(bytes)).toMatchObject({
       code: 'data-directory',
       message: expect.stringContaining(
-        'format 4, and this version of Dure knows formats up to 3: use the version',
+        'format 4, and this version of Dure reads formats up to 3: use the version',
       ),
     })
   })

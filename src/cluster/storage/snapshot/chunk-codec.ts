@@ -62,5 +62,5 @@ export function decodeChunk(bytes: Uint8Array): Row[] {
 const damaged = (bytes: Uint8Array): DureError =>
   new DureError(
     'corrupt',
-    `a chunk of ${bytes.length} bytes of a snapshot does not match its checksum: ask for it again`,
+    `a chunk of ${bytes.length} bytes of a snapshot does not match its checksum: request it again`,
   )

@@ -105,7 +105,7 @@ export class ByteReader {
     try {
       return decoder.decode(this.#bytes.subarray(start, end))
     } catch {
-      return this.fail('expected UTF-8 text, found bytes that are none', length)
+      return this.fail('expected UTF-8 text, found invalid bytes', length)
     }
   }
 

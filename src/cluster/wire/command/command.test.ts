@@ -169,7 +169,7 @@ describe('the limits of a command', () => {
   const refused: readonly [string, Command, RegExp][] = [
     ['a lease too short', grant(99), /ttlMs is 99: use a whole number of milliseconds from 100 to/],
     ['a lease too long', grant(limits.ttlMsMax + 1), /from 100 to 31536000000/],
-    ['too many keep-alives', keep(KEEP_LEASES_MAX + 1), /10001 leases are to be kept at once: at most 10000/],
+    ['too many keep-alives', keep(KEEP_LEASES_MAX + 1), /names 10001 leases: at most 10000/],
     ['a time to live too short', commit({ operations: [{ ...put(utf8('a')), ttlMs: 99 }] }), /ttlMs is 99/],
     ['an empty key', commit({ operations: [put(utf8(''))] }), /key is empty: keys have 1 to 1024 bytes/],
     [

@@ -126,7 +126,7 @@ function checkVersion(kind: Parameters<typeof versionOf>[0], protocolVersion: nu
 }
 
 function refuseLeadersOwn(): never {
-  refuseArgument('a command came from outside that a leader gives itself', 'only its own are accepted')
+  refuseArgument('a client sent a command that is reserved for the leader', 'only the leader may propose it')
 }
 
 function checkGrant(reader: ByteReader): void {
@@ -144,7 +144,7 @@ function checkKeep(reader: ByteReader): void {
 
 function checkLeaseCount(count: number): void {
   if (count > KEEP_LEASES_MAX) {
-    refuseArgument(`${count} leases are to be kept at once`, `at most ${KEEP_LEASES_MAX} are accepted`)
+    refuseArgument(`the keep-alive names ${count} leases`, `at most ${KEEP_LEASES_MAX} are allowed`)
   }
 }
 

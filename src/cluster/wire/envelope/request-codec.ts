@@ -259,7 +259,7 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
     case REQUEST_KEYSPACE: {
       const number = reader.byte()
       const action = KEYSPACE_ACTIONS[number]
-      if (action === undefined) return reader.fail(`expected what to do with a keyspace, found ${number}`, 1)
+      if (action === undefined) return reader.fail(`expected a keyspace action, found ${number}`, 1)
       return {
         kind: 'keyspace',
         action,
@@ -271,7 +271,7 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
     case REQUEST_BACKUP: {
       const number = reader.byte()
       const action = BACKUP_ACTIONS[number]
-      if (action === undefined) return reader.fail(`expected what to do with a backup, found ${number}`, 1)
+      if (action === undefined) return reader.fail(`expected a backup action, found ${number}`, 1)
       return { kind: 'backup', action, snapshot: reader.varint() }
     }
     default:
@@ -281,13 +281,13 @@ function readRequestBody(reader: ByteReader, kind: number): Request {
 
 function readLevel(reader: ByteReader): Consistency {
   const number = reader.byte()
-  return LEVELS[number] ?? reader.fail(`expected a level of reads, found ${number}`, 1)
+  return LEVELS[number] ?? reader.fail(`expected a consistency level, found ${number}`, 1)
 }
 
 function readReplicaRequest(reader: ByteReader): ReplicaRequest {
   const number = reader.byte()
   const action = REPLICA_ACTIONS[number]
-  if (action === undefined) return reader.fail(`expected what to do with copies, found ${number}`, 1)
+  if (action === undefined) return reader.fail(`expected a replica action, found ${number}`, 1)
   return {
     kind: 'replica',
     action,
@@ -302,7 +302,7 @@ function readReplicaRequest(reader: ByteReader): ReplicaRequest {
 function readMember(reader: ByteReader): MemberRequest {
   const number = reader.byte()
   const change = MEMBER_CHANGES[number]
-  if (change === undefined) return reader.fail(`expected a change of the membership, found ${number}`, 1)
+  if (change === undefined) return reader.fail(`expected a kind of membership change, found ${number}`, 1)
   return {
     kind: 'member',
     change,

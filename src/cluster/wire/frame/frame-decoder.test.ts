@@ -65,7 +65,7 @@ describe('frames in a stream', () => {
     )
     const header = new Uint8Array(HEADER_BYTES)
     writeHeader(header, 0, new Uint8Array(PAYLOAD_BYTES_MAX + 1))
-    expect(decode([header]).error?.message).toContain(`${PAYLOAD_BYTES_MAX + 1} bytes follow`)
+    expect(decode([header]).error?.message).toContain(`a length of ${PAYLOAD_BYTES_MAX + 1} bytes`)
   })
 
   test('are small until the greeting is over', () => {
@@ -126,9 +126,9 @@ describe('a damaged stream', () => {
   })
 
   test.for([
-    ['HTTP/1.1 400 Bad Request', 'answers in HTTP: give the port for peers and clients'],
-    ['GET /status HTTP/1.1', 'a request over HTTP came to the port for peers and clients'],
-    ['\x16\x03\x01\x02\x00\x01\x00\x01', 'speaks TLS'],
+    ['HTTP/1.1 400 Bad Request', 'serves HTTP: use the port for peers and clients'],
+    ['GET /status HTTP/1.1', 'an HTTP request arrived at the port for peers and clients'],
+    ['\x16\x03\x01\x02\x00\x01\x00\x01', 'uses TLS'],
   ] as const)('that begins with %j is named', ([bytes, found]) => {
     expect(decode([Buffer.from(bytes, 'latin1')]).error?.message).toContain(found)
   })

@@ -72,14 +72,14 @@ export class StreamFrameDecoder implements FrameDecoder {
   #tooLarge(length: number): DureError {
     const found =
       strangerOf(length) ??
-      `a frame says that ${length} bytes follow, at most ${this.#payloadBytesMax} are allowed here; is the other side a Dure node or client?`
+      `a frame declares a length of ${length} bytes, and at most ${this.#payloadBytesMax} are allowed here; is the other side a Dure node or client?`
     return (this.#error = new DureError('protocol', found))
   }
 
   #damaged(length: number): DureError {
     return (this.#error = new DureError(
       'protocol',
-      `a frame of ${length} bytes does not match its checksum: it was damaged on the way, or the other side is broken`,
+      `a frame of ${length} bytes does not match its checksum: it was damaged in transit, or the other side is broken`,
     ))
   }
 }
@@ -90,12 +90,12 @@ function strangerOf(length: number): string | undefined {
   first.writeUInt32LE(length)
   const word = first.toString('latin1')
   if (word === 'HTTP') {
-    return 'this port answers in HTTP: give the port for peers and clients, which the node names as peer_address in /status'
+    return 'this port serves HTTP: use the port for peers and clients, which the node reports as peer_address in /status'
   }
   if (/^(?:GET |POST|PUT |HEAD|DELE|OPTI|PATC|PRI )$/.test(word)) {
-    return 'a request over HTTP came to the port for peers and clients: HTTP has a port of its own (--http)'
+    return 'an HTTP request arrived at the port for peers and clients: HTTP has its own port (--http)'
   }
   if (first[0] === 0x16 && first[1] === 3)
-    return 'the other side speaks TLS, which Dure does not: connect without it'
+    return 'the other side uses TLS, and this side does not: configure certificates on both sides, or on neither'
   return undefined
 }

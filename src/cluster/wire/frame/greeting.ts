@@ -110,7 +110,8 @@ function decodeHello(payload: Uint8Array, view: DataView): Hello | DureError {
     clusterId: text(payload.subarray(14, tokenAt)),
     ...(token.length > 0 && { token: text(token) }),
   }
-  if (hello.versionMin > hello.versionMax) return malformed('its versions end before they begin')
+  if (hello.versionMin > hello.versionMax)
+    return malformed('its maximum protocol version is below its minimum')
   return hello
 }
 

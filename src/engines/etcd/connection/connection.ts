@@ -125,7 +125,7 @@ export class Connection {
         if (ended.status !== grpc.ok) return done(ended)
         const body = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)
         if (body.length < PREFIX_BYTES || body.length !== PREFIX_BYTES + body.readUInt32BE(1)) {
-          return done({ ...ended, status: grpc.unavailable, message: `${path}: the answer was cut short` })
+          return done({ ...ended, status: grpc.unavailable, message: `${path}: the response was truncated` })
         }
         done({ ...ended, body: body.subarray(PREFIX_BYTES) })
       },
@@ -238,7 +238,7 @@ export class Connection {
     stream.on('error', (error) => end(error.message))
     stream.on('end', () => end('the stream ended without a status'))
     stream.on('close', () => {
-      end('the connection closed before the answer')
+      end('the connection closed before the response')
       this.#longLivedStreams -= lasting
       // Close a connection that is exhausted or marked idle once its last stream has ended.
       if (--this.#streamsOpen === 0 && (this.#streamsLeft === 0 || this.#endsWhenIdle)) this.#session.close()

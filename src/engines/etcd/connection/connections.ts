@@ -59,7 +59,7 @@ export class Connections {
     if (clusterId !== this.#identity?.clusterId && this.#identity !== undefined) {
       throw new DureError(
         'wrong-cluster',
-        `this store belongs to the cluster ${this.#identity.clusterId}, and the answer came from ${clusterId}`,
+        `this store belongs to the cluster ${this.#identity.clusterId}, and the response came from ${clusterId}`,
         { outcome: 'unknown' },
       )
     }
@@ -164,7 +164,7 @@ export class Connections {
       }
     }
     if (wrong !== undefined) throw wrong
-    throw new DureError('unavailable', `no member of etcd can be used: ${problems.join('; ')}`, {
+    throw new DureError('unavailable', `no etcd member is usable: ${problems.join('; ')}`, {
       retryable: true,
     })
   }
@@ -193,7 +193,7 @@ export class Connections {
     } catch (error) {
       this.failOver(inUse)
       if (error instanceof DureError) throw error
-      const message = `${inUse.endpoint.authority} takes no further connection: ${messageOf(error)}`
+      const message = `${inUse.endpoint.authority} refused an additional connection: ${messageOf(error)}`
       throw new DureError('unavailable', message, { retryable: true })
     }
   }
@@ -278,7 +278,7 @@ export class Connections {
       })
       const timer = setTimeout(() => {
         this.#increaseHandshakeTimeout(timeoutMs)
-        const message = `${connection.endpoint.authority}: no answer to ${path} within ${timeoutMs} ms`
+        const message = `${connection.endpoint.authority}: no response to ${path} within ${timeoutMs} ms`
         resolve({ status: grpc.unavailable, message, body: new Uint8Array(0), wasNotSent: false })
         cancel()
       }, timeoutMs)

@@ -56,14 +56,14 @@ export async function readIdentity(
     throw new DureError(
       'wrong-cluster',
       `this store belongs to the cluster ${describe(known.identity)}, and this member to ${describe({ clusterId, history })}: ` +
-        'it was set up anew or is of another cluster; open a new store to use what is there now',
+        'it was reinitialized, or is part of another cluster; open a new store to use its current data',
     )
   }
   if (revision < known.revision) {
     throw new DureError(
       'wrong-cluster',
-      `etcd is at revision ${revision} and was at ${known.revision} before: it was set back to an older state; ` +
-        'open a new store to use what is there now',
+      `etcd is at revision ${revision} and was at ${known.revision} before: it was rolled back to an older state; ` +
+        'open a new store to use its current data',
     )
   }
   return known.identity

@@ -7,23 +7,26 @@ export function toDureError({ status, message }: CallResult, outcome: Outcome = 
     new DureError(code, `etcd answered "${message}": ${advice}`, { outcome, retryable })
 
   if (/too many requests/.test(message))
-    return say('overloaded', 'more is in flight than it takes; slow down', true)
+    return say('overloaded', 'too many requests are in flight; slow down', true)
   if (/database space exceeded/.test(message)) {
-    return say('disk', 'its quota is used up; compact and defragment it, then disarm its NOSPACE alarm')
+    return say(
+      'disk',
+      'its storage quota is exhausted; compact and defragment it, then disarm its NOSPACE alarm',
+    )
   }
   if (/too many operations/.test(message)) {
-    return say('unsupported', 'split the commit, or raise its --max-txn-ops (128 unless set)')
+    return say('unsupported', 'split the commit, or raise its --max-txn-ops (128 by default)')
   }
   if (/request is too large|larger than max/.test(message)) {
-    return say('unsupported', 'split the commit, or raise its --max-request-bytes (1.5 MiB unless set)')
+    return say('unsupported', 'split the commit, or raise its --max-request-bytes (1.5 MiB by default)')
   }
   if (/not supported for learner/.test(message)) {
-    return say('unavailable', 'name members in endpoints that vote, or promote this one', true)
+    return say('unavailable', 'list only voting members in endpoints, or promote this one', true)
   }
   if (/not capable/.test(message)) return say('unavailable', 'it is being upgraded; try again', true)
   if (/lease not found/.test(message)) return say('lease-lost', 'the lease expired or was released')
   if (/has been compacted/.test(message))
-    return say('snapshot-expired', 'what is asked for was compacted; start again')
+    return say('snapshot-expired', 'the requested revision was compacted; restart the read')
   if (status === grpc.permissionDenied) {
     return say('invalid', 'give the role of this user read and write permission for the keyPrefix')
   }

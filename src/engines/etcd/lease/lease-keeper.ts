@@ -100,7 +100,7 @@ export class LeaseKeeper {
     if (this.#entries.get(entry.id) !== entry) return true
     if (performance.now() < entry.livesFromMs + entry.ttlMs) return false
     this.#remove(entry)
-    entry.lost(`no keep-alive was answered within its ${entry.ttlMs} ms`)
+    entry.lost(`no keep-alive was acknowledged within its ${entry.ttlMs} ms`)
     return true
   }
 
@@ -183,7 +183,7 @@ export class LeaseKeeper {
     if (entry === undefined) return
     if (ttlSeconds === 0) {
       this.#remove(entry)
-      return entry.lost('etcd has it no more: it expired or was revoked')
+      return entry.lost('etcd no longer has it: it expired or was revoked')
     }
     const sentAtMs = entry.sentAtMs.shift()
     if (sentAtMs === undefined) return

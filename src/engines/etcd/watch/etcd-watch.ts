@@ -68,7 +68,9 @@ export class EtcdWatch implements Watch {
   #wake: (() => void) | undefined
   readonly #signal: AbortSignal | undefined
   readonly #abort = (): void =>
-    this.#end(new DureError('aborted', "the watch's signal fired", { cause: this.#signal?.reason }))
+    this.#end(
+      new DureError('aborted', 'the watch was aborted by its signal', { cause: this.#signal?.reason }),
+    )
 
   constructor(parts: {
     readonly source: WatchHost
@@ -342,13 +344,13 @@ const sizeOf = (change: Change): number =>
 export const compacted = (): DureError =>
   new DureError(
     'compacted',
-    'etcd no longer keeps what comes next: take a cursor(), read the range, and watch from that cursor',
+    'etcd no longer retains the changes after this cursor: take a cursor(), read the range, and watch from that cursor',
   )
 
 const foreignCursor = (): DureError =>
   new DureError(
     'unsupported',
-    'the cursor lies in the middle of a commit, after a change that is not in this range: on etcd a watch goes on from ' +
+    'the cursor is in the middle of a commit, after a change that is not in this range: on etcd a watch resumes from ' +
       'there only in a range that has that change; read the range, and watch from a new cursor()',
   )
 

@@ -22,7 +22,7 @@ export class WatchSource implements WatchHost {
   readonly connections: Connections
   readonly #rpc: Rpc
   readonly #keys: Keys
-  readonly #calls = new Calls('no member of etcd answered')
+  readonly #calls = new Calls('no etcd member responded')
   readonly #watches = new Set<EtcdWatch>()
   readonly #exact = new WeakMap<Connection, boolean>()
   readonly #serving = new WeakMap<Connection, Promise<boolean>>()

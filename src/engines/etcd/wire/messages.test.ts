@@ -134,7 +134,7 @@ test('a watch answer: events, fragments, and why it was cancelled', () => {
 
 test('a message that is cut off is an error and never an endless loop', () => {
   const refuse = (text: string) => expect(() => decodeRange(fromHex(text)))
-  refuse('0a04 0801').toThrow('reaches beyond')
+  refuse('0a04 0801').toThrow('extends beyond')
   refuse('0aff').toThrow('in the middle')
   refuse('0b').toThrow('wire type 3')
   refuse('18 ffffffffffffffffffffff01').toThrow('64 bits')

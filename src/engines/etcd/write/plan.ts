@@ -44,7 +44,7 @@ export function planOf(
   if (compares.length > OPERATIONS_MAX) {
     throw new DureError(
       'unsupported',
-      `the commit compares ${compares.length} keys and ranges, each row of a range included: on etcd there may be ${OPERATIONS_MAX}`,
+      `the commit compares ${compares.length} keys and ranges, each row of a range included: etcd allows ${OPERATIONS_MAX}`,
     )
   }
   const planned = operations.map((operation, i) => {
@@ -81,7 +81,7 @@ function leaseOf({ ttlMs, lease }: Expiry, ttlLease: (ttlMs: number) => number):
   if (lease === undefined) return 0
   const { signal, engineId } = lease as HeldLease
   if (signal.aborted) {
-    throw new DureError('lease-lost', 'the lease of a put is lost: get another and decide anew', {
+    throw new DureError('lease-lost', 'the lease of a put is lost: acquire a new lease and retry', {
       cause: signal.reason,
     })
   }

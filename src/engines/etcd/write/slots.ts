@@ -92,7 +92,7 @@ export class Slots {
         const slots = this.#session?.slots ?? 0
         call.problem =
           slots > 0
-            ? `it waited in line: ${slots} writes before it have no answer yet`
+            ? `it was queued behind ${slots} writes that have no response yet`
             : (this.#growth?.problem ?? call.problem)
         throw call.timeoutError()
       }

@@ -185,8 +185,8 @@ export class Writes {
     if (!fitsGuard(plan)) {
       throw call.error(
         'unsupported',
-        `a commit of ${plan.compares.length} comparisons and ${plan.operations.length} operations was to happen once ` +
-          'by its idempotency key; on etcd it may have 127 of each: split it, or leave the key out',
+        `a commit of ${plan.compares.length} comparisons and ${plan.operations.length} operations is deduplicated ` +
+          'by its idempotency key; on etcd such a commit may have 127 of each: split it, or omit the key',
       )
     }
     const key = this.#keys.idempotencyRecord(idempotencyKey)
@@ -275,7 +275,7 @@ export class Writes {
       if (!(error instanceof RequestRejected) || error.code !== 'snapshot-expired') throw error
       throw new DureError(
         'session-expired',
-        `the write happened, at version ${version}; which of its keys were there before was compacted: read to find out`,
+        `the write was applied at version ${version}, but the history that shows which of its keys existed was compacted: read to find out`,
         { outcome: 'unknown', cause: error },
       )
     }
@@ -308,7 +308,7 @@ export class Writes {
       if (!(await this.#ttlLeases.confirm(call, ttls.get(operation.ttlMs)!))) {
         throw call.error(
           'timeout',
-          'the value was written so late that its time to live may have ended: write it again',
+          'the value was written so late that its time to live may have expired: write it again',
         )
       }
       call.isOutcomeUnknown = false
@@ -367,6 +367,6 @@ const wantsPrevious = (operation: RequestOperation): boolean =>
 const goneWithSession = (): DureError =>
   new DureError(
     'session-expired',
-    'the record of this write is gone, so it cannot be told whether an earlier attempt happened: read to find out',
+    'the record of this write is gone, so it is unknown whether an earlier attempt was applied: read to find out',
     { outcome: 'unknown' },
   )

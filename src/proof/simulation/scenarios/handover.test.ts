@@ -220,7 +220,9 @@ test('a handover that cannot complete is refused before it changes anything, unl
     cluster.run(4_000)
     const remove = (force: boolean) =>
       ask(cluster, via, { kind: 'member', change: 'remove', node, peerAddress: '', httpAddress: '', force })
-    const refused = { message: expect.stringMatching(`node ${dead} does not answer.*quorum keyspace single`) }
+    const refused = {
+      message: expect.stringMatching(`node ${dead} does not respond.*quorum keyspace single`),
+    }
     expect(remove(false)).toMatchObject(refused)
     expect(ask(cluster, via, departureRequest('drain', node))).toMatchObject(refused)
     expect(cluster.group(via).stateMachine.keyspaces.leavingMembers.leaving).toEqual([])

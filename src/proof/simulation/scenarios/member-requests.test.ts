@@ -87,7 +87,7 @@ test('members that are to be removed at once do not hand the leadership to each 
       // The worst order: each is asked for just while it leads.
       const answer = cluster.askMember('remove', leader, { via: leader })
       ends(cluster, answer)
-      expect(answer.response).toMatchObject({ message: expect.stringContaining('hands over') })
+      expect(answer.response).toMatchObject({ message: expect.stringContaining('transfers leadership') })
       cluster.until('another one leads', () => cluster.presentLeader !== leader)
     }
     expect(leaders.size).toBe(4)

@@ -34,8 +34,8 @@ const leaveBehind = (cluster: ScenarioCluster, node: NodeId): void =>
   cluster.messages.lose((_from, to, group) => group === 0 && (to as number) === node)
 
 test.each([
-  ['is removed', undefined, 'is not known here'],
-  ['has a new token', rowOf({ fingerprint: 'second' }), 'is not known here'],
+  ['is removed', undefined, 'is unknown or no longer valid'],
+  ['has a new token', rowOf({ fingerprint: 'second' }), 'is unknown or no longer valid'],
   ['has lost its role', rowOf({ roles: [] }), 'billing may not'],
 ])('the leader refuses what a lagging node passes on for a user that %s', (_, row, reason) => {
   const cluster = new ScenarioCluster(1, { nodes: 3 })

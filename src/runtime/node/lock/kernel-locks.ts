@@ -74,5 +74,5 @@ function wholeFile(): Int16Array {
 
 function systemError(errno: number): NodeJS.ErrnoException {
   const code = getSystemErrorName(-errno)
-  return Object.assign(new Error(`the operating system answered ${code}`), { code })
+  return Object.assign(new Error(`the operating system returned ${code}`), { code })
 }

@@ -98,7 +98,7 @@ export function requireDestination(path: string, { force }: FileOptions): void {
   if (force) return
   throw new DureError(
     'invalid',
-    `${path} is there already: choose another name, or replace it with --force (in a program: force: true)`,
+    `${path} already exists: choose another name, or replace it with --force (in a program: force: true)`,
   )
 }
 

@@ -28,6 +28,6 @@ test('another passphrase, a changed byte, a frame left out and a missing end are
   expect(() => opened(changed)).toThrow('it is damaged')
   const firstFrame = seal.head.length + 4 + parts[0]!.length + 16
   expect(() => opened(concatBytes([seal.head, sealed.subarray(firstFrame)]))).toThrow('cannot be opened')
-  expect(() => opened(sealed.subarray(0, -20))).toThrow('it was cut off')
+  expect(() => opened(sealed.subarray(0, -20))).toThrow('it is truncated')
   expect(() => opened(concatBytes([sealed, sealed.subarray(-20)]))).toThrow('it is damaged')
 })

@@ -90,7 +90,7 @@ export class BackupDecryptor {
   }
 
   end(): void {
-    if (!this.#hasEnded || this.#rest.length > 0) throw this.#damaged('it was cut off')
+    if (!this.#hasEnded || this.#rest.length > 0) throw this.#damaged('it is truncated')
   }
 
   #open(frame: Buffer): Uint8Array {

@@ -65,7 +65,7 @@ export async function verifyBackup(
 
 function required(path: string, passphrase: string | undefined): string {
   if (passphrase !== undefined) return passphrase
-  throw new DureError('invalid', `${path} is sealed: set ${PASSPHRASE} to its passphrase`)
+  throw new DureError('invalid', `${path} is encrypted: set ${PASSPHRASE} to its passphrase`)
 }
 
 function unreadable(path: string, cause: NodeJS.ErrnoException): DureError {

@@ -53,7 +53,7 @@ test('@C a log that begins after the table is refused', () => {
   expect(() => restoreGroup(log([7, 1], [1]), table(5, 1))).toThrow(
     expect.objectContaining({
       code: 'corrupt',
-      message: expect.stringMatching(/begins after index 7.*table ends at 5/),
+      message: expect.stringMatching(/starts after index 7.*table ends at 5/),
     }),
   )
 })

@@ -23,7 +23,7 @@ export function restoreGroup(found: RecoveredGroup, position: TablePosition): Re
   if (position.index < base.index) {
     throw new DureError(
       'corrupt',
-      `group ${found.group}: the log begins after index ${base.index}, but the table ends at ${position.index}, so the entries between are lost: ${REPLACE_NODE}`,
+      `group ${found.group}: the log starts after index ${base.index}, but the table ends at ${position.index}, so the entries between are lost: ${REPLACE_NODE}`,
     )
   }
   const held = position.index - base.index

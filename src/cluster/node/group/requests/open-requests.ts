@@ -82,8 +82,8 @@ export class OpenRequests {
     if (request.outcomeOnTimeout === 'unknown') mark('node/write-outcome-unknown')
     const message =
       request.outcomeOnTimeout === 'unknown'
-        ? 'no majority confirmed the write in time: it may have happened or may happen yet; read to find out, or retry with the same token'
-        : 'no majority answered in time: nothing was changed; try again, or ask a node that reaches a majority'
+        ? 'no majority confirmed the write in time: it may have been applied, or may still be; read to find out, or retry with the same token'
+        : 'no majority responded in time: nothing was changed; try again, or ask a node that reaches a majority'
     this.finish(
       request,
       errorResponse('timeout', message, { outcome: request.outcomeOnTimeout, retryable: true }),

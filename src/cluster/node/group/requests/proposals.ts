@@ -82,7 +82,8 @@ export class Proposals {
   leadershipLost(): void {
     if (this.#appended.size === 0) return
     mark('node/proposals-left-open')
-    const message = 'leadership changed while the write was under way: it may have happened or may happen yet'
+    const message =
+      'leadership changed while the write was in flight: it may have been applied, or may still be'
     const unknown = errorResponse('unavailable', message, { outcome: 'unknown', retryable: true })
     while (this.#appended.size > 0)
       for (const request of this.#appended.shift()!.requests) this.#open.finish(request, unknown)
@@ -104,19 +105,26 @@ export function refusal(reason: RefusalReason, leader: NodeId | undefined, leade
     case 'not-leader':
     case 'leadership-lost': {
       const known =
-        leader === undefined ? 'and no leader is known: a majority may be out of reach' : `ask node ${leader}`
-      return errorResponse('not-leader', `this node does not lead, ${known}. Nothing was changed`, where)
+        leader === undefined ? 'and no leader is known: a majority may be unreachable' : `ask node ${leader}`
+      return errorResponse('not-leader', `this node is not the leader, ${known}. Nothing was changed`, where)
     }
     case 'leader-changing':
-      return errorResponse('unavailable', 'leadership is being handed over: try again in a moment', where)
+      return errorResponse('unavailable', 'leadership is being transferred: try again in a moment', where)
     case 'overloaded':
       return errorResponse('overloaded', 'too many uncommitted bytes are waiting: slow down', {
         ...where,
         retryAfterMs: 50,
       })
     case 'membership-busy':
-      return errorResponse('unavailable', 'another change of the membership is under way: wait for it', where)
+      return errorResponse(
+        'unavailable',
+        'another membership change is in progress: wait for it to finish',
+        where,
+      )
     case 'membership-invalid':
-      return errorResponse('invalid', 'this change of the membership makes no sense as things stand')
+      return errorResponse(
+        'invalid',
+        'this membership change is not valid for the current members: see dure member list',
+      )
   }
 }

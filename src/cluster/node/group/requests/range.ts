@@ -28,7 +28,7 @@ export function servePage(table: Table, held: RangeSnapshots, request: PagedRequ
   const snapshot = isFirst ? undefined : held.find(request.snapshot)
   if (!isFirst && snapshot === undefined) {
     const message =
-      'the snapshot that this range was reading is gone (idle for 30 s, or its node changed): start again'
+      'the snapshot of this range read is gone (it was idle for 30 s, or its node changed): restart the read'
     return errorResponse('snapshot-expired', message)
   }
   const source = snapshot ?? table
@@ -40,7 +40,7 @@ export function servePage(table: Table, held: RangeSnapshots, request: PagedRequ
   }
   if (!isFirst) return { status: 'rows', rows, next, snapshot: request.snapshot }
   if (held.isFull) {
-    const message = `${RANGE_SNAPSHOTS_MAX} ranges are being read in pages on this node already: try again shortly`
+    const message = `this node already has ${RANGE_SNAPSHOTS_MAX} paged range reads open: try again shortly`
     return errorResponse('overloaded', message, { retryable: true, retryAfterMs: 250 })
   }
   return { status: 'rows', rows, next, snapshot: held.hold(table.freeze()) }

@@ -44,7 +44,10 @@ export class SnapshotReads {
     const { runtime, stateMachine, table } = this.#dependencies
     const asked = decodeSnapshotReadRequest(json)
     if (asked === undefined || !stateMachine.ownedRange.isPartition)
-      throw new DureError('invalid', 'the request of a list over partitions is malformed: update the client')
+      throw new DureError(
+        'invalid',
+        'the request to list keys across partitions is malformed: update the client',
+      )
     const { reader, pauseMs, since } = asked
     const range = { from: bytesOf(asked.from), to: bytesOf(asked.to) }
     if (pauseMs === 0) this.#resume(reader)

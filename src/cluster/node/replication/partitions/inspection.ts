@@ -74,7 +74,7 @@ export class PartitionInspection {
           'unsupported',
           action === 'update'
             ? `the keyspace ${name} is split over partitions and stores plain values: ${UPDATE_ADVICE}`
-            : `the keyspace ${name} is split over partitions, whose copies are always equal: ${action} is for keyspaces without a leader`,
+            : `the keyspace ${name} is split over partitions, whose replicas are always equal: ${action} is for keyspaces without a leader`,
         )
     }
   }

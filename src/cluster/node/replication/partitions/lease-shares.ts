@@ -252,7 +252,7 @@ const notYet = (why: string): DureError =>
   })
 
 const silent = (group: GroupId): DureError =>
-  notYet(`${group === 0 ? 'the leader of the cluster' : `partition ${group}`} did not answer`)
+  notYet(`${group === 0 ? 'the leader of the cluster' : `partition ${group}`} did not respond`)
 
 function expected(error: unknown): DureError {
   if (error instanceof DureError) return error

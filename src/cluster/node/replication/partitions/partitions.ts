@@ -230,7 +230,13 @@ export class Partitions {
     if (id !== this.#dependencies.system.id) {
       // The authorizer checked the request by its action, so no other action may be answered with a count.
       if (request.action === 'distribution') this.#inspection.count(id, reply)
-      else reply(errorResponse('invalid', `partition ${id} was asked ${request.action}: ask the first group`))
+      else
+        reply(
+          errorResponse(
+            'invalid',
+            `partition ${id} cannot serve the request ${request.action}: send it to the first group`,
+          ),
+        )
       return true
     }
     const map = this.#dependencies.system.stateMachine.keyspaces.maps.get(request.name)

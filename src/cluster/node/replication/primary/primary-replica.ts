@@ -60,7 +60,7 @@ export interface PrimaryReplicaStatistics {
 /** All keys of the keyspace, and no others. */
 export function ownedRangeOf(name: string): OwnedKeyRange {
   const { from: first, to: end } = prefixRange(utf8(`${name}\0`))
-  const reason = `asked the log of the keyspace ${name} for other keys: ask the cluster`
+  const reason = `the request to the log of the keyspace ${name} includes keys outside that keyspace: send it to the cluster`
   const refuses = (from: Uint8Array, to: Uint8Array | undefined): string | undefined =>
     compareBytes(from, first) >= 0 && to !== undefined && compareBytes(to, end!) <= 0 ? undefined : reason
   return {

@@ -18,7 +18,7 @@ export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): s
       if (name !== undefined && request.consistency === 'strong')
         refuseIfLossy(name, primaries, 'a strong read')
       if (name !== undefined && request.requirements !== undefined)
-        refuseIfLossy(name, primaries, 'a causal read, a read in a session or one of several copies')
+        refuseIfLossy(name, primaries, 'a causal read, a read in a session or a read of several replicas')
       return name
     }
     case 'range': {
@@ -32,7 +32,7 @@ export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): s
       if (request.action === 'update')
         throw unsupported(request.name, `stores plain values: ${UPDATE_ADVICE}`)
       if (request.action !== 'where') {
-        const advice = `every replica stores all keys, and dure keyspace where ${request.name} shows how far each one is`
+        const advice = `every replica stores all keys, and dure keyspace where ${request.name} shows the progress of each`
         throw unsupported(request.name, `needs no ${request.action}: ${advice}`)
       }
       return request.name
@@ -57,7 +57,7 @@ function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): s
     refuseIfLossy(name, primaries, 'a conditional write or a transaction')
   }
   if (operations.some((operation) => operation.kind !== 'delete' && operation.lease !== undefined)) {
-    throw unsupported(name, 'cannot hold values on a lease: use a time to live')
+    throw unsupported(name, 'cannot attach values to a lease: use a time to live')
   }
   return name
 }
@@ -72,10 +72,10 @@ function theOnlyOne(keys: readonly Uint8Array[], primaries: PrimaryKeyspaces): s
   if (found.startsWith('+')) {
     throw unsupported(
       name,
-      'cannot be changed in one step with events, jobs, locks or the key of a transaction',
+      'cannot be changed atomically with events, jobs, locks or the idempotency key of a transaction',
     )
   }
-  throw unsupported(name, `cannot be read or changed in one step with the keyspace ${found}`)
+  throw unsupported(name, `cannot be read or changed atomically with the keyspace ${found}`)
 }
 
 function refuseIfLossy(name: string, primaries: PrimaryKeyspaces, asked: string): void {
@@ -83,9 +83,9 @@ function refuseIfLossy(name: string, primaries: PrimaryKeyspaces, asked: string)
   if (settings === undefined || !isLossy(settings)) return
   throw unsupported(
     name,
-    `cannot do ${asked}, because writes are acknowledged by its primary alone: make one with acknowledge 2`,
+    `does not support ${asked}, because writes are acknowledged by its primary alone: create a keyspace with acknowledge 2`,
   )
 }
 
 export const unsupported = (name: string, problem: string): DureError =>
-  new DureError('unsupported', `the keyspace ${name} has a primary of its own and ${problem}`)
+  new DureError('unsupported', `the keyspace ${name} has its own primary and ${problem}`)

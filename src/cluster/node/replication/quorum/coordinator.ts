@@ -246,7 +246,7 @@ function tooFew({ silent, isUnknown }: Extract<RoundEnd, { type: 'failed' }>, wh
   const nodes = `${silent.length === 1 ? 'node' : 'nodes'} ${silent.toSorted((a, b) => a - b).join(', ')}`
   return errorResponse(
     'unavailable',
-    `too few copies of the key answer for a ${what}: ${nodes} ${silent.length === 1 ? 'is' : 'are'} out of reach from here`,
+    `too few replicas of the key respond for a ${what}: ${nodes} ${silent.length === 1 ? 'is' : 'are'} unreachable from here`,
     { retryable: true, retryAfterMs: 100, outcome: isUnknown ? 'unknown' : 'failed' },
   )
 }

@@ -40,7 +40,7 @@ export class CrdtUpdater {
     if (state.length > limits.valueBytesMax) {
       throw new DureError(
         'invalid',
-        `the ${type} would take ${state.length} bytes, and ${limits.valueBytesMax} are accepted: spread it over several keys`,
+        `the ${type} would have ${state.length} bytes, and at most ${limits.valueBytesMax} are allowed: spread it over several keys`,
       )
     }
     return mergeableValue(type, { stamp: clock.stamp(before?.stamp), writer: self }, state)

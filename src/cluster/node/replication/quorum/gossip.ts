@@ -93,5 +93,5 @@ function decodeMessage(bytes: Uint8Array): SwimMessage {
   } catch {
     // Reported below.
   }
-  throw new DureError('protocol', 'a node sent gossip that cannot be read')
+  throw new DureError('protocol', 'a node sent a malformed gossip message')
 }

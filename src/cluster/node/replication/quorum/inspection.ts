@@ -89,7 +89,10 @@ export class Inspection {
       case 'resolve':
       case 'snapshot':
         return reply(
-          errorResponse('invalid', `${request.name} has no leader, and cannot answer '${request.action}'`),
+          errorResponse(
+            'invalid',
+            `${request.name} is a leaderless keyspace, and does not support '${request.action}'`,
+          ),
         )
     }
   }
@@ -168,7 +171,7 @@ export class Inspection {
       }
       if (node === self) return own(node, onResponse)
       if (peers.isUnreachable(node))
-        return onResponse(errorResponse('unavailable', 'the node does not answer'))
+        return onResponse(errorResponse('unavailable', 'the node does not respond'))
       router.forward(node, groupId(0), request, PART_MS_MAX, open.add(onResponse, PART_MS_MAX))
       wake()
     }

@@ -287,7 +287,7 @@ export class Leaderless {
       case 'get-many': {
         const asked = request.keys.find((key) => keyspaces.of(key) !== undefined)
         if (asked === undefined) return undefined
-        throw unsupported(asked, keyspaces.of(asked)!, 'a read of several keys at one moment')
+        throw unsupported(asked, keyspaces.of(asked)!, 'an atomic read of several keys')
       }
       case 'command': {
         const write = writeOf(request, keyspaces)
@@ -300,7 +300,7 @@ export class Leaderless {
           throw unsupported(
             request.from,
             settings,
-            'a strong read of a range, nor one that is causal or in a session',
+            'a strong, causal or session read of a range',
             'list without consistency, session and read, or with consistency eventual',
           )
         }

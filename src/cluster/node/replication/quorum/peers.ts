@@ -126,7 +126,7 @@ export class Peers {
       return response
     }
     const isError = response.status === 'error'
-    const problem = isError ? response.message : `the node answered with '${response.status}'`
+    const problem = isError ? response.message : `unexpected response '${response.status}' from the node`
     const isSilent = isError && (response.code === 'timeout' || response.code === 'unavailable')
     // A lost request says nothing about a node that has responded since it was sent.
     if (isSilent && (this.#heardAtMs.get(from) ?? Number.NEGATIVE_INFINITY) <= sentMs) {

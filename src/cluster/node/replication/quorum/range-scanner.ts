@@ -67,7 +67,7 @@ export class RangeScanner {
 const incomplete = (away: readonly NodeId[]): Response =>
   errorResponse(
     'unavailable',
-    `some keys of the range may exist only on nodes that do not answer (${away.toSorted((a, b) => a - b).join(', ')}): read with consistency eventual to get what the others have`,
+    `some keys of the range may exist only on nodes that do not respond (${away.toSorted((a, b) => a - b).join(', ')}): read with consistency eventual to get what the others have`,
     { retryable: true, retryAfterMs: 100 },
   )
 

@@ -37,7 +37,10 @@ export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): ReplicaValue 
   if (value.length === 0) return undefined
   const kind = value[0]!
   if (kind > KIND_MAX || value.length < headBytesOf(kind)) {
-    throw new DureError('corrupt', `a copy begins with ${kind}, which this version of Dure does not know`)
+    throw new DureError(
+      'corrupt',
+      `a stored replica value has the kind ${kind}, which this version of Dure does not know`,
+    )
   }
   const type = merging[kind]
   return {

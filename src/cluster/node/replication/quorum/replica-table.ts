@@ -55,8 +55,8 @@ export class ReplicaTable {
     this.#dependencies = dependencies
     this.#table = table
     if (table.position.index < log.base.index) {
-      const found = `the log of copies begins after entry ${log.base.index}, and their table ends at ${table.position.index}`
-      throw new DureError('corrupt', `${found}: what lies between is lost`)
+      const found = `the log of the leaderless replicas starts after entry ${log.base.index}, and their table ends at ${table.position.index}`
+      throw new DureError('corrupt', `${found}: the entries between are lost`)
     }
     this.#lastIndex = table.position.index
     for (const { key, value } of table.scan(sumsKey(''), prefixEnd(sumsKey('')))) {

@@ -59,7 +59,7 @@ export function refuseRead(
     key,
     settings,
     'a causal read',
-    `${offered}; causal needs a keyspace made with conflicts newest, and more than half of the copies for write and read`,
+    `${offered}; causal reads need a keyspace created with conflicts newest, and a majority of the replicas for both write and read`,
   )
 }
 
@@ -67,14 +67,14 @@ function refuseCount(option: string, count: number, { copies }: KeyspaceSettings
   if (count <= copies) return
   throw new DureError(
     'invalid',
-    `${option} is ${count}, and there are ${copies} copies: give a number from 1 to ${copies}`,
+    `${option} is ${count}, and there are ${copies} copies: use a number from 1 to ${copies}`,
   )
 }
 
 const offeredBy = ({ type }: KeyspaceSettings): string =>
   type === undefined
-    ? 'it gets, puts, deletes and lists, one key at a time'
-    : `it gets and lists, and changes one ${type} at a time by update or dure keyspace ${type === 'set' ? 'add and take' : 'add'}`
+    ? 'it supports get, put, delete and list, one key at a time'
+    : `it supports get and list, and changes one ${type} at a time with update or dure keyspace ${type === 'set' ? 'add and take' : 'add'}`
 
 export function unsupported(
   key: Uint8Array,
@@ -83,14 +83,16 @@ export function unsupported(
   advice = offeredBy(settings),
 ): DureError {
   const keyspace = text(key.subarray(0, key.indexOf(0)))
-  const kind =
-    settings.type === undefined ? 'is kept without a leader' : `holds ${settings.type}s without a leader`
-  return new DureError('unsupported', `the keyspace ${keyspace} ${kind} and cannot do ${asked}: ${advice}`)
+  const kind = settings.type === undefined ? 'is leaderless' : `is leaderless, holds ${settings.type}s,`
+  return new DureError(
+    'unsupported',
+    `the keyspace ${keyspace} ${kind} and does not support ${asked}: ${advice}`,
+  )
 }
 
 function notPromised({ comparisons, ranges, operations, idempotencyKey }: CommitCommand): string | undefined {
   if (comparisons.length > 0 || ranges !== undefined) return 'a conditional write or a transaction'
-  if (operations.length > 1) return 'several changes as one'
+  if (operations.length > 1) return 'an atomic commit of several changes'
   if (idempotencyKey !== '') return 'a write with an idempotency key'
   const [operation] = operations
   if (operation?.kind === 'append') return 'an append'

@@ -91,7 +91,7 @@ export function tableError(
   ) {
     return new DureError(
       'disk',
-      `cannot write the tables in ${directory}: no space is left; free some, then start again`,
+      `cannot write the tables in ${directory}: no space is left; free some, then restart`,
       { cause },
     )
   }
@@ -99,14 +99,14 @@ export function tableError(
   if (/EIO|Input\/output error/i.test(message)) {
     return new DureError(
       'disk',
-      `cannot write the tables in ${directory}: the disk failed or is full (${message}); check its space and its health, then start again`,
+      `cannot write the tables in ${directory}: the disk failed or is full (${message}); check its space and its health, then restart`,
       { cause },
     )
   }
   if (/EROFS|EACCES|EPERM|Read-only|Permission denied/i.test(message)) {
     return new DureError(
       'disk',
-      `cannot write the tables in ${directory}: this process may not write there; check the mount and the owner (${message})`,
+      `cannot write the tables in ${directory}: this process has no write permission; check the mount and the owner (${message})`,
       { cause },
     )
   }

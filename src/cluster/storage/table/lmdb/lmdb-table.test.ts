@@ -138,7 +138,7 @@ test('a row that was damaged, or that turns up under another key, is told', asyn
   expect(() => damaged.get(utf8('a'))).toThrow(
     expect.objectContaining({
       code: 'corrupt',
-      message: expect.stringContaining('built again from its peers'),
+      message: expect.stringContaining('rebuilt from its peers'),
     }),
   )
   expect(() => damaged.get(utf8('b'))).toThrow(expect.objectContaining({ code: 'corrupt' }))

@@ -392,7 +392,7 @@ class LmdbReceiver implements SnapshotReceiver {
       return refuse(
         new DureError(
           'invalid',
-          `chunk ${chunk} of a snapshot was offered, ${this.#nextChunk} is the next: send that`,
+          `expected chunk ${this.#nextChunk} of the snapshot, got ${chunk}: send the expected chunk`,
         ),
       )
     }

@@ -27,6 +27,6 @@ function damaged(storedKey: Uint8Array, stored: Uint8Array): DureError {
   const key = Buffer.from(storedKey.subarray(0, 64)).toString('hex')
   return new DureError(
     'corrupt',
-    `a row of the table (key ${key}, ${stored.length} bytes) does not match its checksum: the table must be built again from its peers. Stop this node, and ${REPLACE_NODE}`,
+    `a row of the table (key ${key}, ${stored.length} bytes) does not match its checksum: the table must be rebuilt from its peers. Stop this node, and ${REPLACE_NODE}`,
   )
 }

@@ -26,7 +26,7 @@ export function decodeMeta(bytes: Uint8Array): TableMeta {
   if (found !== checksum(json).toString(16).padStart(8, '0')) {
     throw new DureError(
       'corrupt',
-      `the stored position of a table does not match its checksum: the table must be built again from its peers. Stop this node, and ${REPLACE_NODE}`,
+      `the stored position of a table does not match its checksum: the table must be rebuilt from its peers. Stop this node, and ${REPLACE_NODE}`,
     )
   }
   return JSON.parse(text(json)) as TableMeta

@@ -219,7 +219,7 @@ class MemoryReceiver implements SnapshotReceiver {
   }
 
   install(done: (error: Error | undefined) => void, position?: TablePosition): void {
-    if (this.#isDiscarded) return done(new Error('the snapshot was discarded: a newer one took its place'))
+    if (this.#isDiscarded) return done(new Error('the snapshot was discarded: a newer one replaced it'))
     // A copy: the receiver may be discarded before this is durable.
     this.#install(new SortedRows(this.#rows), done, position)
   }
