@@ -39,7 +39,7 @@ import { uniqueIds } from './unique-ids/unique-ids.ts'
 import { watch } from './watch/watch.ts'
 import type { Workload } from './workload.ts'
 
-/** All workloads, in the order in which they are best understood. */
+/** All workloads, from the simplest to the most complex. */
 export const workloads: readonly Workload[] = [
   register,
   casRegister,
@@ -86,9 +86,9 @@ export const workloads: readonly Workload[] = [
   reservations,
 ]
 
-/** Error: `invalid` for a name that no workload has, with those there are. */
+/** Throws `invalid`, with the list of workloads, if the name is unknown. */
 export function workloadNamed(name: string): Workload {
-  // On a store `session` shows all that `sql-session` does, so the list leaves it out.
+  // On a store, `session` checks everything that `sql-session` does, so the latter is not listed.
   const found = [...workloads, sqlSession, ...splitWorkloads].find((workload) => workload.name === name)
   if (found !== undefined) return found
   const names = workloads.map((workload) => workload.name)

@@ -4,7 +4,7 @@ import type { Request } from './generator/generator.ts'
 import { Rows } from './rows.ts'
 import type { Answer, WorkerContext, WorkloadClient } from './workload.ts'
 
-/** A client that keeps nothing between its calls: one function that does what is asked with the rows of the run. */
+/** A stateless client: one function executes each request on the rows of the run. */
 export function rowsClient(
   { store, runtime }: WorkerContext,
   prefix: string,
@@ -15,7 +15,7 @@ export function rowsClient(
       try {
         return await invoke(new Rows(store, prefix, runtime, timeoutMs), request)
       } catch (error) {
-        // Somebody else was first: an answer, and one that the history should have.
+        // Another client won the race. This is a definite result, and belongs in the history.
         if (error instanceof DureError && error.code === 'comparison-failed')
           return { type: 'fail', error: error.code }
         throw error
@@ -27,7 +27,7 @@ export function rowsClient(
 export const ok = (value: Extract<Answer, { type: 'ok' }>['value']): Answer => ({ type: 'ok', value })
 export const fail = (error: string): Answer => ({ type: 'fail', error })
 
-/** A value with the version that the store told. */
+/** A value with the version that the store returned. */
 export const versioned = (value: HistoryValue, version: number): HistoryValue =>
   new Map<HistoryValue, HistoryValue>([
     ['value', value],

@@ -11,17 +11,17 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 
-/** What the rows of workloads hold. */
+/** The values that workloads store. */
 export type RowValue = null | number | string | readonly RowValue[]
 
 export interface Row {
-  /** null for what is not there. */
+  /** Null if the row is absent. */
   readonly value: RowValue
   readonly version: Version
 }
 
 /**
- * The rows of one call of a workload: JSON under a prefix, and one deadline for all that the call does.
+ * Row access for one call of a workload: JSON values under a prefix, with one deadline for the whole call.
  *
  * ```ts
  * const rows = new Rows(store, 'bank/', runtime, timeoutMs)
@@ -29,7 +29,7 @@ export interface Row {
  * await rows.write('account/1', 90, { ifVersion: version })
  * ```
  *
- * A read that fails has changed nothing, whatever its error says: `failed`.
+ * A read that fails has changed nothing, so its outcome is always `failed`.
  */
 export class Rows {
   readonly #store: KeyValueStore
@@ -51,7 +51,7 @@ export class Rows {
     })
   }
 
-  /** Rows whose names begin with `name`, of one moment; without what comes before. */
+  /** Reads the rows whose names start with `name` from one snapshot. The returned names omit that prefix. */
   async readAll(name: string, limit?: number): Promise<Map<string, Row>> {
     return reading(async () => {
       const found = new Map<string, Row>()
@@ -76,13 +76,13 @@ export class Rows {
     return version
   }
 
-  /** Under the next number of the name. */
+  /** Appends a value under the next sequence number of `name`. */
   async append(name: string, value: RowValue): Promise<void> {
     const operations = [{ kind: 'append', key: this.#key(name), value: toBytes(value) }] as const
     await this.#store.commit({ operations }, this.#options)
   }
 
-  /** What was appended after a number, in order: numbers and values. */
+  /** Returns the numbers and values that were appended after a number, in order. */
   async readAppended(name: string, after: number): Promise<(readonly [number, RowValue])[]> {
     return reading(async () => {
       const found: (readonly [number, RowValue])[] = []
@@ -95,12 +95,12 @@ export class Rows {
     })
   }
 
-  /** If nobody has changed it since. */
+  /** Deletes the row if it still has this version. */
   async remove(name: string, ifVersion: Version): Promise<void> {
     await this.#store.delete(this.#key(name), { ...this.#options, ifVersion })
   }
 
-  /** Writes all of them at one moment, or removes those without a value, if no row that was read has changed since. */
+  /** Atomically writes the rows, and deletes those without a value, unless a row that was read has changed. */
   async commit(
     read: ReadonlyMap<string, Row>,
     written: ReadonlyMap<string, RowValue | undefined>,
@@ -113,7 +113,9 @@ export class Rows {
     return this.#store.commit({ comparisons, operations }, this.#options)
   }
 
-  /** What is left of the call's time; no less than a moment, so that the store itself says what a late call is. */
+  /**
+   * The remaining time of the call. It is always positive, so that the store itself decides the outcome of a late call.
+   */
   get #options(): { readonly timeoutMs: number } {
     return { timeoutMs: Math.max(1, this.#deadlineMs - this.#runtime.clock.monotonicMs()) }
   }

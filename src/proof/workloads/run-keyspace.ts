@@ -6,7 +6,10 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { PREPARE_TIMEOUT_MS, type Workload } from './workload.ts'
 
-/** A keyspace of one run. A store that knows only one kind of keyspace is held to the same with that one. */
+/**
+ * The keyspace of one run. A store that lacks this kind of keyspace is checked for the same guarantees with its default
+ * kind.
+ */
 export function createRunKeyspace(name: string, prefix: string, settings: AnyKeyspaceSettings) {
   const keyspace = `${name}-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
   return {
@@ -20,7 +23,7 @@ export function createRunKeyspace(name: string, prefix: string, settings: AnyKey
   }
 }
 
-/** The workload with its rows in a keyspace that is kept so. */
+/** Runs the workload in a keyspace with these settings. */
 export const inKeyspace = (workload: Workload, settings: AnyKeyspaceSettings): Workload => ({
   ...workload,
   plan({ workers, prefix }) {

@@ -1,5 +1,6 @@
 /**
- * Tells what has stopped from what is slow: after an outage a few processes may have much to catch up with. Something is late when nothing was finished for so long.
+ * Distinguishes stalled work from slow work: after an outage, a few processes may have a large backlog. Work counts as
+ * stalled when the number of unfinished items has not changed for `afterMs`.
  */
 export class StallDetector {
   readonly #afterMs: number
@@ -10,7 +11,7 @@ export class StallDetector {
     this.#afterMs = afterMs
   }
 
-  /** `left`: how many are not finished. */
+  /** `left` is the number of unfinished items. */
   isReached(left: number, nowMs: number): boolean {
     if (left !== this.#left) this.#sinceMs = nowMs
     this.#left = left

@@ -7,47 +7,53 @@ import type { CheckResult } from '../verify/verdict/verdict.ts'
 import type { Generator, Request } from './generator/generator.ts'
 
 /**
- * A load, the clients that put it on a store, and the check that judges what they saw.
+ * A load, the clients that run it on a store, and the check of the resulting history.
  *
  * ```ts
  * const plan = workloads.bank.plan({ workers: 10, rate: 100 })
  * ```
  *
- * A workload knows the port and nothing of engines, so the same one runs simulated, on real processes and on what
- * others run. It keeps its rows under `prefix`, so that two runs on one store do not meet.
+ * A workload depends only on the key-value port, so the same one runs in the simulator, on real processes and on other
+ * engines. It stores its rows under `prefix`, so that two runs on one store do not interfere.
  */
 export interface Workload {
   readonly name: string
-  /** One line: what it does, and what it would find. */
+  /** One line that says what the workload does and what it checks. */
   readonly description: string
-  /** It appends, which a cluster refuses until all its nodes are updated: its runs begin with updated nodes. */
+  /**
+   * The workload appends, which a cluster rejects until all its nodes are upgraded. So its runs start with upgraded
+   * nodes.
+   */
   readonly appends?: true
   /** It splits and moves partitions. The simulator also drains nodes and rebalances meanwhile. */
   readonly splits?: true
-  /** A write that is acknowledged may be on one disk alone: no machine loses its data in a run. */
+  /** An acknowledged write may be on one disk only, so the simulator does not erase any node's data. */
   readonly trustsDisks?: true
-  /** Made for one run. */
+  /** Creates the plan of one run. */
   plan(options: WorkloadOptions): WorkloadPlan
 }
 
 export interface WorkloadOptions {
-  /** Workers, each making one call at a time. */
+  /** The number of workers. Each makes one call at a time. */
   readonly workers: number
-  /** Of its rows; ends in `/`. */
+  /** The key prefix of the workload's rows. It ends with `/`. */
   readonly prefix: string
 }
 
 export interface WorkloadPlan {
-  /** Without end: the run limits its rate, its time and its number of calls. */
+  /** An infinite generator. The run limits its rate, duration and number of calls. */
   readonly load: Generator
-  /** After all is mended: what is there in the end. */
+  /** Reads the final state, after the faults are healed. */
   readonly finalReads?: Generator
-  /** Before the load, once, until it succeeds: accounts that must be there. */
+  /** Runs before the load, and is retried until it succeeds. It creates initial rows, such as accounts. */
   prepare?(store: KeyValueStore, runtime: Runtime): Promise<void>
-  /** The client of one worker. After an unknown outcome the worker goes on with another, under another process number. */
+  /**
+   * Opens the client of one worker. After an unknown outcome, the worker continues with a new client and a new process
+   * number.
+   */
   open(worker: WorkerContext): WorkloadClient
   check(history: RecordedHistory, budget?: Budget): CheckResult
-  /** Acknowledged calls by function; a run with fewer has shown nothing, and is `unknown`. */
+  /** The minimum number of acknowledged calls, by function. A run with fewer has the verdict `unknown`. */
   readonly atLeast: Readonly<Record<string, number>>
 }
 
@@ -60,9 +66,9 @@ export interface WorkerContext {
 }
 
 export interface WorkloadClient {
-  /** A `DureError` that it throws ends the call by its outcome; any other error leaves it unknown. */
+  /** If it throws a `DureError`, the call has that error's outcome. Any other error makes the outcome unknown. */
   invoke(request: Request, options: InvokeOptions): Promise<Answer>
-  /** Ends what it holds beyond its calls: watches, leases. */
+  /** Releases what outlives single calls, such as watches and leases. */
   close?(): Promise<void>
 }
 
@@ -72,10 +78,10 @@ export interface InvokeOptions {
 
 export type Answer =
   | { readonly type: 'ok'; readonly value: HistoryValue }
-  /** It certainly did not happen, as a comparison that failed did not. */
+  /** The call certainly had no effect, for example because a comparison failed. */
   | { readonly type: 'fail'; readonly value?: HistoryValue; readonly error?: HistoryValue }
-  /** It may have happened, or may happen yet. */
+  /** The call may have taken effect, or may still do so. */
   | { readonly type: 'info'; readonly value?: HistoryValue; readonly error?: HistoryValue }
 
-/** Of one attempt to prepare a run; there may be many. */
+/** The timeout of one attempt to prepare a run. */
 export const PREPARE_TIMEOUT_MS = 5_000

@@ -22,7 +22,7 @@ export const bank: Workload = {
     atLeast: { read: 10, transfer: 10 },
     async prepare(store, runtime) {
       const rows = new Rows(store, prefix, runtime, PREPARE_TIMEOUT_MS)
-      // Only if they are not there: an attempt of unknown outcome must not come back and undo transfers.
+      // Creates the accounts only if they are absent, so that a delayed attempt cannot overwrite later transfers.
       const missing = new Map([[account(0), { value: null, version: absent }]])
       await rows.commit(missing, new Map(accounts.map((i) => [account(i), i === 0 ? TOTAL : 0])))
     },

@@ -5,13 +5,13 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 interface Hold {
   readonly start: number
-  /** The call of the last use that was accepted: until then it certainly held. */
+  /** The call event of the last accepted use. The permit was certainly held until then. */
   end: number
 }
 
 /**
- * Whether more held a permit at a time than there are. What a holder believes does not count, because it may have been paused; what the
- * store accepted from it does.
+ * Checks that no more clients held a permit at a time than there are permits. Only writes that the store accepted
+ * count, because a holder may have been paused and be wrong about what it holds.
  */
 export function checkPermits(history: RecordedHistory, permits: number): CheckResult {
   const operations = operationsOf(history, ['acquire', 'use'])

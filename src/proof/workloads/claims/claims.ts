@@ -14,24 +14,24 @@ import type { Answer, WorkerContext, Workload, WorkloadPlan } from '../workload.
 import { checkPermits } from './check-permits.ts'
 
 const RELEASE_RATE = 0.2
-/** Of those who had it, how many write once more as if they had it still. */
+/** The probability that a former holder writes with its old claim. */
 const LATE_RATE = 0.3
 
-/** Between two calls of the last turns. */
+/** The mean interval between the calls of the final phase. */
 const LAST_TURN_MS = 20
 
-/** A lock or a leadership that a worker has, and how it lets go. */
+/** A lock or leadership that a worker holds, and the function that releases it. */
 interface Had {
   readonly claim: Claim
   end(): Promise<unknown>
 }
 
-/** Takes one within the time; rejects when others had it. */
+/** Acquires the claim, or rejects if others hold it until the timeout. */
 type Take = (context: WorkerContext, session: ClaimSession, name: string, timeoutMs: number) => Promise<Had>
 
 /**
- * Whoever has it writes to a row with `holding`, and now and then once more when it has it no longer, as a process does that was paused: the
- * store must refuse that.
+ * The holder writes to a row with `holding`. Occasionally it writes again after losing the claim, as a paused process
+ * would, and the store must reject that write.
  */
 const workloadOf = (
   name: string,
@@ -42,11 +42,11 @@ const workloadOf = (
   name,
   description,
   plan({ prefix }) {
-    /** By worker; what it believes to have. */
+    /** The claim that each worker believes it holds. */
     const held = new Map<number, Had>()
-    /** By worker; what it had before. */
+    /** The latest claim that each worker has used, which may be stale. */
     const late = new Map<number, Claim>()
-    // Names of locks have no zero bytes, names of keyspaces no slashes.
+    // Lock names cannot contain zero bytes, and keyspace names cannot contain slashes.
     const place = prefix.replaceAll('/', '-')
     return {
       load: {
@@ -80,7 +80,7 @@ const workloadOf = (
             const had = held.get(worker)
             const claim = had?.claim ?? late.get(worker)!
             late.set(worker, claim)
-            // Once more after it was lost: then it stops.
+            // A lost claim is used for this one call, and then dropped.
             if (f === 'release' || claim.signal.aborted) held.delete(worker)
             if (f === 'release') {
               await had!.end()
@@ -110,7 +110,10 @@ const workloadOf = (
   },
 })
 
-/** Once all is mended everybody lets go, and has it once more: whatever the faults left behind stands in nobody's way for good. */
+/**
+ * After the faults are healed, every worker releases its claim and acquires it once more. This shows that no leftover
+ * of a fault blocks a worker permanently.
+ */
 function lastTurns(tokenOf: (worker: number) => number | undefined): Generator {
   const asked = new Set<number>()
   const served = new Set<number>()
@@ -150,7 +153,7 @@ const takeLock =
       run.catch(reject)
     })
 
-/** Mutual exclusion by `lock`, in use for longer than one call. */
+/** Mutual exclusion with `lock`, held across several calls. */
 export const locks: Workload = workloadOf(
   'locks',
   'holds a lock and writes with it; tokens grow, and nothing is written with an older one',
@@ -159,7 +162,7 @@ export const locks: Workload = workloadOf(
 
 const PERMITS = 3
 
-/** A semaphore by `lock`. */
+/** A semaphore with `lock`. */
 export const permits: Workload = workloadOf(
   'permits',
   `holds one of ${PERMITS} permits of a lock and writes with it; never more of them write at a time`,
@@ -167,7 +170,7 @@ export const permits: Workload = workloadOf(
   (history) => checkPermits(history, PERMITS),
 )
 
-/** The same by `elect`. */
+/** Mutual exclusion with `elect`. */
 export const elections: Workload = workloadOf(
   'elections',
   'leads and writes as the leader; tokens grow, and nothing is written by a leader of before',

@@ -6,7 +6,10 @@ import type { Workload } from '../workload.ts'
 
 const ADDED_MAX = 5
 
-/** One number that all workers raise by compare-and-set: every read lies between what was and what may have been added. */
+/**
+ * All workers increment one number by compare-and-set. Every read must be between the sum of the acknowledged additions
+ * and the sum of the attempted ones.
+ */
 export const counter: Workload = {
   name: 'counter',
   description: 'raises and reads a number; no read is below what was acknowledged or above what was tried',

@@ -11,7 +11,7 @@ const explanations = {
 } as const
 type Anomaly = keyof typeof explanations
 
-/** Compares what callers were told with what the two databases hold in the end. */
+/** Compares the outcomes that callers saw with the final contents of the two databases. */
 export function checkDatabases(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(Object.keys(explanations) as Anomaly[], {})
   const end = operationsOf(history, ['end']).find(({ outcome }) => outcome === 'ok')

@@ -10,18 +10,18 @@ import type { WorkerContext, Workload } from '../workload.ts'
 import { checkDatabases } from './check-databases.ts'
 import { FlakyDatabase } from './flaky-database.ts'
 
-/** Once everything is mended, some prepared transaction has to be finished within this. */
+/** After the faults are healed, some prepared transaction must be resolved within this time. */
 const END_MS_MAX = 30_000
 const MEAN_MS = 100
-/** The share of transactions in the middle of which their process dies, and how soon it does. */
+/** The share of transactions during which the process dies, and how soon it dies. */
 const DEATH_RATE = 0.1
 const DEATH_MS_MAX = 120
-/** The share of those whose caller dies too, and hears no outcome. */
+/** The share of those transactions whose caller also dies, and so sees no outcome. */
 const UNHEARD_RATE = 0.1
 
 /**
- * Two-phase commit as `dure.databases` does it: the decision is in the store under test, and the databases are models. Where three-phase commit disagrees,
- * this one has to wait.
+ * The two-phase commit of `dure.databases`: the decision is stored in the store under test, and the databases are
+ * models. In the situations where three-phase commit becomes inconsistent, this protocol must block.
  */
 export const databases: Workload = {
   name: 'databases',
@@ -62,7 +62,7 @@ export const databases: Workload = {
               void die()
               return { type: 'info', error: 'killed' }
             }
-            // A process finishes what others left once it has called `transact`.
+            // A process starts recovering the transactions of others at its first call of `transact`.
             await both.transact(() => Promise.reject()).catch(() => undefined)
             const left = [...shop.prepared.values(), ...bank.prepared.values()].flat()
             if (left.length > 0 && !standstill.isReached(left.length, runtime.clock.monotonicMs())) {
@@ -87,7 +87,7 @@ function startProcess(context: WorkerContext, shop: FlakyDatabase, bank: FlakyDa
     bank: bank.connect(context.runtime, isDead),
   }
   const both = new JoinedDatabases(context, session, connected, new DecisionCleaner(context))
-  /** Its lease ends. What it has under way still reaches the store, as from a process that was paused. */
+  /** Ends the lease of the process. Its in-flight requests still reach the store, like those of a paused process. */
   const die = async (): Promise<void> => {
     hasDied = true
     await Promise.allSettled([session.close(), both[Symbol.asyncDispose]()])

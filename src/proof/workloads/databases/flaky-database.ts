@@ -2,20 +2,20 @@ import { type BlockRuntime, sleep } from '../../../blocks/core/block-context.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { JoinableDatabase, SqlBranch } from '../../../ports/sql/sql-database.ts'
 
-/** The share of requests that get lost, and of answers too. */
+/** The share of requests that are lost. The same share of responses is lost. */
 const LOST_RATE = 0.03
 const SLOW_RATE = 0.05
 const WAY_MS_MAX = 40
 const SLOW_MS_MAX = 3_000
-/** A process that was taken for dead wakes up within this, and acts on the answers that were on their way. */
+/** A process that was presumed dead resumes within this time, and acts on the responses that were in flight. */
 const PAUSE_MS_MAX = 5_000
 
-/** A database that keeps numbers and prepares transactions, behind a bad network. */
+/** A model of a database behind an unreliable network. It stores numbers and supports prepared transactions. */
 export class FlakyDatabase {
   readonly committed: number[] = []
   readonly prepared = new Map<string, readonly number[]>()
 
-  /** For one process. It sends nothing more once `isDead` says so. */
+  /** The connection of one process. It sends nothing once `isDead` returns true. */
   connect(runtime: BlockRuntime, isDead: () => boolean): JoinableDatabase {
     const { random } = runtime
     const travel = async (): Promise<void> => {

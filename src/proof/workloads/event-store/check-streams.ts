@@ -21,7 +21,10 @@ const names = [
   'wrong-order',
 ] as const
 
-/** Judges the streams as they are in the end: what each decision saw, what each read found, and that a state from a snapshot is that of all events. */
+/**
+ * Checks the final streams: the state that each decision saw, the result of each read, and that a state loaded from a
+ * snapshot equals the fold of all events.
+ */
 export function checkStreams(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(names, {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')
@@ -31,9 +34,9 @@ export function checkStreams(history: RecordedHistory): CheckResult {
   const add = (name: (typeof names)[number], explanation: string, calls: readonly number[] = []): void =>
     anomalies.add(name, () => ({ explanation, events: [...calls, ...seen] }))
 
-  /** By its event: how often it is there, and which place it has first. */
+  /** For each event, the number of its occurrences and the position of the first. */
   const places = new Map<number, { readonly stream: string; readonly number: number; count: number }>()
-  /** For each stream and program the state after so many events. */
+  /** For each stream and program, the state after each number of events. */
   const states = new Map<string, readonly number[]>()
   let events = 0
   for (const [name, value] of found) {
@@ -127,7 +130,7 @@ export function checkStreams(history: RecordedHistory): CheckResult {
   })
 }
 
-/** One operation for each decision: a `together` call answers an outcome for each of its own. */
+/** Returns one operation for each decision. A `together` call returns a separate outcome for each of its decisions. */
 function decisionsOf(history: RecordedHistory): ReturnType<typeof operationsOf> {
   return operationsOf(history, ['decide', 'once', 'together']).flatMap((operation) => {
     const { f, value, outcome, answer } = operation
@@ -141,7 +144,7 @@ function decisionsOf(history: RecordedHistory): ReturnType<typeof operationsOf> 
   })
 }
 
-/** How many events of a stream had been acknowledged before a call. */
+/** The number of events of a stream that were acknowledged before a call. */
 function acknowledgedLengths(
   decisions: ReturnType<typeof operationsOf>,
   places: ReadonlyMap<number, { readonly stream: string; readonly number: number }>,

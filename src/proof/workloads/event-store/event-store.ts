@@ -10,7 +10,7 @@ import { checkStreams } from './check-streams.ts'
 import { type Decided, decidedTogether, fold, type Program, programs } from './programs.ts'
 
 const STREAMS = 6
-/** So that most loads begin with a snapshot. */
+/** Small enough that most loads start from a snapshot. */
 const SNAPSHOT_EVERY = 7
 const TWO_EVENTS_EVERY = 5
 
@@ -27,8 +27,9 @@ function consumed(state: Digest): number {
 const streamOf = (value: number): string => `${value % STREAMS}`
 
 /**
- * Decisions about few streams at the same time, by two releases of a program. Each event notes what its decision saw, and some decisions are asked for twice under one key.
- * Some are made at the same moment, so that they share a commit. In the end each of them saw exactly the events before its own.
+ * Two releases of a program make concurrent decisions on a few streams. Each event records the state that its decision
+ * saw. Some decisions are requested twice with one idempotency key, and some simultaneously, so that they share a
+ * commit. In the end, each decision must have seen exactly the events before its own.
  */
 export const eventStore: Workload = {
   name: 'event-store',
@@ -44,7 +45,7 @@ export const eventStore: Workload = {
       count += decidedTogether(value).length
       return { f: 'together', value }
     })
-    // Two calls with each odd number.
+    // Each odd number is used by two calls.
     const once = repeat(() => ({ f: 'once', value: 2 * Math.floor(repeated++ / 2) + 1 }))
     const read = repeat(({ random }) => ({ f: 'read', value: random.integer(0, STREAMS - 1) }))
     return {
@@ -116,7 +117,10 @@ const openStreams = (
     snapshot: { every: SNAPSHOT_EVERY, version: program },
   })
 
-/** For each stream its events as `[number, event, saw, program]`, how the topic of all streams has them, and the states that a new process of each program finds. */
+/**
+ * Returns, for each stream, its events as `[number, event, saw, program]`, the same events as the topic of all streams
+ * has them, and the state that a new process of each program loads.
+ */
 async function allOf(
   context: WorkerContext,
   session: ClaimSession,

@@ -1,15 +1,15 @@
 import { assert } from '../../../foundation/assert.ts'
 import { type Asking, call, done, type Generator, type Request, wait } from './generator.ts'
 
-/** How long a worker waits before it asks again for something that other workers must end first. */
+/** The polling interval of a worker that waits for other workers to finish. */
 const BARRIER_MS = 5
 
-/** Without end: a request made anew for each call. */
+/** Creates a new request for each call, forever. */
 export function repeat(make: (asking: Asking) => Request): Generator {
   return { next: (asking) => call(make(asking)) }
 }
 
-/** Each of them once, to whoever asks first. */
+/** Yields each request once, to the first worker that asks. */
 export function sequence(requests: Iterable<Request>): Generator {
   const left = requests[Symbol.iterator]()
   return {
@@ -20,13 +20,13 @@ export function sequence(requests: Iterable<Request>): Generator {
   }
 }
 
-/** Each worker does this once. */
+/** Gives each worker its own generator. */
 export function eachWorker(make: (worker: number) => Generator): Generator {
   const own: Generator[] = []
   return { next: (asking) => (own[asking.worker] ??= make(asking.worker)).next(asking) }
 }
 
-/** By one worker, again and again until it is over: for what must succeed once. */
+/** The first worker repeats the request until `isOver` returns true. Used for operations that must succeed once. */
 export function until(isOver: () => boolean, request: () => Request): Generator {
   let hasBegun = false
   return {
@@ -38,10 +38,10 @@ export function until(isOver: () => boolean, request: () => Request): Generator 
   }
 }
 
-/** How long a worker waits before it makes a call again that did not end with ok. */
+/** The delay before a worker retries a call that did not end with `ok`. */
 const RETRY_MS = 500
 
-/** A call that does not end with ok is made again by its worker, until one does: for what must be known in the end. */
+/** Each worker retries its call until it ends with `ok`. Used for final reads, whose results are required. */
 export function retried(part: Generator): Generator {
   const made = new Map<number, { readonly request: Request; retryMs: number | undefined }>()
   return {
@@ -61,7 +61,7 @@ export function retried(part: Generator): Generator {
   }
 }
 
-/** One of them by chance each time; what is done is not drawn again. Weights are relative, 1 unless said. */
+/** Chooses a random part for each call, and drops parts that are done. Weights are relative, and 1 by default. */
 export function mix(parts: readonly (Generator | readonly [weight: number, part: Generator])[]): Generator {
   const left = parts.map((part) =>
     'next' in part ? { weight: 1, part } : { weight: part[0], part: part[1] },
@@ -82,7 +82,7 @@ export function mix(parts: readonly (Generator | readonly [weight: number, part:
   }
 }
 
-/** The first, the second, the first …: of each pair one call after the other, whoever makes them. */
+/** Alternates between two generators, across all workers. */
 export function flipFlop(first: Generator, second: Generator): Generator {
   let isSecond = false
   return {
@@ -94,7 +94,7 @@ export function flipFlop(first: Generator, second: Generator): Generator {
   }
 }
 
-/** So many calls at most, of all workers together. */
+/** Limits the total number of calls of all workers. */
 export function limit(calls: number, part: Generator): Generator {
   let left = calls
   return {
@@ -107,7 +107,7 @@ export function limit(calls: number, part: Generator): Generator {
   }
 }
 
-/** Begins so long after its first question. */
+/** Starts `delayMs` after the first call of `next`. */
 export function after(delayMs: number, part: Generator): Generator {
   let beginMs: number | undefined
   return {
@@ -118,7 +118,7 @@ export function after(delayMs: number, part: Generator): Generator {
   }
 }
 
-/** Ends so long after its first question. */
+/** Ends `limitMs` after the first call of `next`. */
 export function timeLimit(limitMs: number, part: Generator): Generator {
   let endMs: number | undefined
   return {
@@ -131,7 +131,7 @@ export function timeLimit(limitMs: number, part: Generator): Generator {
   }
 }
 
-/** Calls of all workers together come about so far apart: 0 … twice as long, uniformly. */
+/** Spaces the calls of all workers by intervals that are uniform between 0 and twice `meanMs`. */
 export function stagger(meanMs: number, part: Generator): Generator {
   assert(meanMs >= 0, 'a mean time between calls is no less than 0')
   let nextMs: number | undefined
@@ -140,7 +140,7 @@ export function stagger(meanMs: number, part: Generator): Generator {
       nextMs ??= asking.nowMs
       if (asking.nowMs < nextMs) return wait(nextMs - asking.nowMs)
       const draw = part.next(asking)
-      // A load that fell behind does not make up for it: a rate is a rate, no burst.
+      // A load that has fallen behind does not catch up with a burst.
       if (draw.kind === 'call')
         nextMs = Math.max(nextMs, asking.nowMs - meanMs) + 2 * meanMs * asking.random.next()
       return draw
@@ -148,7 +148,7 @@ export function stagger(meanMs: number, part: Generator): Generator {
   }
 }
 
-/** One after the other; each begins when all calls of the one before have returned. */
+/** Runs the parts in sequence. Each starts when all calls of the previous one have returned. */
 export function phases(parts: readonly Generator[]): Generator {
   let at = 0
   const finished = new Set<number>()
@@ -170,8 +170,9 @@ export function phases(parts: readonly Generator[]): Generator {
 }
 
 /**
- * Workers in groups of `workersPerKey`, each group on a key of its own until that key's load is done, then on the next
- * key, without end: many short histories instead of a long one, which is what a search for an order can bear.
+ * Divides the workers into groups of `workersPerKey`. Each group works on its own key until that key's load is done,
+ * and then takes a new key, forever. This yields many short histories, which keeps the linearizability search
+ * tractable.
  */
 export function perKey(workersPerKey: number, make: (key: number) => Generator): Generator {
   let keys = 0

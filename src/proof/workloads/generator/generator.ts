@@ -1,49 +1,49 @@
 import type { Random } from '../../../runtime/random.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 
-/** What a process is to call. */
+/** The operation that a process should invoke. */
 export interface Request {
   readonly f: string
   readonly value: HistoryValue
-  /** The object it is about, where a history holds many apart. */
+  /** The object of the operation, in histories that have several independent objects. */
   readonly key?: HistoryValue
 }
 
 /**
- * Says what each process does next: the load of a test as a value, put together from small parts.
+ * Decides what each process does next. The load of a test is composed from small generators.
  *
  * ```ts
  * const load = timeLimit(60_000, stagger(10, mix([reads, writes])))
  * ```
  *
- * A generator remembers where it is, so each run makes its own. It draws from `Asking.random` alone: the same seed, the
- * same load.
+ * A generator is stateful, so each run creates its own. Its only source of randomness is `Asking.random`, so the same
+ * seed gives the same load.
  */
 export interface Generator {
   next(asking: Asking): Draw
 }
 
-/** Who asks, and when. */
+/** The worker that requests its next operation, and the state of the run. */
 export interface Asking {
-  /** Place of the asking worker, from 0: unlike the number of its process it never changes. */
+  /** The zero-based index of the worker. Unlike its process number, it never changes. */
   readonly worker: number
   readonly workers: number
   readonly nowMs: number
-  /** Calls of all workers that have not returned. */
+  /** The number of in-flight calls of all workers. */
   readonly open: number
   /** How the last call of this worker ended; undefined before its first one. */
   readonly last?: CallEnd | undefined
   readonly random: Random
 }
 
-/** As histories say it. */
+/** The outcome of a call, in the terms of Jepsen histories. */
 export type CallEnd = 'ok' | 'fail' | 'info'
 
 export type Draw =
   | { readonly kind: 'call'; readonly request: Request }
-  /** Nothing to do yet: ask again after this long. */
+  /** There is nothing to do yet: call `next` again after `forMs`. */
   | { readonly kind: 'wait'; readonly forMs: number }
-  /** Nothing to do for this worker, ever again. */
+  /** This worker has no further operations. */
   | { readonly kind: 'done' }
 
 export const done: Draw = { kind: 'done' }

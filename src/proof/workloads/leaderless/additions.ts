@@ -18,7 +18,10 @@ const settings: KeyspaceSettings = {
 
 const ADDED_MAX = 5
 
-/** A number that every side of a cut adds to: in the end each acknowledged addition counts, once. `isCurrent`: in every read before that, too. */
+/**
+ * Clients on all sides of a network partition add to a number. In the end, each acknowledged addition must count once.
+ * With `isCurrent`, that must also hold for every earlier read.
+ */
 export const additionsLoad = ({ isCounter = true, isCurrent = false }): Workload => ({
   name: 'additions',
   description: 'a counter that every side of a cut adds to: in the end each addition counts once',

@@ -8,7 +8,7 @@ import type { Workload } from '../workload.ts'
 import { SETTLED_AFTER_MS } from './convergence.ts'
 
 const CARTS = 32
-/** So many items in a row go into one cart, so that clients meet. */
+/** This many consecutive items go into one cart, so that clients conflict. */
 const ITEMS_IN_A_ROW = 8
 
 /** Clients add items to carts that are sets, or lists that they merge themselves. `isCurrent`: no read may miss an acknowledged item. */

@@ -7,13 +7,13 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 interface Seen {
   readonly value: HistoryValue
   readonly version: number
-  /** Of the operation that saw or wrote it. */
+  /** The call event of the operation that read or wrote the value. */
   readonly event: number
 }
 
 /**
- * Whether all clients find the same in the end, and nothing older than the newest write that was acknowledged. `mayLose`: the latter is
- * not asked for.
+ * Checks that all clients read the same value in the end, and that it is not older than the newest acknowledged write.
+ * `mayLose` skips the second check.
  */
 export function checkConvergence(
   history: RecordedHistory,

@@ -7,16 +7,16 @@ import { checkConvergence } from './check-convergence.ts'
 
 const settings = { copy: 'quorum', copies: 3, write: 1, read: 1, conflicts: 'newest' } as const
 
-/** Then comes the next key: a write that is lost shows only when no newer one follows. */
+/** Keys are retired after this many writes, because a lost write is visible only if no newer one follows. */
 const WRITES_PER_KEY = 20
-/** So many keys are written at a time. */
+/** The number of keys in use at a time. */
 const KEYS_AT_ONCE = 4
-/** By different clients, and so by different nodes. */
+/** The reads come from different clients, and so from different nodes. */
 const FINAL_READS = 3
-/** Nodes that reach each other again need a moment to agree. */
+/** The time that nodes get to converge after a partition heals. */
 export const SETTLED_AFTER_MS = 5_000
 
-/** The weakest promise: any node goes on by itself, and in the end all have the newest of what was written. */
+/** Eventual consistency: any node accepts writes alone, and in the end all nodes have the newest write. */
 export const convergenceLoad: Workload = {
   name: 'convergence',
   description:

@@ -4,7 +4,10 @@ import type { Workload } from '../workload.ts'
 
 const settings = { copy: 'quorum', copies: 3, write: 2, read: 2, conflicts: 'newest' } as const
 
-/** The strongest that a keyspace without a leader promises: two of three copies take a write, and two answer a read. */
+/**
+ * The strongest setting of a leaderless keyspace: reads and writes each use two of three replicas, so their quorums
+ * overlap.
+ */
 export const overlap: Workload = {
   name: 'overlap',
   description:

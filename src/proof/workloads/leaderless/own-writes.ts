@@ -6,7 +6,7 @@ import { mix, repeat } from '../generator/combinators.ts'
 import { inKeyspace } from '../run-keyspace.ts'
 import type { Workload } from '../workload.ts'
 
-/** More than a token remembers one by one. */
+/** More keys than a session token tracks individually. */
 const KEYS = 20
 
 /** Each client passes a token from call to call, as services would. */

@@ -12,15 +12,15 @@ const TTL_MS = 1_000
 const RELEASE_RATE = 0.2
 
 /**
- * A lock that goes with its holder: a row under a lease. Whoever holds it uses a resource that refuses a fencing token
- * smaller than one it has seen, so that a holder who does not know that its lease is gone does no harm.
+ * A lock that is a row on a lease, and so disappears with its holder. The holder uses a resource that rejects a fencing
+ * token smaller than one it has seen, so a holder that is unaware of losing its lease does no harm.
  */
 export const lease: Workload = {
   name: 'lease',
   description:
     'holds a row by a lease and uses a fenced resource; tokens grow, and none is used after a newer one',
   plan({ prefix }) {
-    /** By worker; what it believes to hold. */
+    /** The lease that each worker believes it holds. */
     const held = new Map<number, Lease>()
     return {
       load: {
@@ -43,7 +43,7 @@ export const lease: Workload = {
           }
           const own = held.get(worker)!
           if (f === 'use') {
-            // Once more by a holder that lost it: the token must make that harmless. Then it stops.
+            // A holder that has lost its lease makes this one last call, which the fencing token must make harmless.
             if (own.signal.aborted) held.delete(worker)
             return use(rows, own.token)
           }
@@ -62,21 +62,21 @@ export const lease: Workload = {
   },
 }
 
-/** Undefined when somebody else has it. */
+/** Returns undefined if another client holds the lock. */
 async function acquire(store: KeyValueStore, rows: Rows, timeoutMs: number): Promise<Lease | undefined> {
   const granted = await store.lease({ ttlMs: TTL_MS, timeoutMs })
   try {
     await rows.write('holder', granted.token, { ifVersion: absent, lease: granted })
     return granted
   } catch (error) {
-    // Whatever may be there goes with its lease.
+    // If the row was written after all, releasing the lease deletes it.
     void granted.release().catch(() => {})
     if (error instanceof DureError && error.code === 'comparison-failed') return undefined
     throw error
   }
 }
 
-/** The resource: it remembers the greatest token that it has seen. */
+/** The fenced resource, which stores the greatest token that it has seen. */
 async function use(rows: Rows, token: number): Promise<Answer> {
   const { value, version } = await rows.read('resource')
   if (value !== null && (value as number) > token) return fail('fenced')

@@ -11,7 +11,10 @@ export type Ends = ReadonlyMap<string, readonly (number | null)[]>
 
 const names = ['diverged', 'lost-write', 'failed-write', 'replaced-value'] as const
 
-/** Judges two linked sides: they end with the same value, which somebody wrote and nobody replaced knowingly. */
+/**
+ * Checks that two linked sides end with the same value, that some client wrote it, and that no client overwrote it
+ * after seeing it.
+ */
 export function checkLinked(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(names, {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')

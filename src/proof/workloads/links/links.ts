@@ -10,12 +10,12 @@ import type { InvokeOptions, WorkerContext, Workload } from '../workload.ts'
 import { checkLinked, type Ends, type LinkedCall } from './check-linked.ts'
 
 const CALLS_PER_KEY = 12
-/** The line is cut for the first third of each such time. */
+/** The connection is down for the first third of each cycle. */
 const CYCLE_MS = 1_500
 
 /**
- * Two keyspaces of the tested store stand for two clusters. Both take writes of the same keys, and a link copies them over a line that
- * comes and goes. The rule for conflicts is drawn for each run.
+ * Two keyspaces of the store under test represent two clusters. Both accept writes of the same keys, and a link
+ * replicates them over an intermittent connection. Each run chooses a random conflict rule.
  */
 export const links: Workload = {
   name: 'links',
@@ -121,7 +121,7 @@ class Regions {
     return ends
   }
 
-  /** Whether the sides have different values, and the link takes them for the same. */
+  /** Whether the sides have different values that the link considers equal. */
   async #staysApart(key: string): Promise<boolean> {
     const nowMs = (): number => this.#context.runtime.clock.wallMs()
     const [eu, us] = await Promise.all(this.#sides.map((side) => new TaggedRows(side, nowMs).read(utf8(key))))

@@ -6,10 +6,10 @@ import { limit, mix, perKey, repeat } from '../generator/combinators.ts'
 import type { Workload } from '../workload.ts'
 
 const WORKERS_PER_LOCK = 5
-/** A lock whose holder got no answer stays held: then comes the next one. */
+/** A lock stays held if its holder got no response, so the load moves to a new lock after this many calls. */
 const CALLS_PER_LOCK = 60
 
-/** Whoever creates the row has the lock, and its version is the fencing token. */
+/** The client that creates the row holds the lock, and the version of the row is its fencing token. */
 export const lock: Workload = {
   name: 'lock',
   description: 'creates and deletes a row as a lock; one holder at a time, and fencing tokens only grow',

@@ -6,9 +6,9 @@ import type { RowValue } from '../rows.ts'
 import type { Workload } from '../workload.ts'
 
 /**
- * Elements are appended to one log, and every reader goes on from the last number that it has seen. So a row that shows up below that
- * number is missing for good in what the reader answers, which is all that it has read so far; and so is one whose number was given
- * again.
+ * Clients append elements to one log. Each reader resumes after the last number that it has seen, and returns all that
+ * it has read so far. So a row that appears late below that number, or whose number was assigned twice, is permanently
+ * missing from the reader's results.
  */
 export const log: Workload = {
   name: 'log',
@@ -32,7 +32,8 @@ export const log: Workload = {
             return ok(value)
           }
           for (const [number, element] of await rows.readAppended('log/', last)) {
-            // Every append takes one number: the numbers between were left out, which shows as an element that nobody added.
+            // Every append takes one number. A gap is recorded as an element that was never added, which the checker
+            // reports.
             if (number !== last + 1) seen.push(`no row ${last + 1}`)
             seen.push(element)
             last = number

@@ -5,7 +5,7 @@ import { call, type Generator } from '../generator/generator.ts'
 import type { Workload } from '../workload.ts'
 
 const KEYS_PER_GROUP = 3
-/** Before a group is followed by the next. */
+/** The number of reads per key before the load moves to the next group of keys. */
 const READS_PER_KEY = 3
 
 /** Every key is written once, and reads of several keys must agree on which write came first. */
@@ -49,7 +49,7 @@ function groups(): Generator {
         return call({ f: 'write', value: [['w', key!, 1]] })
       }
       reads++
-      // In any order, as a store may look at them in any order.
+      // The order is random, because a store may read the keys in any order.
       const keys = keysOf(group).map((key) => ({ key, place: random.next() }))
       return call({
         f: 'read',

@@ -13,14 +13,14 @@ import type { WorkerContext, Workload, WorkloadClient, WorkloadPlan } from '../w
 
 const all: readonly Workload[] = [bank, listAppend, queue, register, set, watch]
 
-/** Several workloads on one store at once, each judged by itself: what they share is the store alone. */
+/** Runs several workloads on one store concurrently, and checks each separately. They share only the store. */
 export const mixed: Workload = {
   name: 'mixed',
   description: `${all.map(({ name }) => name).join(', ')} at once, each judged by itself`,
   plan: planOf(all),
 }
 
-/** One plan of several workloads. */
+/** Combines several workloads into one plan. */
 export function planOf(parts: readonly Workload[]): Workload['plan'] {
   return ({ prefix, workers }) => {
     const plans = parts.map((part) => ({
@@ -78,7 +78,7 @@ class MixedClient implements WorkloadClient {
   }
 }
 
-/** The worst verdict of the parts; what is wrong with each, under its name. */
+/** Returns the worst verdict of the parts, with the anomalies of each under its name. */
 function judge(
   history: RecordedHistory,
   plans: readonly NamedPlan[],
@@ -107,7 +107,7 @@ function judge(
 const eventsOf = ({ events }: RecordedHistory, name: string): RecordedHistory['events'] =>
   events.filter(({ f }) => parse(f).name === name).map((event) => ({ ...event, f: parse(event.f).f }))
 
-/** `bank.read` is the read of the bank. */
+/** Splits a function name such as `bank.read` into the workload and its function. */
 function parse(f: string): { readonly name: string; readonly f: string } {
   const dot = f.indexOf('.')
   return { name: f.slice(0, dot), f: f.slice(dot + 1) }

@@ -4,7 +4,7 @@ import type { HistoryValue } from '../../verify/history/event.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
-/** Judges what a log elsewhere has in the end: for each key an event for each change, in the order of the changes. */
+/** Checks the final contents of an external log: for each key, one event per change, in the order of the changes. */
 export function checkPublished(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(['lost-change', 'failed-change', 'untold-event', 'wrong-order'], {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')

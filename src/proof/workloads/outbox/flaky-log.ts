@@ -9,14 +9,14 @@ import type {
 } from '../../../ports/event-log/event-log.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** What a log elsewhere has, by topic. All processes of a run tell it the same one. */
+/** The events of the external log, by topic. All processes of a run publish to the same log. */
 export type PublishedEvents = Map<string, NewEvent[]>
 
 const DELAY_MS_MAX = 60
 const REFUSED = 0.05
 const UNANSWERED = 0.05
 
-/** A log on other machines: events come late, some are refused, and some answers are lost. */
+/** A model of an external log that delays events, rejects some, and loses some responses. */
 export class FlakyLog implements EventLog {
   readonly guarantees: LogGuarantees = { engine: 'elsewhere', durability: 'memory', atomic: true }
   readonly #runtime: Runtime
@@ -38,7 +38,7 @@ export class FlakyLog implements EventLog {
     return places
   }
 
-  /** For each key the values of its events; those with the same id count once. */
+  /** The values of the events of each key, deduplicated by event id. */
   valuesOf(topic: string): Map<string, number[]> {
     const found = new Map<string, number[]>()
     const seen = new Set<string>()
@@ -51,7 +51,7 @@ export class FlakyLog implements EventLog {
     return found
   }
 
-  // Nobody reads it by the port.
+  // The workload never reads through the port.
   read = (): never => {
     throw new Error('this log is only told')
   }

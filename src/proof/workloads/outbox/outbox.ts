@@ -17,8 +17,9 @@ const KEYS = 8
 const keyOf = (value: number): string => `${value % KEYS}`
 
 /**
- * Transactions change something and publish an event to a log elsewhere, which is slow, refuses some events and loses some of its answers. In the end it has an event for
- * each change and no other, those of a key in the order of the changes; some may be there twice, with the same id.
+ * Transactions make a change and publish an event to an external log, which is slow, rejects some events and loses some
+ * responses. In the end, the log must have an event for each change and no others, and those of a key must be in the
+ * order of the changes. Duplicates with the same id are allowed.
  */
 export const outbox: Workload = {
   name: 'outbox',
@@ -54,7 +55,7 @@ export const outbox: Workload = {
   },
 }
 
-/** A process that changes something, and stands to pass events on. */
+/** A process that makes changes, and is a candidate for relaying their events. */
 class Teller {
   readonly #context: WorkerContext
   readonly #waiting: StoredEventLog
@@ -91,7 +92,7 @@ class Teller {
     )
   }
 
-  /** What is there once nothing waits any more. */
+  /** Returns the final state, once the outbox is empty. */
   async drained(timeoutMs: number): Promise<Map<string, number[]>> {
     const { name } = this.#topic
     const { end } = await this.#waiting.extent(outboxTopic(name), { timeoutMs })

@@ -24,7 +24,7 @@ import { Splitter } from './splitter.ts'
 
 const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
 
-/** What single keys and ranges promise does not depend on how their keyspace is split. */
+/** The guarantees of single keys and ranges must hold however the keyspace is split. */
 export const partitions: Workload = {
   name: 'partitions',
   description:
@@ -39,7 +39,7 @@ const parts: readonly Workload[] = [
   { ...transfers, plan: transfersOver({ ...settings, partitions: 4 }) },
 ]
 
-/** Nor does what transactions promise. */
+/** The guarantees of transactions must hold however the keyspace is split. */
 export const spanning: Workload = {
   name: 'spanning',
   description: 'lists and transfers over several partitions, each judged by itself',
@@ -48,7 +48,7 @@ export const spanning: Workload = {
   plan: planOf(parts),
 }
 
-/** All keys that it watches lie in one partition, and that is split again and again. */
+/** All watched keys are in one partition, which is split repeatedly. */
 export const splitWatch: Workload = {
   name: 'split-watch',
   description: 'the same as watch, on a keyspace whose partitions are split',
@@ -61,7 +61,7 @@ export const splitWatch: Workload = {
   ),
 }
 
-/** These name single keys and ranges, so their keys can lie anywhere. */
+/** These workloads use single keys and ranges, so their keys can be in any partition. */
 const scattered = [
   register,
   casRegister,
@@ -86,7 +86,10 @@ const onPartitions = ({ name, plan }: Pick<Workload, 'name' | 'plan'>, split?: S
   plan: splitPlanOf('split', plan, split),
 })
 
-/** `split-bank` and its like. The keys of a log must stay together. So must those of `watch`, which `split-mixed` therefore leaves out. */
+/**
+ * `split-bank` and the other `split-` workloads. The keys of a log must stay in one partition. So must those of
+ * `watch`, which `split-mixed` therefore omits.
+ */
 export const splitWorkloads: readonly Workload[] = [
   ...scattered.map((workload) => onPartitions(workload)),
   onPartitions(log, { ...settings, until: '/' }),

@@ -4,13 +4,13 @@ import { splitKeyspace } from '../../../cluster/client/partitions/split-keyspace
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { WorkerContext, WorkloadClient } from '../workload.ts'
 
-/** Virtual or real time between two changes. */
+/** The interval between two changes, in virtual or real time. */
 const CHANGE_EVERY_MS = 2_000
 const TIMEOUT_MS = 2_000
 /** Enough for a minute of splits. */
 const PARTITIONS_MAX = 17
 
-/** Moves and splits partitions of a keyspace while its clients go on: what they are promised does not depend on it. */
+/** Moves and splits the partitions of a keyspace under load. This must not affect the guarantees that clients get. */
 export class Splitter {
   readonly #keyspace: string
   readonly #nodes = new Set<NodeId>()
@@ -22,7 +22,7 @@ export class Splitter {
     this.#keyspace = keyspace
   }
 
-  /** The same client; with each of its calls it is looked whether it is time. */
+  /** Wraps a client, so that each of its calls starts a change if one is due. */
   beside(client: WorkloadClient, worker: WorkerContext): WorkloadClient {
     return {
       invoke: (request, options) => {
@@ -40,7 +40,7 @@ export class Splitter {
     if (nowMs - this.#lastMs < CHANGE_EVERY_MS) return
     this.#isSplitting = true
     this.#lastMs = nowMs
-    // On a bad day it does not happen, or nobody hears that it has.
+    // Under faults the change may fail or have an unknown outcome. Either is acceptable.
     this.#split(worker)
       .catch(() => {})
       .finally(() => {
@@ -53,11 +53,11 @@ export class Splitter {
     const partitions = (await readLayout(store, call)).maps.get(this.#keyspace)?.partitions ?? []
     if (partitions.length === 0) return
     const draw = <Item>(items: readonly Item[]): Item => items[runtime.random.integer(0, items.length - 1)]!
-    // Some of these may have left the cluster: then its leader corrects the map.
+    // Some of these nodes may have left the cluster. The leader then corrects the partition map.
     for (const { members } of partitions) for (const node of members) this.#nodes.add(node)
     const voters = [...this.#nodes]
     const on = [...new Set([draw(voters), draw(voters)])]
-    // Like two operators at once.
+    // The move and the split race, as if two operators had requested them.
     await Promise.allSettled([
       movePartition({ store, voters, call }, this.#keyspace, draw(partitions).id, on),
       this.#rounds++ % 2 === 0 &&

@@ -5,7 +5,7 @@ import type { Workload } from '../workload.ts'
 const semiSynchronous = { copy: 'primary', copies: 3, acknowledge: 2 } as const
 const synchronous = { copy: 'primary', copies: 3, acknowledge: 'all' } as const
 
-/** Two of three copies have a write before it counts: whoever becomes the primary has it. */
+/** A write is acknowledged once two of three replicas have it, so every new primary has it. */
 export const primary: Workload = {
   name: 'primary',
   description: 'a keyspace with a primary, two copies of each write: each key is linearizable',
@@ -16,7 +16,7 @@ export const primary: Workload = {
   },
 }
 
-/** All copies that keep up have a write before it counts, so that one of them is enough to go on. */
+/** A write is acknowledged once all in-sync replicas have it, so any one of them can become the primary. */
 export const inStep: Workload = {
   name: 'in-step',
   description: 'the same with a write on all copies that keep up: one that is silent leaves, and comes back',

@@ -6,7 +6,7 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 const names = ['lost-event', 'failed-event', 'wrong-row', 'wrong-read', 'unseen-event'] as const
 
-/** Judges rows that were made of events: in the end those of all events, and at every read those of the first ones. */
+/** Checks the rows of a projection: each read must reflect a prefix of the events, and the final rows all events. */
 export function checkProjections(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(names, {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')

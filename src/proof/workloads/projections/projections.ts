@@ -12,7 +12,7 @@ import type { WorkerContext, Workload } from '../workload.ts'
 import { checkProjections } from './check-projections.ts'
 
 const KEYS = 8
-/** A new release of the program comes so often: each builds all rows anew, beside those that readers see. */
+/** The interval between releases of the program. Each release rebuilds all rows, while readers still see the old ones. */
 const RELEASE_MS = 2_500
 
 /** An object, so that the handler can mutate it. */
@@ -23,8 +23,9 @@ interface Numbered {
 const keyOf = (value: number): string => `${value % KEYS}`
 
 /**
- * Events are published, and processes make rows of them. New releases of the program come while that goes on, and one process after another takes them. Readers find at any time what some
- * first events make, with those that they waited for, and in the end what all events make.
+ * Clients publish events, and processes project them into rows. Meanwhile new releases of the program appear, and the
+ * processes upgrade one by one. Every read must reflect a prefix of the events, including those that the reader waited
+ * for. The final rows must reflect all events.
  */
 export const projections: Workload = {
   name: 'projections',
@@ -51,7 +52,7 @@ export const projections: Workload = {
         const program = new Program(context, place)
         return {
           async invoke({ f, value }, { timeoutMs }) {
-            // All run one of the last two releases.
+            // Every process runs one of the last two releases.
             if (f === 'release' || f === 'drain' || program.release < release - 1) program.become(release)
             switch (f) {
               case 'release':
@@ -90,7 +91,7 @@ function releasing(load: Generator, next: () => number): Generator {
   }
 }
 
-/** A process that publishes, reads, and stands to keep the rows up to date. */
+/** A process that publishes, reads, and is a candidate for updating the projection. */
 class Program {
   release = 0
   readonly #context: WorkerContext
@@ -140,7 +141,7 @@ class Program {
     this.#published = { value, cursor }
   }
 
-  /** What it published last, and the row that it finds once it has waited for it. */
+  /** Waits until the last event of this process is projected. Returns that event and the row that it then reads. */
   async see(waitMs: number): Promise<[number, readonly number[]] | undefined> {
     if (this.#published === undefined) return undefined
     const { value, cursor } = this.#published
@@ -153,7 +154,7 @@ class Program {
     return value
   }
 
-  /** For each key its events, and the row that this release has made of them. */
+  /** Returns the events of each key, and the row that this release has computed from them. */
   async drained(timeoutMs: number): Promise<Map<string, readonly number[]>> {
     const found = new Map<string, readonly number[]>()
     let last: string | undefined
@@ -164,7 +165,7 @@ class Program {
     if (last === undefined) return found
     await this.#rows.upTo(last, { waitMs: timeoutMs })
     for await (const { key, value } of this.#rows.list({ timeoutMs })) found.set(`row ${key}`, value)
-    // An event whose publisher got no answer may have come since the topic was read.
+    // An event with an unknown outcome may have been appended since the topic was read.
     if (positionToText((await this.#log.extent(this.#topic.name)).end) !== last)
       throw new DureError('unavailable', 'the topic has grown while it was read')
     return found

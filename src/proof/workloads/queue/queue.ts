@@ -9,9 +9,9 @@ import type { Rows } from '../rows.ts'
 import type { Answer, Workload } from '../workload.ts'
 
 /**
- * Jobs go in as rows, and the first one is taken out by a commit that removes it and notes who took it: none comes out
- * twice, and in the end none is missing. The note settles what a dequeue without an answer did, as a worker that starts
- * again would find the jobs that it had claimed.
+ * Jobs are enqueued as rows. A dequeue is one commit that deletes the first row and records who took it. No job may be
+ * dequeued twice, and none may be missing in the end. The record resolves dequeues with an unknown outcome, just as a
+ * restarted worker would find the jobs that it had claimed.
  */
 export const queue: Workload = {
   name: 'queue',
@@ -43,7 +43,7 @@ export const queue: Workload = {
       }
     }
 
-    /** What is inside, and what unanswered dequeues have taken: all of one moment. */
+    /** Returns the remaining jobs and those taken by dequeues with an unknown outcome, from one snapshot. */
     async function drain(rows: Rows): Promise<Answer> {
       const left = await rows.readAll('')
       isDrained = true
@@ -63,7 +63,7 @@ export const queue: Workload = {
         rowsClient(worker, prefix, async (rows, { f, value }) => {
           if (f === 'dequeue') return dequeue(rows)
           if (f === 'drain') return drain(rows)
-          // Names of eight digits lie in the order of their numbers.
+          // Padding to eight digits makes the key order equal the numeric order.
           const name = `job/${String(value).padStart(8, '0')}`
           await rows.write(name, value as number, { ifVersion: absent })
           return ok(value)
@@ -73,7 +73,10 @@ export const queue: Workload = {
   },
 }
 
-/** Without a drain nobody knows what unanswered dequeues have taken. Seen in the history, which may be judged anywhere. */
+/**
+ * Without a drain, it is unknown which jobs were taken by dequeues with an unknown outcome. This is derived from the
+ * history, because the check may run in another process.
+ */
 const wasDrained = ({ events }: RecordedHistory): boolean =>
   events.some(({ f, type }) => f === 'drain' && type === 'ok')
 

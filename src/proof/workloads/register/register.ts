@@ -5,13 +5,13 @@ import { limit, mix, perKey, repeat, retried, sequence } from '../generator/comb
 import type { Asking, Generator, Request } from '../generator/generator.ts'
 import type { Workload } from '../workload.ts'
 
-/** Together on one key, and for so many calls: what a search for an order can bear. */
+/** The workers and calls per key are limited to keep the linearizability search tractable. */
 const WORKERS_PER_KEY = 5
 const CALLS_PER_KEY = 150
-/** So few that a comparison has a chance. */
+/** Few enough that a compare-and-set often succeeds. */
 const VALUES = 5
 
-/** Each value is written once, so a read tells which write it saw. */
+/** Each value is written once, so a read identifies the write that it saw. */
 export const register: Workload = {
   name: 'register',
   description: 'reads and writes single keys; each key is linearizable',
@@ -32,7 +32,7 @@ export const register: Workload = {
   }),
 }
 
-/** Few values, exchanged for one another. */
+/** Compare-and-set on a small set of values. */
 export const casRegister: Workload = {
   name: 'cas-register',
   description: 'reads, writes and compares-and-sets single keys; each key is linearizable',
@@ -68,7 +68,10 @@ export const casRegister: Workload = {
   }),
 }
 
-/** One key after another; in the end each is read once more: what was lost when nobody used it any more shows there. */
+/**
+ * Uses one key after another. Each key is read again at the end, which detects writes that were lost after its last
+ * use.
+ */
 function onManyKeys(make: () => Generator): { readonly load: Generator; readonly finalReads: Generator } {
   let keys = 0
   function* readsOfAll(): Iterable<Request> {

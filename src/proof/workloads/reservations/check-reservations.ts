@@ -10,7 +10,7 @@ interface Found {
   readonly holds: ReadonlyMap<string, readonly ServiceEffect[]>
 }
 
-/** Judges what stands in the end: what was decided, and what each service has done about it. */
+/** Checks the final state: the decision of each reservation, and what each service did about it. */
 export function checkReservations(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(
     ['lost-reservation', 'undecided-reservation', 'other-decision', 'left-hold', 'half-reserved'],

@@ -1,26 +1,29 @@
 import { type BlockRuntime, sleep } from '../../../blocks/core/block-context.ts'
 
-/** Of the requests, how many find nobody, how many come late, how many come twice, and of how many the answer is lost. */
+/** The shares of requests that are refused, delayed or duplicated, and of those whose response is lost. */
 const REFUSED_RATE = 0.05
 const LATE_RATE = 0.05
 const TWICE_RATE = 0.05
 const UNANSWERED_RATE = 0.02
 const WAY_MS_MAX = 20
-/** Later than a reservation may take. */
+/** Longer than the timeout of a reservation. */
 const LATE_MS_MAX = 4_000
 
-/** Answers a request: status and text. */
+/** Handles a request, and returns the status and the body. */
 export type Served = (
   url: string,
   init: RequestInit,
 ) => Promise<{ readonly status: number; readonly text: string }>
 
-/** HTTP between the processes of a run, at its worst: requests that come late or twice, answers that never come. Any of the processes that serve may get a request. */
+/**
+ * Unreliable HTTP between the processes of a run: requests are delayed or duplicated, and responses are lost. Any
+ * serving process may receive a request.
+ */
 export class FlakyHttp {
   readonly #serving: Served[] = []
   #underWay = 0
 
-  /** Whether a request may still come to a service. */
+  /** Whether a request is still in flight. */
   get isBusy(): boolean {
     return this.#underWay > 0
   }
@@ -33,7 +36,7 @@ export class FlakyHttp {
     this.#serving.splice(this.#serving.indexOf(served), 1)
   }
 
-  /** As `runtime` has it, whose process calls. */
+  /** The `fetch` of the process that owns `runtime`. */
   fetchOf(runtime: BlockRuntime): NonNullable<BlockRuntime['fetch']> {
     const { random } = runtime
     const bring = async (url: string, init: RequestInit): Promise<Response> => {

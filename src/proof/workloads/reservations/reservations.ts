@@ -7,17 +7,27 @@ import { checkReservations } from './check-reservations.ts'
 import { FlakyHttp } from './flaky-http.ts'
 import { ReservingProcess } from './reserving-process.ts'
 
-/** Once everything is mended, some reservation has to end within this: requests may be lost, and are sent again after a pause. */
+/**
+ * After the faults are healed, some reservation must end within this time. Requests may still be lost, and are retried
+ * with backoff.
+ */
 const END_MS_MAX = 30_000
-/** Between two calls: each makes a saga that is told several things, and every time all workers look what is due. */
+/**
+ * The mean interval between calls. Each starts a saga that receives several messages, and each message makes all
+ * workers poll.
+ */
 const MEAN_MS = 250
-/** Clients that reserve, and in which services run. A change of one saga wakes all who may go on with it. */
+/**
+ * The number of clients that make reservations and run the services. A change of one saga wakes every worker that could
+ * continue it.
+ */
 const RESERVING = 6
-/** Of each reservation. Some functions take longer. */
+/** The timeout of a reservation. Some handlers exceed it. */
 const RESERVE_MS = 2_000
 
 /**
- * Several services set things aside, and all confirm, or all cancel. Requests between them come late, twice or never, and processes die. In the end nothing is set aside any more.
+ * Try-confirm-cancel: several services hold resources, and all confirm or all cancel. Requests are delayed, duplicated
+ * or lost, and processes die. In the end, no hold may remain.
  */
 export const reservations: Workload = {
   name: 'reservations',
@@ -27,7 +37,7 @@ export const reservations: Workload = {
     let count = 0
     const standstill = new StallDetector(END_MS_MAX)
     const reserve = repeat(() => ({ f: 'reserve', value: count++ }))
-    // Those that were made last may be under way.
+    // The latest reservations may still be in progress.
     const again = repeat(({ random }: Asking) => ({
       f: 'reserve',
       value: Math.max(0, count - 1 - random.integer(0, 4)),

@@ -13,19 +13,19 @@ import type { HistoryValue } from '../../verify/history/event.ts'
 import type { WorkerContext } from '../workload.ts'
 import type { FlakyHttp, Served } from './flaky-http.ts'
 
-/** How many services each reservation asks. */
+/** The number of services in each reservation. */
 export const SERVICES = 3
-/** Of the functions, how many stop for longer than their reservation may take, between two services. */
+/** The share of handlers that pause between two services for longer than the timeout of their reservation. */
 const PAUSED_RATE = 0.05
 const PAUSE_MS_MAX = 3_000
 const FAILS_RATE = 0.02
-/** By how much the clock of a process may be wrong: whoever has the saga decides when the time is over. */
+/** The maximum clock skew of a process. The process that runs the saga decides when it has timed out. */
 const CLOCK_OFF_MS_MAX = 1_000
 /** Callers and services overwrite the bodies that they have passed or received with this, which nobody else must see. */
 const MUTATED = -1
 const UNAWARE_MS = 5_000
 
-/** One of the services says no to it. */
+/** Whether one of the services refuses this reservation. */
 export const isRefused = (value: number): boolean => value % 5 === 3
 
 export type ServiceEffect = 'cancel' | 'confirm' | 'mutated' | 'try'
@@ -35,7 +35,10 @@ interface Wish {
   readonly service: number
 }
 
-/** A process that reserves, and in which the services run that take part. What they do is noted in a story for each hold, in the transaction in which they do it. */
+/**
+ * A process that makes reservations and runs the participating services. A service logs each action on a hold in the
+ * transaction that performs it.
+ */
 export class ReservingProcess {
   readonly #context: WorkerContext
   readonly #place: string
@@ -64,7 +67,7 @@ export class ReservingProcess {
     http.serve(this.#served)
   }
 
-  /** Answers whether all was reserved. */
+  /** Returns whether all parts were reserved. */
   async reserve(value: number, timeoutMs: number): Promise<boolean> {
     try {
       await this.#reservations.run(`${this.#place}${value}`, (parts) => this.#ask(parts, value), {
@@ -77,7 +80,7 @@ export class ReservingProcess {
     }
   }
 
-  /** What it has taken over passes to others, and it does not know that for a while. */
+  /** Ends the session. The sagas of this process pass to others, and it does not notice for a while. */
   async die(): Promise<void> {
     await this.#session.close()
     void sleep(this.#context.runtime, UNAWARE_MS).then(() => this.close())
@@ -85,12 +88,15 @@ export class ReservingProcess {
 
   async close(): Promise<void> {
     this.#http.leave(this.#served)
-    // First: what waits for a service would hold it up.
+    // The session closes first, because requests that wait for a service would delay that.
     await this.#session.close()
     await this.#reservations.close()
   }
 
-  /** What there is in the end: how each reservation was decided, and what became of each hold. All have to be told everywhere, unless `isLate` says of so many that they never will. */
+  /**
+   * Returns the final state: the decision of each reservation, and the log of each hold. Throws until every service has
+   * received every decision, unless `isLate` says that the remaining reservations will never end.
+   */
   async ended(timeoutMs: number, isLate: (left: number) => boolean): Promise<HistoryValue> {
     const decisions = new Map<string, string>()
     for await (const { id, state } of listSagas(this.#context, 'dure-reserve', { timeoutMs })) {
@@ -100,7 +106,7 @@ export class ReservingProcess {
     if ((left > 0 || this.#http.isBusy) && !isLate(left)) {
       throw new DureError('unavailable', `${left} reservations have not ended, or requests are under way`)
     }
-    // In one read: of many, one would lose its answer every time.
+    // One range read, because with many single reads some response would be lost on every attempt.
     const ends = rowKey('dure-reserve', 'end', this.#place)
     for await (const row of this.#context.store.range(prefixRange(ends), { timeoutMs })) {
       const id = text(row.key.subarray(ends.length))

@@ -8,7 +8,7 @@ export class EventLog {
   readonly #onEvent: ((event: HistoryEvent) => void) | undefined
   readonly #acknowledged = new Map<string, number>()
 
-  /** `onEvent` sees each event as it comes, to write it down. */
+  /** `onEvent` receives each event as it is recorded, for example to write it to a file. */
   constructor(nowMs: () => number, onEvent?: (event: HistoryEvent) => void) {
     this.#nowMs = nowMs
     this.#onEvent = onEvent

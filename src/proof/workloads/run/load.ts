@@ -6,9 +6,12 @@ import type { EventLog } from './event-log.ts'
 
 export interface LoadOptions {
   readonly workers: number
-  /** Of one call. */
+  /** The timeout of one call. */
   readonly timeoutMs: number
-  /** The client of one worker. After an unknown outcome the worker goes on with another, under another process number. */
+  /**
+   * Opens the client of one worker. After an unknown outcome, the worker continues with a new client and a new process
+   * number.
+   */
   readonly open: (worker: LoadWorker) => WorkloadClient
 }
 
@@ -19,7 +22,7 @@ export interface LoadWorker {
 }
 
 /**
- * Puts load on whatever its clients call: workers that draw from a generator, call, and write down what they saw.
+ * Runs workers that take requests from a generator, invoke them on their clients, and record the results.
  *
  * ```ts
  * const load = new Load(runtime, log, { workers: 10, timeoutMs: 5_000, open })
@@ -27,8 +30,8 @@ export interface LoadWorker {
  * await load.run(plan.finalReads)
  * ```
  *
- * A worker whose call ends unknown goes on as a new process with a new client, as a client that crashed would: a process
- * has one call open at a time, and that one may still take effect.
+ * A worker whose call has an unknown outcome continues as a new process with a new client, as a crashed client would. A
+ * process has only one call in flight, and that call may still take effect.
  */
 export class Load {
   readonly #runtime: Runtime
@@ -38,7 +41,7 @@ export class Load {
   #processes: number
   #open = 0
   #isStopped = false
-  /** Of those that wait: what ends the wait at once. */
+  /** The functions that wake the waiting workers. */
   readonly #waiting = new Set<() => void>()
 
   constructor(runtime: Runtime, log: EventLog, options: LoadOptions) {
@@ -57,7 +60,7 @@ export class Load {
     await Promise.all(this.#workers.map((worker) => this.#work(worker, generator)))
   }
 
-  /** No further calls; those that are open come to their end. */
+  /** Starts no further calls. In-flight calls run to completion. */
   stop(): void {
     this.#isStopped = true
     for (const go of this.#waiting) go()

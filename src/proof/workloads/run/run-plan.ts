@@ -13,30 +13,30 @@ import { PREPARE_TIMEOUT_MS, type WorkloadClient, type WorkloadPlan } from '../w
 import { EventLog } from './event-log.ts'
 import { Load, type LoadWorker } from './load.ts'
 
-/** A plan whose clients know whom to call: of a store, or of anything else. */
+/** A plan whose clients are already bound to their target, which may be a store or any other system. */
 export interface RunPlan extends Pick<WorkloadPlan, 'load' | 'finalReads' | 'atLeast'> {
-  /** Before the load, once, until it succeeds. */
+  /** Runs before the load, and is retried until it succeeds. */
   prepare?(): Promise<void>
   open(worker: LoadWorker): WorkloadClient
   /** `finalFrom`: index of the first event of the final reads; undefined when there were none. */
   check(history: RecordedHistory, budget?: Budget, finalFrom?: number): CheckResult | Promise<CheckResult>
-  /** After the final reads: why they do not say what is there in the end, where they do not. */
+  /** Called after the final reads. Returns the reason if they do not establish the final state. */
   unfinished?(): string | undefined
-  /** Between the mending and the final reads: for what spreads by and by. */
+  /** The delay between healing the faults and the final reads, for eventually consistent systems. */
   readonly settleMs?: number
 }
 
 export interface RunOptions {
   readonly workers: number
-  /** Calls a second, of all workers together. */
+  /** The total calls per second of all workers. */
   readonly ratePerSecond: number
-  /** Of the load; preparation and final reads come on top. */
+  /** The duration of the load, excluding the preparation and the final reads. */
   readonly timeLimitMs: number
   /** Ends the load early. */
   readonly callsMax?: number
-  /** Of one call. */
+  /** The timeout of one call. */
   readonly timeoutMs: number
-  /** None unless said. */
+  /** No faults are injected by default. */
   readonly faults?: {
     readonly kinds: readonly FaultKind[]
     readonly everyMs: number
@@ -49,7 +49,7 @@ export interface RunOptions {
 export interface TestHooks {
   readonly onEvent?: (event: HistoryEvent) => void
   readonly onPhase?: (phase: TestPhase) => void
-  /** Ends the load at once; what was done to the cluster is undone, and what was seen is judged. */
+  /** Stops the load immediately. The faults are healed, and the history so far is checked. */
   readonly signal?: AbortSignal
 }
 
@@ -57,35 +57,35 @@ export type TestPhase = 'prepare' | 'load' | 'heal' | 'final reads' | 'check' | 
 
 export interface TestRun {
   readonly verdict: Verdict
-  /** Why, in a sentence or some. */
+  /** The reason for the verdict, in a few sentences. */
   readonly summary: string
   readonly history: RecordedHistory
-  /** What the checker said; the verdict may be weaker, when too little was done to be a pass. */
+  /** The result of the checker. The verdict of the run may be weaker, if the run did too little to pass. */
   readonly result: CheckResult
-  /** By function. */
+  /** The number of acknowledged calls, by function. */
   readonly acknowledged: ReadonlyMap<string, number>
-  /** Faults that struck, by kind. */
+  /** The number of injected faults, by kind. */
   readonly faults: ReadonlyMap<FaultKind, number>
   /** Index of the first event of the final reads; undefined when there were none. */
   readonly finalFrom: number | undefined
-  /** Why it does not say what is there in the end, in a sentence; undefined of one that does. */
+  /** The reason why the final state is unknown, as a sentence; undefined if it is known. */
   readonly unfinished: string | undefined
 }
 
-/** For what must succeed once all is mended. */
+/** The time limit for the preparation, and for the final reads. */
 const SETTLE_MS_MAX = 60_000
 const RETRY_MS = 200
 
 /**
- * One run of a plan from its preparation to its verdict: load and faults at once, then everything is mended, what is
- * there in the end is read, and the history is judged.
+ * Runs a plan: prepares it, runs the load while faults are injected, heals the faults, performs the final reads, and
+ * checks the history.
  *
  * ```ts
  * const { verdict, summary } = await runPlan(runtime, cluster, plan, { workers: 10, ratePerSecond: 50, … })
  * ```
  *
- * Fewer acknowledged calls than the plan asks for, or a kind of fault that never struck, make a valid history `unknown`:
- * nothing was shown.
+ * A valid history yields `unknown` if it has fewer acknowledged calls than the plan requires, or if a requested kind of
+ * fault was never injected.
  */
 export async function runPlan(
   runtime: Runtime,
@@ -110,7 +110,7 @@ export async function runPlan(
   onPhase?.('load')
   signal?.addEventListener('abort', stop, { once: true })
   const isOver = nemesis?.run()
-  // Heard at once; told when the cluster is to be mended.
+  // Avoids an unhandled rejection. The error is thrown below, when the faults are healed.
   isOver?.catch(() => {})
   try {
     if (signal?.aborted !== true) await load.run(limited(options, plan.load))
@@ -121,7 +121,7 @@ export async function runPlan(
   }
   onPhase?.('final reads')
   let finalFrom: number | undefined
-  // What spreads by and by is not to be judged before it could.
+  // An interrupted run of an eventually consistent system has no time to converge, so it skips the final reads.
   const isCutShort = plan.settleMs !== undefined && signal?.aborted === true
   if (plan.finalReads !== undefined && !isCutShort) {
     if (plan.settleMs !== undefined) await sleep(runtime, plan.settleMs)
@@ -145,7 +145,7 @@ export async function runPlan(
   return { ...shown, history: log.history, result, acknowledged, faults, finalFrom, unfinished }
 }
 
-/** A store that never answers again once all was mended is no pass, however well it did before. */
+/** A store that does not respond after the faults are healed does not pass, whatever it did before. */
 export function unansweredIn(
   { events }: RecordedHistory,
   finalFrom: number | undefined,
@@ -164,17 +164,20 @@ export function unansweredIn(
   return 'What is there in the end is not known: no final read was answered after all was mended.'
 }
 
-/** What was done in a run, and what had to be. */
+/** What a run did, and what it was required to do. */
 export interface RunAmounts {
   readonly atLeast: Readonly<Record<string, number>>
   readonly acknowledged: ReadonlyMap<string, number>
   readonly kinds: readonly FaultKind[]
   readonly faults: ReadonlyMap<FaultKind, number>
-  /** Why the run does not say what is there in the end. */
+  /** The reason why the final state is unknown. */
   readonly unfinished: string | undefined
 }
 
-/** What a run has shown: a history without anomalies shows nothing when too little was done, or when it has no end. */
+/**
+ * The verdict of a run. A history without anomalies is `unknown` if the run did too little, or if its final state is
+ * unknown.
+ */
 export function conclude(result: CheckResult, amounts: RunAmounts): Pick<TestRun, 'verdict' | 'summary'> {
   const { unfinished } = amounts
   if (unfinished !== undefined) {
@@ -208,7 +211,7 @@ function noteFault(log: EventLog, faults: Map<FaultKind, number>, note: FaultNot
   })
 }
 
-/** What was done too little of for a pass, in a sentence. */
+/** Describes what the run lacks for a pass, as a sentence. */
 function shortOf({ atLeast, acknowledged, kinds, faults }: RunAmounts): string | undefined {
   const few = Object.entries(atLeast).flatMap(([f, count]) => {
     const found = acknowledged.get(f) ?? 0

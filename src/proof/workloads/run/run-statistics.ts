@@ -4,7 +4,7 @@ import type { HistoryEvent } from '../../verify/history/event.ts'
 import type { CallStatistics, FaultSpan } from './test-record.ts'
 
 /**
- * What became of the calls of a history, by function, in the order in which they were first made.
+ * Statistics of the calls of a history, by function, in the order of their first use.
  *
  * ```ts
  * callStatistics(history.events).read?.latencyMs?.p99
@@ -30,7 +30,7 @@ export function callStatistics(events: readonly HistoryEvent[]): Readonly<Record
 }
 
 interface Tally {
-  /** How long each took. */
+  /** The latency of each acknowledged call. */
   readonly ok: number[]
   fail: number
   info: number
@@ -53,10 +53,10 @@ function statisticsOf({ ok, fail, info, open }: Tally): CallStatistics {
   }
 }
 
-/** To microseconds. */
+/** Rounds to microseconds. */
 const rounded = (milliseconds: number): number => Math.round(milliseconds * 1_000) / 1_000
 
-/** What the nemesis did, as the history tells it, in the order in which it began. */
+/** The faults that the history records, ordered by their start. */
 export function faultSpans(events: readonly HistoryEvent[]): readonly FaultSpan[] {
   const spans: FaultSpan[] = []
   const open = new Map<FaultKind, number>()

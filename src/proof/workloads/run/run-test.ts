@@ -8,9 +8,9 @@ import { type RunOptions, runPlan, type TestHooks, type TestRun } from './run-pl
 
 export interface TestOptions extends RunOptions {
   readonly workload: Workload
-  /** Of the rows of this run. */
+  /** The key prefix of this run. */
   readonly prefix: string
-  /** Instead of the workload's own check in this thread: the same check somewhere else. */
+  /** Replaces the workload's check, for example to run it in another thread. */
   readonly check?: (history: RecordedHistory) => Promise<CheckResult>
 }
 
@@ -21,7 +21,7 @@ export interface TestSubject {
 }
 
 /**
- * One test of a store by a workload, from its preparation to its verdict: see `runPlan`.
+ * Tests a store with a workload, from the preparation to the verdict. See `runPlan`.
  *
  * ```ts
  * const { verdict, summary } = await runTest(runtime, { cluster, storeOf: () => store }, { workload: bank, … })

@@ -4,99 +4,99 @@ import type { ConsistencyModel } from '../../verify/transactions/consistency/con
 import type { Anomaly, Spent, Verdict } from '../../verify/verdict/verdict.ts'
 
 /**
- * All that is known of one run: what `store/` keeps of it, and what its report shows.
+ * The complete record of one run, which is saved in `store/` and shown in its report.
  *
  * ```ts
  * const record: TestRecord = { setup, results, history }
  * ```
  *
- * `setup` and `results` are plain JSON, `test.json` and `results.json` in a run's directory; the history is
- * `history.jsonl` beside them. Times of the history and of faults count from the beginning of the run.
+ * `setup` and `results` are plain JSON, saved as `test.json` and `results.json` in the run's directory. The history is
+ * saved as `history.jsonl`. Times in the history and of faults are relative to the start of the run.
  */
 export interface TestRecord {
   readonly setup: TestSetup
   readonly results: TestResults
-  /** Faults are in it too, as events of the process `nemesis`: see `faultSpans`. */
+  /** Includes the faults, as events of the process `nemesis`. See `faultSpans`. */
   readonly history: RecordedHistory
 }
 
-/** What was to be done: known before it begins. */
+/** The configuration of a run, which is known before it starts. */
 export interface TestSetup {
-  /** Of the run: `bank-embedded` unless a person chose another. */
+  /** The name of the run. By default, the workload and the engine: `bank-embedded`. */
   readonly name: string
   readonly workload: { readonly name: string; readonly description: string }
   /** What was tested: `embedded`, `etcd`, `simulated`, a program of Maelstrom. */
   readonly engine: string
-  /** Of Dure. */
+  /** The version of Dure. */
   readonly version: string
-  /** In UTC: `2026-11-20T16:55:00.000Z`. Absent of what runs on virtual time. */
+  /** In UTC: `2026-11-20T16:55:00.000Z`. Absent for runs on virtual time. */
   readonly startedAt?: string
   readonly nodes: readonly string[]
-  /** Of the load and of the faults. */
+  /** The seed of the load and the faults. */
   readonly seed?: number
   readonly faultKinds: readonly FaultKind[]
-  /** What else was chosen, for a person: `{ rate: '50 calls a second', concurrency: 10 }`. */
+  /** Other options, for display: `{ rate: '50 calls a second', concurrency: 10 }`. */
   readonly options: Readonly<Record<string, string | number | boolean>>
-  /** A line to paste that does it again. */
+  /** The command that repeats the run. */
   readonly replayCommand: string
-  /** A line to paste that judges the recorded history again. */
+  /** The command that checks the recorded history again. */
   readonly checkCommand?: string
-  /** Of programs that speak Maelstrom's protocol: what they are held against. */
+  /** The requirements for programs that use Maelstrom's protocol. */
   readonly maelstrom?: {
     readonly consistencyModels: readonly ConsistencyModel[]
-    /** The part of the calls that must be acknowledged. */
+    /** The share of the calls that must be acknowledged. */
     readonly availability?: number
   }
 }
 
-/** What came of it. */
+/** The results of a run. */
 export interface TestResults {
   readonly verdict: Verdict
-  /** Why, in a sentence or some. */
+  /** The reason for the verdict, in a few sentences. */
   readonly summary: string
-  /** What is wrong, the most telling first; empty unless `invalid`. */
+  /** The anomalies, the most informative first. Empty unless the verdict is `invalid`. */
   readonly anomalies: readonly Anomaly[]
-  /** By the checker. */
+  /** The resources that the checker used. */
   readonly spent: Spent
-  /** Ended by a person, and judged by what was seen until then. */
+  /** Whether the user interrupted the run. The history up to that point was checked. */
   readonly isInterrupted: boolean
-  /** Why the run does not say what is there in the end, in a sentence; absent of one that does. */
+  /** The reason why the final state is unknown, as a sentence; absent if it is known. */
   readonly unfinished?: string
   /** Index of the first event of the final reads; absent where there were none. */
   readonly finalFrom?: number
-  /** What happened and nobody did, such as nodes that ended by themselves; part of the summary, too. */
+  /** Events that the nemesis did not cause, such as nodes that exited unexpectedly. The summary includes them. */
   readonly surprises?: readonly string[]
-  /** From the first call to the last answer. */
+  /** From the first call to the last response. */
   readonly durationMs: number
   /** Calls by function. */
   readonly calls: Readonly<Record<string, CallStatistics>>
-  /** Faults that struck, by kind. */
+  /** The number of injected faults, by kind. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>
-  /** In the order of their beginning. */
+  /** Ordered by their start. */
   readonly faultSpans: readonly FaultSpan[]
-  /** Files beside it that a person may want to open: logs of the nodes. */
+  /** Other files of the run, such as the logs of the nodes. */
   readonly files: readonly string[]
 }
 
 export interface CallStatistics {
-  /** Answered with `ok`. */
+  /** Calls that ended with `ok`. */
   readonly acknowledged: number
-  /** Certainly did not happen. */
+  /** Calls that certainly had no effect. */
   readonly failed: number
-  /** Of unknown outcome. */
+  /** Calls with an unknown outcome. */
   readonly unknown: number
-  /** Of acknowledged calls; absent when there were none. */
+  /** The latency of acknowledged calls; absent if there were none. */
   readonly latencyMs?: { readonly median: number; readonly p99: number; readonly greatest: number }
 }
 
-/** One fault from its beginning to its end. */
+/** One fault, from its injection until it is healed. */
 export interface FaultSpan {
   readonly kind: FaultKind
-  /** For a person: `3`, `halves 1,2 | 3,4,5`. */
+  /** For display: `3`, `halves 1,2 | 3,4,5`. */
   readonly described: string
   readonly beginMs: number
-  /** Absent when the run ended before it did. */
+  /** Absent if the run ended before the fault was healed. */
   readonly endMs?: number
-  /** Why it, or its undoing, did not go as it should. */
+  /** The error, if injecting or healing the fault failed. */
   readonly error?: string
 }

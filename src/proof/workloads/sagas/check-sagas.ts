@@ -10,7 +10,7 @@ interface Found {
   readonly lists: ReadonlyMap<string, readonly number[]>
 }
 
-/** Judges what stands in the end: how each saga ended, which effects it has had, and which messages came through. */
+/** Checks the final state: how each saga ended, its effects, and which messages were received. */
 export function checkSagas(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(
     [
@@ -83,7 +83,7 @@ function judge(value: number, state: string, effects: readonly Effect[]) {
       return { name: 'changed-result', why: `${step} was given a mutated result` } as const
     const isWrong =
       state === 'done' ? !isDone(step) || undone.includes(step) : isDone(step) !== undone.includes(step)
-    // What may have had no effect is undone as well.
+    // A step that may have had no effect is compensated too.
     if (isWrong && (state === 'done' || isDone(step)))
       return { name: 'half-done-saga', why: `that is wrong for ${step}` } as const
   }

@@ -7,7 +7,7 @@ import type { Workload } from '../workload.ts'
 const KEYS = 4
 const keys = Array.from({ length: KEYS }, (_, key) => key)
 
-/** What each client sees of its own doings and of what it saw before, by the versions that the store tells. */
+/** Checks the four session guarantees, using the versions that the store returns. */
 export const session: Workload = {
   name: 'session',
   description:

@@ -5,7 +5,7 @@ import { eachWorker, limit, mix, repeat, retried } from '../generator/combinator
 import type { Generator } from '../generator/generator.ts'
 import type { Workload } from '../workload.ts'
 
-/** Elements are added, one row each, and no read that begins after an element was acknowledged may miss it. */
+/** Clients add elements, one row each. A read that starts after an element was acknowledged must include it. */
 export const set: Workload = {
   name: 'set',
   description: 'adds elements and reads all of them; none that was acknowledged is ever missing again',
@@ -22,7 +22,7 @@ export const set: Workload = {
       open: (worker) =>
         rowsClient(worker, prefix, async (rows, { f, value }) => {
           if (f === 'read') return ok([...(await rows.readAll('element/')).values()].map((row) => row.value))
-          // Elements of eight digits, so that they lie in their order.
+          // Padding to eight digits makes the key order equal the numeric order.
           const name = `element/${String(value).padStart(8, '0')}`
           await rows.write(name, value as number, { ifVersion: absent })
           return ok(value)

@@ -23,50 +23,50 @@ import type { Change, Watch } from '../../../ports/key-value/watch.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { collect } from './collect.ts'
 
-/** How a store can be wrong, each a mistake that a real one has made. */
+/** The defects that can be planted. Each has occurred in a real store. */
 export const defects = [
-  /** A write is acknowledged, and a moment later it is as if it had never been. */
+  /** A write is acknowledged, and lost shortly afterwards. */
   'lost-write',
-  /** A read shows what was there a while ago. */
+  /** A read returns an old value. */
   'stale-read',
-  /** Versions are not compared: who comes last wins. */
+  /** Versions are not compared, so the last write wins. */
   'lost-update',
   /** The rows of a commit become visible one after the other. */
   'torn-commit',
-  /** A range is read in two halves, at two moments. */
+  /** A range is read in two halves, from different snapshots. */
   'torn-range',
-  /** An old write is applied once more, over what came after it. */
+  /** An old write is applied again, and overwrites newer ones. */
   'repeated-write',
   /** A write gets the version of an earlier one. */
   'repeated-version',
-  /** A write is refused, and happens all the same. */
+  /** A write is reported as failed, but is applied. */
   'false-refusal',
   /** Two leases have one fencing token. */
   'repeated-token',
-  /** A row that nobody wrote for long is gone. */
+  /** A row that has not been written for a while disappears. */
   'forgotten-row',
-  /** An append gets its number first, and its row a moment later, as where writers ask for numbers. */
+  /** An append gets its number first, and its row appears later, as when writers reserve numbers in advance. */
   'late-row',
-  /** A watch passes over a change. */
+  /** A watch skips a change. */
   'skipped-change',
-  /** A watch shows a change again. */
+  /** A watch delivers a change twice. */
   'repeated-change',
 ] as const
 export type Defect = (typeof defects)[number]
 
-/** Of the calls in which the mistake could be made. */
+/** The share of the eligible calls in which the defect occurs. */
 const DEFECT_RATE = 0.1
-/** How long what should be one moment takes, and how old a stale read is. */
+/** The duration of an operation that should be atomic, and the age of a stale read. */
 const MOMENT_MS = 30
 const ROWS_BEHIND = 10
 const WRITES_UNTIL_FORGOTTEN = 200
 
-/** A store with one mistake, which it makes now and then: what workloads must convict. */
+/** A store with one intermittent defect, which the workloads must detect. */
 export class DefectiveStore implements KeyValueStore {
   readonly #store: KeyValueStore
   readonly #runtime: Runtime
   readonly #defect: Defect
-  /** What reads showed before, for showing it again. */
+  /** The results of earlier reads, which stale reads return again. */
   readonly #seen: { readonly key: Uint8Array; readonly stored: Stored }[] = []
   #newest = 0
   #lastToken: FencingToken | undefined
@@ -120,7 +120,7 @@ export class DefectiveStore implements KeyValueStore {
 
   async commit(transaction: Transaction): Promise<CommitResult> {
     const { operations, ranges = [] } = transaction
-    // What is forgotten is not there for comparisons either.
+    // Forgotten rows are also absent in comparisons.
     const comparisons = (transaction.comparisons ?? []).filter(
       ({ version }) => this.#defect !== 'forgotten-row' || version !== absent,
     )
@@ -154,7 +154,7 @@ export class DefectiveStore implements KeyValueStore {
       yield* later.slice(half)
       return
     }
-    // Without the rows that were written last.
+    // Omits the most recently written rows.
     const newest = rows.map(({ version }) => version).sort((a, b) => b - a)
     const tooNew = this.#isWrong('stale-read') ? newest[Math.min(ROWS_BEHIND, newest.length) - 1]! : Infinity
     yield* rows.filter(({ version }) => version < tooNew)

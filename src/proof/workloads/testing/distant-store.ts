@@ -23,14 +23,14 @@ import type { Watch } from '../../../ports/key-value/watch.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { collect } from './collect.ts'
 
-/** Of a call each way. */
+/** The maximum one-way delay of a call. */
 const DELAY_MS_MAX = 10
-/** Of calls whose answer never comes; half of them happen, some of those late. */
+/** The share of calls that get no response. Half of them are applied, some of those after their timeout. */
 const LOST_RATE = 0.02
 
 /**
- * A store behind a network: every call takes time, some are never answered. What stands behind it may be as close and as
- * perfect as the reference model, and clients see what they see of a cluster.
+ * A store behind a simulated network: every call takes time, and some get no response. Even with the reference model
+ * behind it, clients see the delays and unknown outcomes of a cluster.
  */
 export class DistantStore implements KeyValueStore {
   readonly #store: KeyValueStore
@@ -97,7 +97,7 @@ export class DistantStore implements KeyValueStore {
     const { random } = this.#runtime
     if (random.next() < LOST_RATE) {
       const happens = random.next()
-      // After the caller has given up, now and then.
+      // Occasionally the call is applied after its timeout.
       const afterMs = happens < 0.1 ? timeoutMs + random.next() * timeoutMs : random.next() * DELAY_MS_MAX
       if (happens < 0.5) this.#runtime.timer(afterMs, () => void call().catch(() => {}))
       await this.#delay(timeoutMs)

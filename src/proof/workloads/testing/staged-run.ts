@@ -26,15 +26,15 @@ export interface StagedOptions {
 
 const WORKERS = 6
 const TIMEOUT_MS = 400
-/** Between two calls of all workers. */
+/** The mean interval between calls, across all workers. */
 const MEAN_MS = 4
-/** For what is read in the end: with a defect it may never come. */
+/** Limits the final reads, which may never succeed on a defective store. */
 const FINAL_READS_MS_MAX = 60_000
 const END_MS_MAX = 90_000
 
 /**
- * A workload on the reference model, as seen through a network on virtual time: perfect, or with one defect. Five seconds
- * of it take a fraction of a second.
+ * Runs a workload on the reference model behind a simulated network, with one defect or none. Five seconds of virtual
+ * time take a fraction of a second.
  */
 export async function stagedRun(
   workload: Workload,
@@ -82,7 +82,7 @@ async function run(
   await load.run(timeLimit(durationMs, stagger(meanMs, plan.load)))
   if (plan.finalReads !== undefined) await load.run(timeLimit(FINAL_READS_MS_MAX, plan.finalReads))
   await load.close()
-  // By another plan: what judges a recorded history has not made it.
+  // Uses a new plan, because the check must depend on the recorded history alone.
   const judge = workload.plan({ workers: 1, prefix: '' })
   return { history: log.history, result: judge.check(log.history), acknowledged: log.acknowledged }
 }

@@ -13,8 +13,8 @@ export const isBlocked = (value: number): boolean => value % 7 === 3
 export const isPoison = (value: number): boolean => value % 100 === 37 && !isBlocked(value)
 
 /**
- * Judges what stands in the end, once the group says that it has done everything: for each key what was published, what was handled, and what was
- * changed together with an event.
+ * Checks the final state, after the consumer group reports that it has caught up. For each key, it compares the events
+ * that were published, those that were handled, and the changes that were committed together with an event.
  */
 export function checkEvents(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(

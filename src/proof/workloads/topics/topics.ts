@@ -18,10 +18,13 @@ import { checkEvents, isBlocked, isPoison } from './check-events.ts'
 
 const KEYS = 16
 const GROUP = 'group'
-/** Of the tries of an event, how many end with an error before their effect, and how many after it. */
+/** The shares of the attempts that fail before and after their effect. */
 const FAILS_BEFORE = 0.06
 const FAILS_AFTER = 0.03
-/** A try that fails before its effect leaves work behind, as one does that a time limit ends. That work confirms the event up to this much later. */
+/**
+ * An attempt that fails before its effect leaves work running, as one that times out does. That work confirms the event
+ * up to this much later.
+ */
 const LATE_MS_MAX = 8_000
 /** The time limit of a handler. */
 const TIMEOUT_MS = 1_500
@@ -30,7 +33,7 @@ const RACES_TIMEOUT = 0.05
 const RACE_MS = 60
 /** The share of members that stop waiting for their handlers when they leave. */
 const LEAVES_AT_ONCE = 0.3
-/** The share of calls before which a member leaves the group and joins it anew. */
+/** The share of calls before which a member leaves the group and rejoins it. */
 const REJOINS = 0.05
 /** The share of events that are published twice under one idempotency key. */
 const REPEATED = 0.1
@@ -54,9 +57,10 @@ const OVERWRITTEN = -1
 const keyOf = (value: number): string => (isBlocked(value) ? `blocked-${value % 2}` : `${value % KEYS}`)
 
 /**
- * Events are published alone and together with a change of state. Each worker is a member of one group too, and handles events by a transaction that notes what it
- * handled. In the end every event that exists was noted once, those of a key in their order; one in a hundred is poison, and is a dead letter instead.
- * One in seven belongs to a key that always fails: the other keys must complete, and the group must not count it as done.
+ * Clients publish events, alone or together with a change of state. Each worker is also a member of one consumer group,
+ * and records each event that it handles in a transaction. In the end, every event must have been recorded once, and
+ * those of a key in order. One event in a hundred is poison, and must be dead-lettered instead. One in seven belongs to
+ * a key that always fails: the other keys must complete, and the group must not count it as done.
  */
 export const topics: Workload = {
   name: 'topics',
@@ -170,7 +174,7 @@ class Member {
     )
   }
 
-  /** What is there once the group has done everything but the events of the blocked keys. */
+  /** Returns the final state, once the group has handled all events except those of the blocked keys. */
   async drained(timeoutMs: number): Promise<Map<string, number[]>> {
     const { name } = this.#topic
     const { start, end } = await this.#log.extent(name)
@@ -238,14 +242,14 @@ class Member {
     if (races)
       await sleep(this.#context.runtime, TIMEOUT_MS - (random.next() - 0.2) * RACE_MS, this.#closing.signal)
     await confirm()
-    // An attempt that has timed out must not commit once its retry has begun. If it did, the event is recorded a second
-    // time, which the check reports.
+    // An attempt that has timed out must not commit once its retry has started. If it did, the event is recorded a
+    // second time, which the check reports.
     if (this.#latest.get(event.id) !== event)
       await this.#transactions.run((tx) => this.#note(tx, this.#handled, value))
     if (random.next() < FAILS_AFTER) throw new Error('after the effect')
   }
 
-  /** As the next of its key. */
+  /** Records the value as the next one of its key. */
   async #note(
     tx: Parameters<Parameters<Transactions['run']>[0]>[0],
     notes: Keyspace<number>,

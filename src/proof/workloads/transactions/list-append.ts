@@ -2,7 +2,7 @@ import { checkTransactions } from '../../verify/transactions/check-transactions.
 import type { Workload } from '../workload.ts'
 import { transactions, transactionsClient } from './transactions.ts'
 
-/** Lists that only grow: every read tells the whole history of its key, so that most of what can go wrong shows. */
+/** Append-only lists. Every read reveals the whole version order of its key, so most anomalies are detectable. */
 export const listAppend: Workload = {
   name: 'list-append',
   description:

@@ -2,7 +2,10 @@ import { checkTransactions } from '../../verify/transactions/check-transactions.
 import type { Workload } from '../workload.ts'
 import { transactions, transactionsClient } from './transactions.ts'
 
-/** Registers that are overwritten, as most data is: less can be told from a read, and other mistakes are likely. */
+/**
+ * Registers that are overwritten, like most real data. A read reveals less than that of a list, and exercises other
+ * defects.
+ */
 export const rwRegister: Workload = {
   name: 'rw-register',
   description:
@@ -15,7 +18,7 @@ export const rwRegister: Workload = {
       checkTransactions(history, {
         workload: 'rw-register',
         consistency: 'strict-serializable',
-        // Each key by itself is linearizable: who wrote later in time has the later version.
+        // Each key is linearizable, so the real-time order of writes gives their version order.
         linearizableKeys: true,
         ...(budget === undefined ? {} : { budget }),
       }),

@@ -6,9 +6,9 @@ import type { Row, RowValue } from '../rows.ts'
 import type { WorkerContext, WorkloadClient } from '../workload.ts'
 
 export interface TransactionsShape {
-  /** In use at a time. */
+  /** The number of keys in use at a time. */
   readonly keys: number
-  /** A key that was written so often is followed by a new one. */
+  /** A key is replaced with a new one after this many writes. */
   readonly writesPerKeyMax: number
   readonly operationsMax: number
 }
@@ -17,7 +17,7 @@ const usual: TransactionsShape = { keys: 4, writesPerKeyMax: 32, operationsMax: 
 
 export type MicroOperation = readonly [f: string, key: number, value: HistoryValue]
 
-/** What is there of every key in the end shows what was lost when nobody used it any more. */
+/** The load, and final reads of every key, which detect writes that were lost after a key's last use. */
 export interface TransactionsLoad {
   readonly load: Generator
   readonly finalReads: Generator
@@ -62,8 +62,8 @@ export function transactions(
 }
 
 /**
- * Runs transactions on one commit each: what they touch is read first, and the commit compares it all, so that nothing has
- * changed in between. Reads alone compare too, and write nothing.
+ * Runs each transaction as one commit. It first reads all keys that it touches, and the commit compares their versions.
+ * Read-only transactions also compare, and write nothing.
  */
 export function transactionsClient(worker: WorkerContext, prefix: string): WorkloadClient {
   return rowsClient(worker, prefix, async (rows, { value }) => {

@@ -20,8 +20,8 @@ const names = accounts.map(String)
 class Poor extends Error {}
 
 /**
- * The bank by `transact`, as people write it. Each transfer has an idempotency key and is asked for again when its answer is lost. One
- * that happens twice makes money out of nothing, so that the total shows it.
+ * The bank test with `transact`, as an application would write it. Each transfer has an idempotency key, and is retried
+ * when its response is lost. A transfer that is applied twice creates money, which changes the total.
  */
 export const transfers: Workload = {
   name: 'transfers',
@@ -29,7 +29,7 @@ export const transfers: Workload = {
   plan: transfersOver(undefined),
 }
 
-/** `split`: how the keyspace of the accounts is made, if it is not one like any other. */
+/** `split` has the settings of the accounts' keyspace, or is undefined for an ordinary keyspace. */
 export function transfersOver(split: SplitSettings | undefined): Workload['plan'] {
   return ({ prefix }) => {
     const place = prefix.replaceAll('/', '-')
@@ -79,7 +79,7 @@ export function transfersOver(split: SplitSettings | undefined): Workload['plan'
             try {
               await transactions.run(move, once).catch((error: unknown) => {
                 const isLost = error instanceof DureError && error.outcome === 'unknown'
-                // Some give up at once.
+                // Some callers do not retry.
                 if (!isLost || count % 3 === 0) throw error
                 return transactions.run(move, once)
               })
@@ -98,7 +98,7 @@ export function transfersOver(split: SplitSettings | undefined): Workload['plan'
 
 const reads = (): Generator => repeat(() => ({ f: 'read', value: null }))
 
-/** A read that fails has changed nothing, whatever its error says. */
+/** A read that fails has changed nothing, so its outcome is always `failed`. */
 async function failing<Value>(call: Promise<Value>): Promise<Value> {
   try {
     return await call

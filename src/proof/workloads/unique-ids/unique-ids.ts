@@ -4,13 +4,13 @@ import { eachWorker, limit, repeat, retried } from '../generator/combinators.ts'
 import type { Generator } from '../generator/generator.ts'
 import type { Workload } from '../workload.ts'
 
-/** The version of a write is an id that no other write of the row has. */
+/** Uses the versions of one row as ids, which must be unique. */
 export const uniqueIds: Workload = {
   name: 'unique-ids',
   description: 'takes ids from the versions of one row; no two are the same',
   plan: ({ prefix }) => ({
     load: generates(),
-    // It gives some in the end as well, and not those of before.
+    // The store must still issue ids after the faults, and they must be new.
     finalReads: retried(eachWorker(() => limit(1, generates()))),
     atLeast: { generate: 20 },
     open: (worker) => rowsClient(worker, prefix, async (rows) => ok(await rows.write('id', worker.process))),

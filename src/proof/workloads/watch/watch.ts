@@ -11,20 +11,20 @@ import { Rows } from '../rows.ts'
 import { type Answer, PREPARE_TIMEOUT_MS, type WorkerContext, type Workload } from '../workload.ts'
 
 const KEYS = 8
-/** One in so many workers watches, the others write. */
+/** One in this many workers watches, and the others write. */
 const WORKERS_PER_WATCHER = 3
-/** Then a watch ends, and the next one goes on. */
+/** The duration of one watch. The next one resumes from its cursor. */
 const WATCH_MS = 500
 const CHANGES_MAX = 100
 
-/** The place of now in the watches of some keys. */
+/** Returns the current cursor for a watch of the keys with this prefix. */
 type FindPlace = (
   worker: Pick<WorkerContext, 'store' | 'runtime'>,
   prefix: string,
   timeoutMs: number,
 ) => Promise<Cursor>
 
-/** Watchers go from one watch to the next while others write; all must be shown the same, and all of it. */
+/** Watchers repeatedly reopen their watches while other workers write. All must see every change, in the same order. */
 export const watch: Workload = {
   name: 'watch',
   description: 'writes while watchers come and go; each change is shown once, in one order, to all of them',
@@ -35,13 +35,16 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
   return ({ prefix }) => {
     let values = 0
     let start: Cursor | undefined
-    /** The value of the last write, once it was acknowledged; none again when a watcher has begun after it. */
+    /**
+     * The value of the last write, once it is acknowledged. It is reset if a watcher may have restarted after that
+     * write.
+     */
     let last: HistoryValue | undefined
-    /** Places that watchers took after they were told `compacted`. */
+    /** The number of new cursors that watchers took after a `compacted` error. */
     let taken = 0
-    /** By watcher, which stays who it is when its client is replaced. */
+    /** The cursor of each watcher, which survives the replacement of its client. */
     const places = new Map<number, Cursor>()
-    /** Those that were shown the last write. */
+    /** The watchers that have seen the last write. */
     const ended = new Set<number>()
 
     const watches = eachWorker((key) => repeat(() => ({ f: 'watch', value: null, key })))
@@ -76,7 +79,7 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
           if (f !== 'watch') {
             const takenBefore = taken
             const written = await write(worker, value, timeoutMs)
-            // A place that was taken meanwhile may lie behind it.
+            // A cursor that was taken meanwhile may be past this write.
             if (f === 'last' && taken === takenBefore) last = written[1]
             return ok(written)
           }
@@ -84,7 +87,7 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
           const watched = await watchFor(worker, prefix, places.get(watcher) ?? start!, WATCH_MS)
           if (watched === 'compacted') {
             places.set(watcher, await findPlace(worker, prefix, timeoutMs))
-            // It may have passed the last write over: then there has to be another one.
+            // The new cursor may be past the last write, so another one is needed.
             taken++
             last = undefined
             return fail(watched)
@@ -107,7 +110,7 @@ function byRole(watchers: Generator, writers: Generator): Generator {
   }
 }
 
-/** What is shown after `from` in this time, and the place to go on from. */
+/** Watches from `from` for `durationMs`. Returns the changes, and the cursor to resume from. */
 async function watchFor(
   { store, runtime }: WorkerContext,
   prefix: string,
