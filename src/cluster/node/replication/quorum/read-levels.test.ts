@@ -97,7 +97,9 @@ test('one call can wait for more copies, but not for more than there are', async
 
 test('more copies for one read do not make it causal where substitutes take writes', async () => {
   const { joined } = await twoServices({ write: 2, read: 1 })
-  await expect(joined.get('a', { consistency: 'causal', read: 2 })).rejects.toThrow('does not support a causal read')
+  await expect(joined.get('a', { consistency: 'causal', read: 2 })).rejects.toThrow(
+    'does not support a causal read',
+  )
 })
 
 test('a node that does not keep the key does not count for acknowledge', async () => {
