@@ -1,6 +1,6 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { expect, test, vi } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { exportedTraces, readSpans } from './otlp.ts'
 import { TraceCollector } from './trace-collector.ts'
 import { TraceExport } from './trace-export.ts'
@@ -119,4 +119,67 @@ test('spans that cannot be written are counted as lost, and later ones are passe
     await passingOn.close()
   }
   expect([passingOn.dropped, passingOn.passedOn]).toEqual([1, 1])
+})
+
+/** An exporter with one span per digit of `ids`, on a virtual clock. Its collector gives these responses, then 200. */
+function exporting(ids: string, ...responses: Response[]) {
+  vi.useFakeTimers({ now: 0 })
+  const sentAtMs: number[] = []
+  vi.stubGlobal('fetch', async () => {
+    sentAtMs.push(Date.now())
+    return responses.shift() ?? Response.json({})
+  })
+  onTestFinished(() => void vi.useRealTimers().unstubAllGlobals())
+  const warn = vi.fn()
+  const exporter = new TraceExport({ url: new URL('http://127.0.0.1:1'), share: 1 }, { warn })
+  for (const { sent } of read(...[...ids].map((id) => spanOf('a', id)))) exporter.add(sent)
+  return { exporter, sentAtMs, warn }
+}
+const refusal = (status: number, headers = {}) => new Response(null, { status, headers })
+
+test.for([400, 408, 413, 429, 500, 501, 502, 503, 504])('OTLP decides whether %i is retried', async (status) => {
+  const { exporter, sentAtMs } = exporting('1', refusal(status))
+  await vi.advanceTimersByTimeAsync(60_000)
+  const expected = [429, 502, 503, 504].includes(status) ? [2, 1, 0] : [1, 0, 1]
+  expect([sentAtMs.length, exporter.passedOn, exporter.dropped]).toEqual(expected)
+})
+
+test.for([
+  ['20', 21_000],
+  [new Date(50_000).toUTCString(), 50_000],
+  ['99999999999', 301_000],
+] as const)('a retry waits for Retry-After: %s', async ([header, atMs]) => {
+  const { sentAtMs } = exporting('1', refusal(429, { 'retry-after': header }))
+  await vi.advanceTimersByTimeAsync(400_000)
+  expect(sentAtMs).toEqual([1_000, atMs])
+})
+
+test('without a valid Retry-After, retries back off exponentially and are logged once', async () => {
+  const refusals = Array.from({ length: 7 }, () => refusal(503, { 'retry-after': 'soon' }))
+  const { sentAtMs, warn } = exporting('1', ...refusals)
+  await vi.advanceTimersByTimeAsync(400_000)
+  for (const [i, nominalMs] of [1_000, 2_000, 4_000, 8_000, 16_000, 30_000, 30_000].entries()) {
+    expect(sentAtMs[i + 1]! - sentAtMs[i]!).toBeGreaterThanOrEqual(nominalMs / 2)
+    expect(sentAtMs[i + 1]! - sentAtMs[i]!).toBeLessThanOrEqual(nominalMs)
+  }
+  expect(warn).toHaveBeenCalledOnce()
+})
+
+test.for([
+  [{ rejectedSpans: '1', errorMessage: 'too old' }, 1, ['1 of 3 spans were rejected: too old']],
+  [{ rejectedSpans: 9 }, 3, ['3 of 3 spans were rejected: no reason was given']],
+  [{ errorMessage: 'use gzip' }, 0, ['use gzip']],
+  [{}, 0, []],
+] as const)('the partial success %j is counted, and not retried', async ([partialSuccess, lost, logged]) => {
+  const { exporter, sentAtMs, warn } = exporting('123', Response.json({ partialSuccess }))
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect([sentAtMs.length, exporter.passedOn, exporter.dropped]).toEqual([1, 3 - lost, lost])
+  expect(warn.mock.calls.map(([, { problem }]) => problem)).toEqual(logged)
+})
+
+test('closing does not repeat a request that is in flight', async () => {
+  const { exporter, sentAtMs } = exporting('1')
+  vi.advanceTimersByTime(1_000)
+  await exporter.close()
+  expect([sentAtMs.length, exporter.passedOn]).toEqual([1, 1])
 })

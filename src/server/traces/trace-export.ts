@@ -1,10 +1,13 @@
+import { backoffMs, type JitteredBackoff } from '../../foundation/backoff.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { checksum } from '../../foundation/checksum.ts'
 import type { Log } from '../log/log.ts'
+import { type ExportResult, readExportResponse } from './export-response.ts'
 import { type SentSpan, toExportRequest } from './otlp.ts'
 import { isLinkedByCaller, toZipkinSpan } from './zipkin.ts'
 
 const SEND_EVERY_MS = 1_000
+const RETRY_BACKOFF: JitteredBackoff = { firstMs: 1_000, maxMs: 30_000, jitter: 'equal' }
 const BATCH_SPANS_MAX = 1_000
 /** Limits the backlog while the collector is unreachable. */
 const WAITING_MAX = 10_000
@@ -28,7 +31,10 @@ export class TraceExport {
   readonly #log: Pick<Log, 'warn'>
   #waiting: SentSpan[] = []
   #timer: NodeJS.Timeout | undefined
-  #isFailing = false
+  /** What the last request logged, so that a lasting problem is logged once. */
+  #lastEvent: string | undefined
+  #retries = 0
+  #sending: Promise<void> | undefined
   readonly #abortController = new AbortController()
   passedOn = 0
   dropped = 0
@@ -56,41 +62,63 @@ export class TraceExport {
       return
     }
     this.#waiting.push(span)
-    this.#timer ??= setTimeout(() => void this.#send(), SEND_EVERY_MS).unref()
+    this.#timer ??= this.#sendAfter(SEND_EVERY_MS)
   }
 
   /** Makes one attempt to send the pending spans. */
   async close(): Promise<void> {
-    clearTimeout(this.#timer)
     const givingUp = setTimeout(() => this.#abortController.abort(), CLOSE_MS)
+    // A second request would repeat the spans of the one in flight.
+    if (this.#sending !== undefined) await this.#sending
+    clearTimeout(this.#timer)
     if (this.#waiting.length > 0) await this.#send()
     clearTimeout(givingUp)
     clearTimeout(this.#timer)
   }
 
-  async #send(): Promise<void> {
-    const spans = this.#waiting.slice(0, BATCH_SPANS_MAX)
-    const { isOver, problem } = await this.#post(spans)
-    if (isOver) this.#waiting.splice(0, spans.length)
-    if (problem === undefined) this.passedOn += spans.length
-    else if (isOver) this.dropped += spans.length
-    if (problem !== undefined && !this.#isFailing)
-      this.#log.warn('traces-not-passed-on', { to: this.#url.origin, problem })
-    this.#isFailing = problem !== undefined
-    const afterMs = isOver && this.#waiting.length >= BATCH_SPANS_MAX ? 0 : SEND_EVERY_MS
-    const isMore = this.#waiting.length > 0
-    this.#timer = isMore ? setTimeout(() => void this.#send(), afterMs).unref() : undefined
+  #sendAfter(delayMs: number): NodeJS.Timeout {
+    return setTimeout(() => {
+      this.#sending = this.#send()
+    }, delayMs).unref()
   }
 
-  async #post(spans: readonly SentSpan[]): Promise<ExportResponse> {
+  async #send(): Promise<void> {
+    const spans = this.#waiting.slice(0, BATCH_SPANS_MAX)
+    const result = await this.#post(spans)
+    this.#report(result)
+    let delayMs: number
+    if (result.kind === 'retry') {
+      delayMs = result.afterMs ?? backoffMs(RETRY_BACKOFF, this.#retries, Math.random())
+      this.#retries++
+    } else {
+      this.#waiting.splice(0, spans.length)
+      this.passedOn += spans.length - result.lost
+      this.dropped += result.lost
+      this.#retries = 0
+      delayMs = this.#waiting.length >= BATCH_SPANS_MAX ? 0 : SEND_EVERY_MS
+    }
+    this.#timer = this.#waiting.length > 0 ? this.#sendAfter(delayMs) : undefined
+    this.#sending = undefined
+  }
+
+  #report(result: ExportResult): void {
+    const { problem } = result
+    const isAccepted = result.kind === 'done' && result.lost === 0
+    const event = problem && (isAccepted ? 'trace-collector-warning' : 'traces-not-passed-on')
+    if (event && event !== this.#lastEvent) this.#log.warn(event, { to: this.#url.origin, problem })
+    this.#lastEvent = event
+  }
+
+  async #post(spans: readonly SentSpan[]): Promise<ExportResult> {
+    const format = ZIPKIN.test(this.#url.pathname) ? 'zipkin' : 'otlp'
     let body: string
     try {
       body = JSON.stringify(
-        ZIPKIN.test(this.#url.pathname) ? spans.map(toZipkinSpan) : toExportRequest(spans),
+        format === 'zipkin' ? spans.map(toZipkinSpan) : toExportRequest(spans),
       )
     } catch (error) {
       // Most fields of a span are not validated on arrival, so encoding can fail.
-      return { isOver: true, problem: `a span cannot be written: ${error}` }
+      return { kind: 'done', lost: spans.length, problem: `a span cannot be written: ${error}` }
     }
     try {
       const response = await fetch(this.#url, {
@@ -99,20 +127,9 @@ export class TraceExport {
         body,
         signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), this.#abortController.signal]),
       })
-      const { ok, status } = response
-      const text = await response.text()
-      if (ok) return { isOver: true, problem: undefined }
-      // Do not retry a client error, which would only be repeated.
-      const isOver = status < 500 && status !== 408 && status !== 429
-      return { isOver, problem: `${status} ${text.slice(0, 200)}` }
+      return await readExportResponse(response, spans.length, format)
     } catch (error) {
-      return { isOver: false, problem: String((error as Error).cause ?? error) }
+      return { kind: 'retry', problem: String((error as Error).cause ?? error) }
     }
   }
-}
-
-interface ExportResponse {
-  /** True if the spans must not be sent again. */
-  readonly isOver: boolean
-  readonly problem: string | undefined
 }

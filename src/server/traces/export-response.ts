@@ -1,0 +1,61 @@
+import { z } from 'zod'
+
+/** OTLP specification, "Retryable Response Codes": no other status may be retried. */
+const OTLP_RETRYABLE: ReadonlySet<number> = new Set([429, 502, 503, 504])
+/** A mistaken `Retry-After` must not stop the export for hours. */
+const RETRY_AFTER_MS_MAX = 300_000
+const MESSAGE_LENGTH_MAX = 200
+
+/** The result of one request to a collector. */
+export type ExportResult =
+  | { readonly kind: 'retry'; readonly problem: string; readonly afterMs?: number | undefined }
+  /** The spans must not be sent again. A `problem` without lost spans is a warning from the collector. */
+  | { readonly kind: 'done'; readonly lost: number; readonly problem?: string }
+
+/** JSON encodes a 64-bit integer as a string or as a number. */
+const partialSuccess = z.object({
+  partialSuccess: z.object({
+    rejectedSpans: z.coerce.number().int().nonnegative().catch(0),
+    errorMessage: z.string().catch(''),
+  }),
+})
+
+/** Interprets a collector's response to a request with `count` spans. */
+export async function readExportResponse(
+  response: Response,
+  count: number,
+  format: 'otlp' | 'zipkin',
+): Promise<ExportResult> {
+  const { ok, status, headers } = response
+  // The status decides whether to retry, even if the body is cut off.
+  const text = await response.text().catch(() => '')
+  if (ok) return readSuccess(text, count)
+  const problem = `${status} ${text.slice(0, MESSAGE_LENGTH_MAX)}`
+  // Zipkin has no such list, so every server error may be transient.
+  const isRetryable = OTLP_RETRYABLE.has(status) || (format === 'zipkin' && (status >= 500 || status === 408))
+  if (!isRetryable) return { kind: 'done', lost: count, problem }
+  return { kind: 'retry', problem, afterMs: retryAfterMs(headers.get('retry-after')) }
+}
+
+/** OTLP specification, "Partial Success": the request is not retried. */
+function readSuccess(text: string, count: number): ExportResult {
+  let body: unknown
+  try {
+    body = JSON.parse(text)
+  } catch {
+    // Zipkin and some collectors respond without a JSON body.
+    return { kind: 'done', lost: 0 }
+  }
+  const { rejectedSpans = 0, errorMessage = '' } = partialSuccess.safeParse(body).data?.partialSuccess ?? {}
+  if (rejectedSpans === 0 && errorMessage === '') return { kind: 'done', lost: 0 }
+  const lost = Math.min(rejectedSpans, count)
+  const reason = errorMessage.slice(0, MESSAGE_LENGTH_MAX) || 'no reason was given'
+  return { kind: 'done', lost, problem: lost === 0 ? reason : `${lost} of ${count} spans were rejected: ${reason}` }
+}
+
+/** The header holds seconds or an HTTP date. */
+function retryAfterMs(header: string | null): number | undefined {
+  if (header === null) return undefined
+  const delayMs = /^\d+$/.test(header) ? Number(header) * 1_000 : Date.parse(header) - Date.now()
+  return delayMs > 0 ? Math.min(delayMs, RETRY_AFTER_MS_MAX) : undefined
+}
