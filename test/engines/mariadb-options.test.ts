@@ -13,6 +13,8 @@ test('databases of both kinds join, and what is none is refused', async () => {
   const both = dure.databases({ shop: postgres('postgres://app@127.0.0.1/shop'), bank: mariadb(address) })
   await both[Symbol.asyncDispose]()
   expect(() => mariadb('postgres://app@127.0.0.1/shop')).toThrow('not a MariaDB URL')
+  const pool = { flags: ['-SESSION_TRACK'] }
+  expect(() => dure.databases({ kind: 'mariadb', primary: address, pool })).toThrow('remove that flag')
   expect(() => mariadb({} as never)).toThrow('a mysql2 pool')
   expect(() => dure.databases({ kind: 'mariadb', primary: 'postgres://db1/shop' })).toThrow(
     'primary is not a MariaDB URL',

@@ -1,8 +1,4 @@
 import { once } from 'node:events'
-import { eq } from 'drizzle-orm'
-import { int, mysqlTable } from 'drizzle-orm/mysql-core'
-import { drizzle } from 'drizzle-orm/mysql2'
-import { Kysely, MysqlDialect } from 'kysely'
 import type { Pool, RowDataPacket } from 'mysql2'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
@@ -14,40 +10,12 @@ import { type TestMariadb, testMariadb } from '../../src/proof/clusters/mariadb/
 import { nodeTime } from '../../src/runtime/node/node-time.ts'
 import { SqlSession } from '../../src/sql/replicas/sql-sessions.ts'
 import { requireMariadb } from './mariadb-server.ts'
+import { libraries, sessionResets } from './mysql2-clients.ts'
 import { onMariadb } from './statements.ts'
 import { TcpDoor } from './tcp-door.ts'
 
 const { clock, timer } = nodeTime
 const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
-const noted = mysqlTable('noted', { id: int().primaryKey(), value: int().notNull() })
-
-type Writes = (id: number) => Promise<unknown>
-type Reads = (id: number) => Promise<number | undefined>
-
-/** How each library writes a row and reads it, with nothing but the pool. */
-const libraries: Readonly<Record<string, (pool: Pool) => readonly [Writes, Reads]>> = {
-  mysql2: (pool) => [
-    (id) => pool.promise().execute('insert into noted values (?, ?)', [id, id]),
-    async (id) =>
-      (await pool.promise().query<RowDataPacket[]>('select value from noted where id = ?', [id]))[0][0]
-        ?.value,
-  ],
-  kysely: (pool) => {
-    const db = new Kysely<{ noted: { id: number; value: number } }>({ dialect: new MysqlDialect({ pool }) })
-    return [
-      (id) => db.transaction().execute((tx) => tx.insertInto('noted').values({ id, value: id }).execute()),
-      async (id) =>
-        (await db.selectFrom('noted').select('value').where('id', '=', id).executeTakeFirst())?.value,
-    ]
-  },
-  drizzle: (pool) => {
-    const db = drizzle({ client: pool })
-    return [
-      (id) => db.insert(noted).values({ id, value: id }),
-      async (id) => (await db.select().from(noted).where(eq(noted.id, id)))[0]?.value,
-    ]
-  },
-}
 
 describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }, () => {
   let servers: TestMariadb
@@ -168,10 +136,41 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     }
   })
 
-  test('a replica takes no write from an administrator either', async () => {
-    const [primary, ...replicas] = servers.urls.map((url) => url.replace('app@', 'root@'))
-    await using db = dure.databases({ kind: 'mariadb', primary: primary!, replicas })
-    await expect(rows(db.replica, 'insert into noted values (99, 99)')).rejects.toThrow(/read.only/i)
+  test.for(Object.entries(sessionResets))('a read sees the write after %s', async ([, { pool, reset }]) => {
+    await servers.query('1', 'truncate app.noted')
+    const [primary, ...replicas] = servers.urls as [string, ...string[]]
+    await using db = dure.databases({
+      kind: 'mariadb',
+      primary,
+      replicas,
+      waitMs: 1,
+      pool: { connectionLimit: 1, ...pool },
+    })
+    await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
+    for (const node of ['2', '3'])
+      await expect.poll(() => servers.query(node, 'select id from app.noted')).toEqual([])
+    await rows(db.pool, 'do 1')
+    await reset(db.pool)
+    await whileReplicasStand(async () => {
+      await rows(db.pool, 'insert into noted values (1, 1)')
+      expect(await rows(db.pool, 'select id from noted')).toHaveLength(1)
+    })
+  })
+
+  test('a replica takes no write from an administrator either, even after a reset', async () => {
+    const [primary, replica] = servers.urls.map((url) => url.replace('app@', 'root@'))
+    const pool = { connectionLimit: 1, resetOnRelease: true }
+    await using db = dure.databases({ kind: 'mariadb', primary: primary!, replicas: [replica!], pool })
+    for (const id of [98, 99])
+      await expect(rows(db.replica, `insert into noted values (${id}, 0)`)).rejects.toThrow(/read.only/i)
+  })
+
+  test("kind: 'mysql' is refused", async () => {
+    await using db = dure.databases({ kind: 'mysql', primary: servers.urls[0]! })
+    await expect(rows(db.pool, 'select 1')).rejects.toMatchObject({
+      code: 'unsupported',
+      message: expect.stringContaining("use kind: 'mariadb'"),
+    })
   })
 
   test('after a write without an answer the next read shows whether it happened', async () => {

@@ -199,6 +199,18 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     }
   }
 
+  test('a read sees the write before it when every connection is reset before use', async () => {
+    await ask(servers.urls[0]!, 'truncate noted')
+    await using db = open()
+    db.pool.on('acquire', (client) => void client.query('discard all'))
+    const writeAndRead = async (id: number) => {
+      await db.pool.query('insert into noted values ($1, $1)', [id])
+      expect((await db.pool.query('select id from noted where id = $1', [id])).rows).toEqual([{ id }])
+    }
+    for (let id = 0; id < 20; id++) await writeAndRead(id)
+    await whileReplicasStand(() => writeAndRead(20))
+  })
+
   test.for(Object.entries(frameworks))(
     'a visitor of %s sees on one process what they wrote on another one',
     async ([, listen]) => {

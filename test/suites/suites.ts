@@ -91,6 +91,9 @@ const installMethods: Suite = {
   isBackground: true,
 }
 
+/** Needs a MySQL server in the directory `MYSQL`, and is skipped without one. */
+const mysql: Suite = { name: 'mysql', paths: ['test/mysql'] }
+
 /** Even one seed of these is too slow for `npm test`. The `seeds` suite runs them. */
 const SLOW_SIMULATIONS = [
   'src/proof/maelstrom/node/dure-node.test.ts',
@@ -106,7 +109,7 @@ const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
 
 /** The test files that `npm test` leaves out. */
 export function slowFiles(): string[] {
-  const patterns = [...programSuites, installMethods]
+  const patterns = [...programSuites, mysql, installMethods]
     .flatMap(({ paths }) => paths)
     .concat(SLOW_SIMULATIONS, RUN_BY_CHECK)
     .map((path) => (path.endsWith('.ts') ? path : `${path}/**/*.test.ts`))
@@ -165,5 +168,5 @@ const chaos: Suite = {
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
   ci: [...programSuites, seeds('2', 100), installMethods, mutants, bruteForce(10_000)],
-  long: [chaos, seeds('1-6', 500), bruteForce(100_000)],
+  long: [chaos, mysql, seeds('1-6', 500), bruteForce(100_000)],
 }

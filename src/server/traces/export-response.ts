@@ -50,7 +50,11 @@ function readSuccess(text: string, count: number): ExportResult {
   if (rejectedSpans === 0 && errorMessage === '') return { kind: 'done', lost: 0 }
   const lost = Math.min(rejectedSpans, count)
   const reason = errorMessage.slice(0, MESSAGE_LENGTH_MAX) || 'no reason was given'
-  return { kind: 'done', lost, problem: lost === 0 ? reason : `${lost} of ${count} spans were rejected: ${reason}` }
+  return {
+    kind: 'done',
+    lost,
+    problem: lost === 0 ? reason : `${lost} of ${count} spans were rejected: ${reason}`,
+  }
 }
 
 /** The header holds seconds or an HTTP date. */

@@ -137,12 +137,15 @@ function exporting(ids: string, ...responses: Response[]) {
 }
 const refusal = (status: number, headers = {}) => new Response(null, { status, headers })
 
-test.for([400, 408, 413, 429, 500, 501, 502, 503, 504])('OTLP decides whether %i is retried', async (status) => {
-  const { exporter, sentAtMs } = exporting('1', refusal(status))
-  await vi.advanceTimersByTimeAsync(60_000)
-  const expected = [429, 502, 503, 504].includes(status) ? [2, 1, 0] : [1, 0, 1]
-  expect([sentAtMs.length, exporter.passedOn, exporter.dropped]).toEqual(expected)
-})
+test.for([400, 408, 413, 429, 500, 501, 502, 503, 504])(
+  'OTLP decides whether %i is retried',
+  async (status) => {
+    const { exporter, sentAtMs } = exporting('1', refusal(status))
+    await vi.advanceTimersByTimeAsync(60_000)
+    const expected = [429, 502, 503, 504].includes(status) ? [2, 1, 0] : [1, 0, 1]
+    expect([sentAtMs.length, exporter.passedOn, exporter.dropped]).toEqual(expected)
+  },
+)
 
 test.for([
   ['20', 21_000],

@@ -113,9 +113,7 @@ export class TraceExport {
     const format = ZIPKIN.test(this.#url.pathname) ? 'zipkin' : 'otlp'
     let body: string
     try {
-      body = JSON.stringify(
-        format === 'zipkin' ? spans.map(toZipkinSpan) : toExportRequest(spans),
-      )
+      body = JSON.stringify(format === 'zipkin' ? spans.map(toZipkinSpan) : toExportRequest(spans))
     } catch (error) {
       // Most fields of a span are not validated on arrival, so encoding can fail.
       return { kind: 'done', lost: spans.length, problem: `a span cannot be written: ${error}` }

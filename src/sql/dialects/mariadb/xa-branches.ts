@@ -190,7 +190,8 @@ async function checkVersion(connection: PoolConnection): Promise<void> {
   const version = String((await runSql(connection, 'select version() as version'))[0]!.version)
   const [major = 0, minor = 0] = version.split('.').map(Number)
   const isOld = major < VERSION_MIN[0] || (major === VERSION_MIN[0] && minor < VERSION_MIN[1])
-  if (/mariadb/i.test(version) && !isOld) return
-  const message = `the database is ${version}: transactions over several databases need MariaDB ${VERSION_MIN.join('.')} or later`
+  const isMariadb = /mariadb/i.test(version)
+  if (isMariadb && !isOld) return
+  const message = `the database is ${isMariadb ? version : `MySQL ${version}`}: transactions over several databases need MariaDB ${VERSION_MIN.join('.')} or later`
   throw new DureError('unsupported', message)
 }

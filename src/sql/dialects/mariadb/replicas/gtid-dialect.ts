@@ -3,6 +3,8 @@ import type { ProbeQueries, Row } from '../../../replicas/probe.ts'
 
 /** What differs between MariaDB and MySQL: each has its own kind of GTID. */
 export interface GtidDialect extends ProbeQueries {
+  /** The error message for a server that does not understand `report`. */
+  readonly otherKind: string
   /** A statement that makes the server report the GTID of each write in its response. */
   readonly track: string
   /** A query for the primary's log position. */

@@ -2,6 +2,7 @@ import type { Connection, ConnectionOptions, RowDataPacket } from 'mysql2'
 import { PROBE_TIMEOUT_MS, Probe, type Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
 import { systemOfShard } from '../../../shards/shard-map.ts'
+import { explainReportError } from './explain-report-error.ts'
 import { type Gtid, gtidsOf, positionIn } from './gtid.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
 
@@ -52,6 +53,7 @@ const lineageOf = (writer: number | undefined, last: Gtid | undefined): readonly
 ]
 
 export const mariadbDialect: GtidDialect = {
+  otherKind: `kind is 'mariadb', but the server is not MariaDB: for MySQL, use kind: 'mysql' and mysql:// URLs`,
   report: REPORT_SQL,
   readReport,
   position: POSITION_SQL,
@@ -59,7 +61,9 @@ export const mariadbDialect: GtidDialect = {
   // `master_gtid_wait` compares sequence numbers within a domain and ignores the server ID.
   wait: ({ domain }, at, waitMs) =>
     `select master_gtid_wait('${Number(domain)}-1-${BigInt.asUintN(64, at)}', ${waitMs / 1_000})`,
-  track: `set session session_track_system_variables = concat(@@session_track_system_variables, ',last_gtid')`,
+  // `*` already includes `last_gtid`, and cannot be part of a list.
+  track: `set session session_track_system_variables = if(@@session_track_system_variables = '*', '*',
+    concat_ws(',', nullif(@@session_track_system_variables, ''), 'last_gtid'))`,
   primaryPosition: 'select @@gtid_domain_id as domain, @@gtid_binlog_pos as written',
   readPrimaryPosition: ({ domain, written }) => positionIn(written, Number(domain)),
   positionAfter({ stateChanges }) {
@@ -75,6 +79,7 @@ export const mariadbDialect: GtidDialect = {
 export function dialectOfShard(shard: string): GtidDialect {
   return {
     ...mariadbDialect,
+    otherKind: `shard ${shard} is not on MariaDB, and shards do not work on MySQL: use MariaDB or PostgreSQL`,
     readReport(row) {
       const report = readReport(row)
       return { ...report, system: systemOfShard(report.system, shard) }
@@ -91,7 +96,9 @@ export function probeOf(dialect: GtidDialect, connect: (settings: ConnectionOpti
       rows: (sql) =>
         new Promise((resolve, reject) => {
           connection.query<RowDataPacket[]>({ sql, timeout: PROBE_TIMEOUT_MS }, (error, rows) =>
-            error === null ? resolve(rows) : reject(error),
+            error === null
+              ? resolve(rows)
+              : reject(sql === dialect.report ? explainReportError(dialect, error) : error),
           )
         }),
       end: () => connection.destroy(),

@@ -17,8 +17,8 @@ const CANCELLED = new Set([
 const READ_ONLY = new Set(['ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION', 'ER_OPTION_PREVENTS_STATEMENT'])
 /** Errors of the server that end the connection. */
 const CONNECTION_ENDED_CODES = /^ER_(SERVER_SHUTDOWN|CONNECTION_KILLED|NORMAL_SHUTDOWN)$/
-/** A wrong user, password or database. */
-const PERMANENT_CODES = /^ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)/
+/** A wrong user, password or database, or a server of the wrong kind. */
+const PERMANENT_CODES = /^(ER_(ACCESS_DENIED|DBACCESS_DENIED|BAD_DB)|unsupported$)/
 
 export class MariadbServers extends ReplicatedServers<PoolConnection, MariadbServer> {
   readonly dialect = this.all[0]!.dialect

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib'
+import { DureError } from '../../../../foundation/errors.ts'
 import type { Row } from '../../../replicas/probe.ts'
 import type { ServerReport } from '../../../replicas/server-table.ts'
 import type { GtidDialect } from './gtid-dialect.ts'
@@ -21,7 +22,10 @@ const positionOf = (row: Row): bigint =>
  */
 function readReport(row: Row): ServerReport {
   if (row.mode !== 'ON' || Number(row.is_ordered) !== 1) {
-    throw new Error('its positions cannot be compared: set gtid_mode and replica_preserve_commit_order to ON')
+    throw new DureError(
+      'unsupported',
+      'the positions of this MySQL server cannot be compared: set gtid_mode and replica_preserve_commit_order to ON',
+    )
   }
   const sources = sourcesOf(row)
   const without = (server: string) => sources.filter((source) => !source.startsWith(server)).join()
@@ -38,6 +42,7 @@ function readReport(row: Row): ServerReport {
 }
 
 export const mysqlDialect: GtidDialect = {
+  otherKind: `kind is 'mysql', but the server is not MySQL 8.0.26 or later: for MariaDB, use kind: 'mariadb' and mariadb:// URLs`,
   report: `${EXECUTED}, crc32(coalesce(database(), '')) as name, @@server_uuid as server, @@read_only as is_read_only,
     @@gtid_mode as mode, @@replica_preserve_commit_order as is_ordered`,
   readReport,

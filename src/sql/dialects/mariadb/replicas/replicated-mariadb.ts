@@ -2,6 +2,7 @@
 /** @ts-ignore: without the types of mysql2 it is `any`; only users of MariaDB need them */
 import type { Pool, PoolOptions } from 'mysql2'
 import { checkNames, type Names } from '../../../../foundation/check-names.ts'
+import { DureError } from '../../../../foundation/errors.ts'
 import { internal } from '../../../../foundation/internal.ts'
 import type { DatabaseServer } from '../../../../ports/sql/database-server.ts'
 import {
@@ -70,6 +71,12 @@ export class ReplicatedMariadb implements AsyncDisposable {
       addressOptions: ['uri', 'host', 'socketPath'],
     })
     const { primary, replicas = [], pool = {} } = options
+    if (/-SESSION_TRACK/i.test(String(pool.flags))) {
+      throw new DureError(
+        'invalid',
+        'pool.flags turns off SESSION_TRACK, which read-your-writes depends on: remove that flag',
+      )
+    }
     const driver = (options.mysql2 ?? loadDriver()) as Driver
     const limits = limitsFrom(options, pool.connectTimeout ?? CONNECT_MS)
     sessions.keepFor(limits.lagMs)

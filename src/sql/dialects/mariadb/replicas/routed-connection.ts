@@ -4,11 +4,13 @@ import type { ServerConnection } from '../../../replicas/pooled-server.ts'
 import { CheckedOutConnection, releasedError } from './checked-out-connection.ts'
 import type { Driver } from './driver.ts'
 import { isBroken, isReadOnly, type MariadbServers, mayCall } from './mariadb-servers.ts'
-import { headerOf, type Statement, type StatementResult, send } from './statement.ts'
+import { headerOf, rowsOf, type Statement, type StatementResult, send } from './statement.ts'
 
 /** Bits of the server status flags. */
 const IN_TRANSACTION = 1
 const AUTOCOMMIT = 2
+/** A statement that may turn off the reporting of GTIDs, on which read-your-writes depends. */
+const SETS_TRACKING = /(^|;|\*\/)\s*set\s[^;]*session_track_/i
 
 /** Where a connection's statements go: routed one by one, or all to one kind of server. */
 export type Route = 'by-statement' | 'primary' | 'replica'
@@ -93,6 +95,7 @@ export class RoutedConnection extends CheckedOutConnection {
     const { client, report } = await this.#hold()
     try {
       const response = await send(client, statement)
+      if (SETS_TRACKING.test(statement.text)) await rowsOf(client, this.#servers.dialect.track)
       // The write has succeeded, even if the query for its position fails.
       const at = await this.#writtenAt(client, statement, response).catch(() =>
         session.markInDoubt(report.system),
