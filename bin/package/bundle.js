@@ -1,6 +1,7 @@
 // Bundles the JavaScript of the package as CommonJS, which `import`, `require`, jest and bundlers can all load. The ES module
 // entries only re-export it, so a program has one copy of every class. Nothing is minified: stack traces show the source's names.
-import { isBuiltin } from 'node:module'
+import { writeFileSync } from 'node:fs'
+import { createRequire, isBuiltin } from 'node:module'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { rolldown } from 'rolldown'
 import { esmEntries } from './esm-entries.js'
@@ -32,12 +33,12 @@ const OUTPUT = {
 
 /** Writes the JavaScript, and returns the paths of all files that it was built from. */
 export async function bundle() {
-  const names = [...entryNames.map((name) => `entries/${name}`), 'cli/main']
+  const names = [...entryNames.map((name) => `entries/${name}`), 'cli/main', 'cli/program']
   await using build = await rolldown({
     ...INPUT,
     input: Object.fromEntries(names.map((name) => [name, join(src, `${name}.ts`)])),
     transform: { target: TARGET, define: { 'import.meta.url': 'dureHost.url' } },
-    plugins: [await embedWriterThread(), relocate(), importKafka, esmEntries],
+    plugins: [await embedWriterThread(), relocate(), readCommandIndex, importKafka, esmEntries],
   })
   const { output } = await build.write({
     ...OUTPUT,
@@ -45,6 +46,7 @@ export async function bundle() {
     entryFileNames: '[name].cjs',
     chunkFileNames: 'chunks/[name].cjs',
   })
+  await writeCommandIndex()
   return output.flatMap((file) => file.moduleIds ?? [])
 }
 
@@ -97,6 +99,22 @@ function relocate() {
     return code
   }
   return { name: 'relocate', transform: { filter: { code: 'import.meta' }, handler } }
+}
+
+const COMMAND_INDEX = 'command-index.cjs'
+
+const readCommandIndex = {
+  name: 'read-command-index',
+  resolveId: {
+    filter: { id: /^\.\/command-index\.ts$/ },
+    handler: () => ({ id: `./${COMMAND_INDEX}`, external: 'absolute' }),
+  },
+}
+
+/** Asks the built command line for its commands, so that it can later load only the one that runs: see src/cli/commands.ts. */
+async function writeCommandIndex() {
+  const index = await createRequire(import.meta.url)(join(dist, 'cli/program.cjs')).indexCommands()
+  writeFileSync(join(dist, 'cli', COMMAND_INDEX), `exports.commandIndex = ${JSON.stringify(index)}\n`)
 }
 
 /** The Kafka client is an ES module, which a user's bundler must see as an `import()`. */

@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module'
 import { DureError } from '../foundation/errors.ts'
 import { runMain } from '../runtime/node/run-main.ts'
+import { commandIndex } from './command-index.ts'
 import { exitCodes } from './exit-code.ts'
 import { runCommandLine } from './program.ts'
 
@@ -48,5 +49,6 @@ runMain(async () => {
       },
     },
     version,
+    commandIndex,
   )
 })

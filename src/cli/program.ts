@@ -1,61 +1,17 @@
 import { Command, CommanderError } from 'commander'
 import { DureError } from '../foundation/errors.ts'
 import { redactArgument, redactPasswords } from '../foundation/redact.ts'
-import { addBackupCommand } from './backup/backup-command.ts'
-import { addRestoreCommand } from './backup/restore-command.ts'
-import { addCertificatesCommand } from './certificates/certificates-command.ts'
-import { addChaosCommand } from './chaos/chaos-command.ts'
-import { addCheckCommand } from './check/check-command.ts'
-import { addDownCommand } from './cluster/down-command.ts'
-import { addRecoverCommand } from './cluster/recover-command.ts'
-import { addRestartCommand } from './cluster/restart-command.ts'
-import { addStatusCommand } from './cluster/status-command.ts'
-import { addUpCommand } from './cluster/up-command.ts'
 import { type CommandContext, say } from './command-context.ts'
-import { addCompleteCommand } from './completion/complete-command.ts'
-import { addConformanceCommand } from './conformance/conformance-command.ts'
-import { addDashboardCommand } from './dashboard/dashboard-command.ts'
-import { addDatabaseCommand } from './database/database-command.ts'
-import { addDeadLetterCommands } from './dead-letter/dead-letter-commands.ts'
-import { addElectionCommands } from './election/election-commands.ts'
+import type { CommandIndex } from './command-index.ts'
+import { addCommands } from './commands.ts'
 import { exitCodeOf, exitCodes } from './exit-code.ts'
-import { addGuaranteesCommand } from './guarantees/guarantees-command.ts'
 import { helpConfiguration, styleHeadings } from './help.ts'
-import { addImportCommand } from './import/import-command.ts'
-import { addKeyCommands } from './key/key-commands.ts'
-import { addQueryCommand } from './key/query-command.ts'
-import { addWatchCommand } from './key/watch-command.ts'
-import { addKeyspaceCommands } from './keyspace/keyspace-commands.ts'
-import { addLimiterCommands } from './limiter/limiter-commands.ts'
-import { addLinkCommands } from './link/link-commands.ts'
-import { addLockCommands } from './lock/lock-commands.ts'
-import { addMaelstromCommand } from './maelstrom/maelstrom-command.ts'
-import { addMemberCommand } from './member/member-command.ts'
-import { addMigrateCommand } from './migrate/migrate-command.ts'
-import { addNodeCommand } from './node/node-command.ts'
-import { addNodeControlCommands } from './node/node-control-commands.ts'
 import { addGlobalOptions } from './options.ts'
-import { addOutboxCommand } from './outbox/outbox-command.ts'
 import { withExamples } from './output/examples.ts'
 import { styleFor } from './output/style.ts'
-import { addPacelcCommand } from './pacelc/pacelc-command.ts'
 import { withEngineAddress } from './parse/engine-address.ts'
-import { addPartitionCommands } from './partition/partition-commands.ts'
-import { addPostgresCommand } from './postgres/postgres-command.ts'
-import { addProjectionCommand } from './projection/projection-command.ts'
-import { addJobCommands } from './queue/job-commands.ts'
-import { addQueueCommands } from './queue/queue-commands.ts'
-import { addSagaCommands } from './saga/saga-commands.ts'
-import { addScheduleCommands } from './schedule/schedule-commands.ts'
-import { addServiceCommands } from './service/service-commands.ts'
 import type { Shell } from './shell.ts'
-import { addCompareCommand } from './simulate/compare-command.ts'
-import { addSimulateCommand } from './simulate/simulate-command.ts'
 import { checkStoreFlags } from './store-flags.ts'
-import { addTestCommand } from './test/test-command.ts'
-import { addTopicCommands } from './topic/topic-commands.ts'
-import { addTraceCommands } from './trace/trace-commands.ts'
-import { addUserCommands } from './user/user-commands.ts'
 
 /**
  * Runs a command line and returns its exit code. Data goes to the shell's stdout, and everything else to its stderr.
@@ -68,10 +24,11 @@ export async function runCommandLine(
   args: readonly string[],
   shell: Shell,
   version: string,
+  index?: CommandIndex,
 ): Promise<number> {
   const styles = { stdout: styleFor(shell.stdout, shell.env), stderr: styleFor(shell.stderr, shell.env) }
   const context: CommandContext = { shell, styles, exitCode: exitCodes.fine }
-  const program = createProgram(context, version, args)
+  const program = await createProgram(context, version, args, index)
   try {
     await program.parseAsync(withEngineAddress(args), { from: 'user' })
     return context.exitCode
@@ -84,7 +41,20 @@ export async function runCommandLine(
   }
 }
 
-export function createProgram(context: CommandContext, version: string, args: readonly string[]): Command {
+export async function createProgram(context: CommandContext, version: string, args: readonly string[], index?: CommandIndex): Promise<Command> {
+  const program = emptyProgram(context, version, args)
+  await addCommands(program, context, args, index)
+  return program
+}
+
+/** Loads every command and returns their index. The build stores it in the package. */
+export function indexCommands(): Promise<CommandIndex> {
+  // Defining a command uses nothing else of the context.
+  const context = { shell: { stdout: {} }, styles: {} } as CommandContext
+  return addCommands(emptyProgram(context, '', []), context, [])
+}
+
+function emptyProgram(context: CommandContext, version: string, args: readonly string[]): Command {
   const { shell, styles } = context
   const program = withExamples(new Command('dure'), examples)
     .description(
@@ -109,61 +79,6 @@ export function createProgram(context: CommandContext, version: string, args: re
     .exitOverride()
   addGlobalOptions(program)
   program.hook('preAction', (_program, command) => checkStoreFlags(context, command, args))
-  program.commandsGroup('Jobs, events and sagas:')
-  addQueueCommands(program, context)
-  addJobCommands(program, context)
-  addScheduleCommands(program, context)
-  addDeadLetterCommands(program, context)
-  addTopicCommands(program, context)
-  addProjectionCommand(program, context)
-  addOutboxCommand(program, context)
-  addSagaCommands(program, context)
-  program.commandsGroup('Keys and values:')
-  addKeyCommands(program, context)
-  addQueryCommand(program, context)
-  addWatchCommand(program, context)
-  addImportCommand(program, context)
-  addKeyspaceCommands(program, context)
-  program.commandsGroup('Locks, elections and rate limits:')
-  addLockCommands(program, context)
-  addElectionCommands(program, context)
-  addLimiterCommands(program, context)
-  program.commandsGroup('Services and SQL databases:')
-  addServiceCommands(program, context)
-  addTraceCommands(program, context)
-  addDatabaseCommand(program, context)
-  addPostgresCommand(program, context)
-  program.commandsGroup('Operations:')
-  addDashboardCommand(program, context)
-  addMigrateCommand(program, context)
-  addBackupCommand(program, context)
-  addRestoreCommand(program, context)
-  program.commandsGroup('Cluster:')
-  addUpCommand(program, context)
-  addDownCommand(program, context)
-  addNodeCommand(program, args)
-  addStatusCommand(program, context)
-  addMemberCommand(program, context)
-  addLinkCommands(program, context)
-  addRestartCommand(program, context)
-  addRecoverCommand(program, context)
-  program.commandsGroup('Security:')
-  addCertificatesCommand(program, context)
-  addUserCommands(program, context)
-  program.commandsGroup('Fault injection:')
-  addPartitionCommands(program, context)
-  addNodeControlCommands(program, context)
-  addChaosCommand(program, context)
-  addPacelcCommand(program, context)
-  program.commandsGroup('Testing and verification:')
-  addTestCommand(program, context)
-  addSimulateCommand(program, context)
-  addCompareCommand(program, context)
-  addGuaranteesCommand(program, context)
-  addCheckCommand(program, context)
-  addMaelstromCommand(program, context)
-  addConformanceCommand(program, context)
-  addCompleteCommand(program)
   return program
 }
 

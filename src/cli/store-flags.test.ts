@@ -18,11 +18,11 @@ const runnable = (command: Command): Command[] =>
   ])
 
 /** What the check says, without running the command. */
-function verdictOf(line: string): string {
+async function verdictOf(line: string): Promise<string> {
   const args = line.split(' ')
   let said = ''
   const context = contextOf((text) => (said += text))
-  const program = createProgram(context, '0.0.0', args)
+  const program = await createProgram(context, '0.0.0', args)
   const path = program.parseOptions(args).operands.join(' ')
   try {
     checkStoreFlags(context, runnable(program).find((each) => pathOf(each) === path)!, args)
@@ -32,7 +32,7 @@ function verdictOf(line: string): string {
   return said.trim() || 'used'
 }
 
-const program = createProgram(
+const program = await createProgram(
   contextOf(() => {}),
   '0.0.0',
   [],
@@ -66,8 +66,8 @@ test.each([
   ['get --kafka db:1', 'warning  --kafka is ignored'],
   ['get --connect db:1 --directory there', 'warning  --directory is ignored: --connect selects the store'],
   ['role list --connect db:1', 'warning'],
-])('dure %s: %s', (line, verdict) => {
-  expect(verdictOf(line)).toContain(verdict)
+])('dure %s: %s', async (line, verdict) => {
+  expect(await verdictOf(line)).toContain(verdict)
 })
 
 test('a refusal comes before the command does anything', async () => {

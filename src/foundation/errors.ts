@@ -81,6 +81,17 @@ export class DureError extends Error {
   }
 }
 
+// A program can contain several copies of this module: Next.js bundles each route separately. `instanceof DureError` accepts the
+// errors of all copies. Subclasses inherit the method, and keep the ordinary check.
+const BRAND = Symbol.for('dure.error')
+Object.defineProperty(DureError.prototype, BRAND, { value: true })
+Object.defineProperty(DureError, Symbol.hasInstance, {
+  value(this: object, value: unknown): boolean {
+    if (this !== DureError) return Function.prototype[Symbol.hasInstance].call(this, value)
+    return typeof value === 'object' && value !== null && BRAND in value
+  },
+})
+
 export interface DureErrorOptions {
   /** Defaults to `failed`. */
   readonly outcome?: Outcome

@@ -3,4 +3,4 @@
  *
  * No entry of the package exports it, so these members are not public API. They are not enumerable, so they do not appear in logs or copies.
  */
-export const internal: unique symbol = Symbol('dure.internal')
+export const internal: unique symbol = Symbol.for('dure.internal')

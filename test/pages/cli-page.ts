@@ -11,11 +11,11 @@ Run \`npx dure\` in a project that has installed Dure, or in a clone. \`dure COM
 stdout, and messages go to stderr. [Error codes](errors.md) gives the exit code of each error.`
 
 /** docs/reference/cli.md: every command, with its examples and options. */
-export function renderCliPage(): string {
+export async function renderCliPage(): Promise<string> {
   const plain = (_tone: unknown, text: string): string => text
   // Describing a command uses nothing else of the context.
   const context = { shell: { stdout: {} }, styles: { stderr: plain } } as unknown as CommandContext
-  const program = createProgram(context, '0.0.0', [])
+  const program = await createProgram(context, '0.0.0', [])
   const { before, after } = helpTexts(program)
   const groups = Map.groupBy(subcommands(program), (command) => command.helpGroup().replace(/:$/, ''))
   const parts = [
