@@ -35,6 +35,7 @@ Benchmarks
   databases     pools of dure.databases beside bare ones of pg: reads, writes, searches over shards
   databases-mariadb  the same on MariaDB, beside mysql2
   two-databases one transaction over PostgreSQL and MariaDB, beside two commits by hand
+  start-up      the size of the package, its import beside pg-boss, and dure --help
   verify        the checkers of histories, beside Porcupine where Go is installed
   all           every one of them
 

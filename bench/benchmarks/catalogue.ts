@@ -28,6 +28,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['databases', async () => (await import('./databases.ts')).databases],
   ['databases-mariadb', async () => (await import('./databases.ts')).databasesOnMariadb],
   ['two-databases', async () => (await import('./two-databases.ts')).twoDatabases],
+  ['start-up', async () => (await import('./start-up.ts')).startUp],
   ['verify', async () => (await import('./verify.ts')).verify],
 ])
 

@@ -1,7 +1,6 @@
 import { stringifyAnyDepth } from '../foundation/json-depth.ts'
 import { redactPasswords } from '../foundation/redact.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
-import { openStore } from './open-store.ts'
 import type { GlobalOptions } from './options.ts'
 import type { Shell, Styles } from './shell.ts'
 
@@ -35,6 +34,8 @@ export async function withStore<Result>(
   command: string,
   run: (store: KeyValueStore) => Promise<Result>,
 ): Promise<Result> {
+  // Imported lazily, so that the help does not load the clients.
+  const { openStore } = await import('./open-store.ts')
   const store = await openStore(shell, options, command)
   try {
     return await run(store)

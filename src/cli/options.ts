@@ -1,11 +1,9 @@
 import { resolve } from 'node:path'
-import { type Command, Option } from 'commander'
 import { DureError } from '../foundation/errors.ts'
 import { redactArgument } from '../foundation/redact.ts'
 import { clientCertificatesIn, type TlsSource } from '../runtime/node/tls.ts'
 import { readClusterFile } from './cluster/cluster-file.ts'
-import { addressesOf, type Layout, layoutOf, NODE_NUMBER_MAX, type NodeAddress } from './cluster/layout.ts'
-import { addressList, wholeNumber } from './parse/arguments.ts'
+import { addressesOf, type Layout, layoutOf, type NodeAddress } from './cluster/layout.ts'
 
 /** Options that every command accepts, before or after its name. */
 export interface GlobalOptions {
@@ -24,68 +22,6 @@ export interface GlobalOptions {
   readonly timeoutMs: number
   readonly json?: boolean
 }
-
-/** Short, because a user is waiting at the terminal. */
-const TIMEOUT_MS = 5_000
-
-export function addGlobalOptions(program: Command): void {
-  program
-    .optionsGroup('Store options:')
-    .option('--directory <path>', 'data directory of a local cluster or an embedded store', './data/local')
-    .addOption(
-      new Option(
-        '--base-port <port>',
-        'first HTTP port of a local cluster; peer ports start at port + 101 (default: 8080 and 7001)',
-      ).argParser(wholeNumber(1, 65_000)),
-    )
-    .addOption(
-      new Option('--connect <host:port,...>', 'peer addresses of a remote Dure cluster').argParser(
-        addressList,
-      ),
-    )
-    .option('--certificates <path>', 'TLS directory from dure certificates create')
-    .option('--etcd <host:port,...>', 'etcd endpoints; prefix with https:// for TLS', (text) =>
-      // A comma in a password must not split it: half of a password cannot be recognized and redacted.
-      text.split(text.includes('@') ? /(?<=:\d{1,5}\/?),/ : ',').map((endpoint) => endpoint.trim()),
-    )
-    .option('--postgres <url>', 'PostgreSQL URL; the password is read from PGPASSWORD')
-    .addOption(
-      new Option('--kafka <host:port,...>', 'Kafka brokers, if the topics are in Kafka').argParser(
-        addressList,
-      ),
-    )
-    .addOption(
-      new Option('--node <number>', 'send requests only to this node').argParser(
-        wholeNumber(1, NODE_NUMBER_MAX),
-      ),
-    )
-    .optionsGroup('Request options:')
-    .option('--keyspace <name>', 'keyspace of the keys', 'default')
-    .addOption(
-      new Option(
-        '--consistency <level>',
-        'read consistency; strong by default, except in leaderless keyspaces',
-      )
-        .choices(readLevels)
-        // Validated in the hook below, once the command is known, because a command may define its own levels.
-        .argParser((text) => text),
-    )
-    .addOption(
-      new Option('--timeout-ms <ms>', 'timeout of each request')
-        .argParser(wholeNumber(1, 600_000))
-        .default(TIMEOUT_MS),
-    )
-    .option('--json', 'print JSON')
-    .hook('preAction', (_program, command) => {
-      const level = program.opts<GlobalOptions>().consistency
-      const hasOwn = command.options.some(({ long }) => long === '--consistency')
-      if (hasOwn || level === undefined || readLevels.includes(level)) return
-      const allowed = `Allowed choices are ${readLevels.join(', ')}.`
-      command.error(`error: option '--consistency <level>' argument '${level}' is invalid. ${allowed}`)
-    })
-}
-
-const readLevels: readonly string[] = ['strong', 'causal', 'eventual']
 
 /** The option that selects a store other than a local cluster, if one was given. */
 export function storeElsewhere({ connect, etcd, postgres }: GlobalOptions): string | undefined {

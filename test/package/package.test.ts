@@ -194,6 +194,46 @@ describe('the packed package', { timeout: 300_000 }, () => {
     expect(stdout).toBe('true true\n')
   })
 
+  test('recognizes the errors of a second copy, as in the routes of Next.js', async () => {
+    const program = `
+      const first = require('dure')
+      for (const path of Object.keys(require.cache)) delete require.cache[path]
+      const second = require('dure')
+      const error = new first.DureError('invalid', 'a message')
+      class Subclass extends second.DureError {}
+      console.log(first.DureError === second.DureError, error instanceof second.DureError, error instanceof Subclass)
+    `
+    const { stdout } = await execute(process.execPath, ['--input-type=commonjs', '--eval', program], { cwd: project })
+    expect(stdout).toBe('false true false\n')
+  })
+
+  test('loads no native module for PostgreSQL', async () => {
+    // The pool refuses to connect, which is after the engine's code has been loaded.
+    const sources = await loadedSources(`
+      const [{ open }, { postgres }] = [await import('dure'), await import('dure/engines/postgres')]
+      const pool = { options: {}, connect: () => Promise.reject(new Error('refused')) }
+      await Promise.resolve().then(() => open({ engine: postgres({ pool }) })).catch(() => {})
+    `)
+    expect(sources).toContain('src/engines/postgres/postgres-store.ts')
+    expect(sources.filter((path) => /lmdb|kernel-locks/.test(path))).toEqual([])
+  })
+
+  test.for(['--help', 'help queue', 'queue list --help', 'complete -- que', 'quue'])(
+    'prints for dure %s what the source prints, although it loads commands lazily',
+    async (line) => {
+      const output = (program: string) =>
+        execute(process.execPath, [program, ...line.split(' ')], { cwd: project })
+          .catch((failed: { stdout: string; stderr: string }) => failed)
+          .then(({ stdout, stderr }) => stdout + stderr)
+      const [packed, source] = await Promise.all([
+        output(join(project, 'node_modules/dure/bin/dure.js')),
+        output(join(root, 'src/cli/main.ts')),
+      ])
+      expect(packed).toContain('queue')
+      expect(packed).toBe(source)
+    },
+  )
+
   test('simulates on threads by its command', async () => {
     const command = join(project, 'node_modules/dure/bin/dure.js')
     await execute(process.execPath, [command, 'simulate', '--seeds', '1'], { cwd: project })
