@@ -17,14 +17,24 @@ const programs: Readonly<Record<string, readonly string[]>> = {
 }
 
 /** The size of the packed package in an empty project, and the time of processes that load it, in alternating order. */
-export async function startUp({ directory, mode, rounds = ROUNDS[mode], progress }: Settings): Promise<Report> {
+export async function startUp({
+  directory,
+  mode,
+  rounds = ROUNDS[mode],
+  progress,
+}: Settings): Promise<Report> {
   progress('packing and installing Dure')
   install(directory)
   const sizes = readdirSync(join(directory, 'node_modules/dure'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => statSync(join(entry.parentPath, entry.name)).size)
   const sizeBytes = sizes.reduce((sum, size) => sum + size, 0)
-  const times = Object.entries(programs).map(([name, args]) => ({ name, args, fastestMs: Infinity, cpuMs: 0 }))
+  const times = Object.entries(programs).map(([name, args]) => ({
+    name,
+    args,
+    fastestMs: Infinity,
+    cpuMs: 0,
+  }))
   // Fills the file cache and the command's compile cache.
   for (const { args } of times) run(directory, args)
   for (let round = 0; round < rounds; round++) {
@@ -56,7 +66,12 @@ function install(directory: string): void {
   writeFileSync(join(directory, 'empty.mjs'), '')
   for (const name of ['dure', 'pg-boss']) writeFileSync(join(directory, `${name}.mjs`), `import '${name}'`)
   npm(ROOT, ['pack', '--pack-destination', directory])
-  npm(directory, ['install', '--prefer-offline', `./dure-${version}.tgz`, `pg-boss@${devDependencies['pg-boss']}`])
+  npm(directory, [
+    'install',
+    '--prefer-offline',
+    `./dure-${version}.tgz`,
+    `pg-boss@${devDependencies['pg-boss']}`,
+  ])
 }
 
 function run(cwd: string, args: readonly string[]): { readonly wallMs: number; readonly cpuMs: number } {

@@ -5,8 +5,8 @@ import { type CommandContext, say } from './command-context.ts'
 import type { CommandIndex } from './command-index.ts'
 import { addCommands } from './commands.ts'
 import { exitCodeOf, exitCodes } from './exit-code.ts'
-import { helpConfiguration, styleHeadings } from './help.ts'
 import { addGlobalOptions } from './global-options.ts'
+import { helpConfiguration, styleHeadings } from './help.ts'
 import { withExamples } from './output/examples.ts'
 import { styleFor } from './output/style.ts'
 import { withEngineAddress } from './parse/engine-address.ts'
@@ -41,7 +41,12 @@ export async function runCommandLine(
   }
 }
 
-export async function createProgram(context: CommandContext, version: string, args: readonly string[], index?: CommandIndex): Promise<Command> {
+export async function createProgram(
+  context: CommandContext,
+  version: string,
+  args: readonly string[],
+  index?: CommandIndex,
+): Promise<Command> {
   const program = emptyProgram(context, version, args)
   await addCommands(program, context, args, index)
   return program

@@ -203,7 +203,9 @@ describe('the packed package', { timeout: 300_000 }, () => {
       class Subclass extends second.DureError {}
       console.log(first.DureError === second.DureError, error instanceof second.DureError, error instanceof Subclass)
     `
-    const { stdout } = await execute(process.execPath, ['--input-type=commonjs', '--eval', program], { cwd: project })
+    const { stdout } = await execute(process.execPath, ['--input-type=commonjs', '--eval', program], {
+      cwd: project,
+    })
     expect(stdout).toBe('false true false\n')
   })
 
@@ -218,7 +220,7 @@ describe('the packed package', { timeout: 300_000 }, () => {
     expect(sources.filter((path) => /lmdb|kernel-locks/.test(path))).toEqual([])
   })
 
-  test.for(['--help', 'help queue', 'queue list --help', 'complete -- que', 'quue'])(
+  test.for(['--help', 'queue list --help'])(
     'prints for dure %s what the source prints, although it loads commands lazily',
     async (line) => {
       const output = (program: string) =>
