@@ -210,11 +210,12 @@ describe('the packed package', { timeout: 300_000 }, () => {
   })
 
   test('loads no native module for PostgreSQL', async () => {
-    // The pool refuses to connect, which is after the engine's code has been loaded.
+    // The project has no pg, so opening fails after the engine's code has been loaded, and before it connects.
     const sources = await loadedSources(`
       const [{ open }, { postgres }] = [await import('dure'), await import('dure/engines/postgres')]
-      const pool = { options: {}, connect: () => Promise.reject(new Error('refused')) }
-      await Promise.resolve().then(() => open({ engine: postgres({ pool }) })).catch(() => {})
+      await open({ engine: postgres({ url: 'postgres://127.0.0.1/shop' }) }).catch((error) => {
+        if (error.code !== 'unsupported') throw error
+      })
     `)
     expect(sources).toContain('src/engines/postgres/postgres-store.ts')
     expect(sources.filter((path) => /lmdb|kernel-locks/.test(path))).toEqual([])
