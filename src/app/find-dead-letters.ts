@@ -1,8 +1,12 @@
 import type { DeadLetter } from '../blocks/queue/dead-letters.ts'
 import type { DeadEvent } from '../blocks/topic/group/dead-letters.ts'
 import { topicNames } from '../blocks/topic/inspect.ts'
+import { outboxTopicNames } from '../blocks/topic/outbox-dead-letters.ts'
 import type { KeyValueStore } from '../ports/key-value/key-value-store.ts'
 import { Dure } from './dure.ts'
+
+/** Selects the dead letters of the outbox. No queue or consumer group can have this name. */
+export const OUTBOX = '+outbox'
 
 /** A dead-lettered job or event. An event also has its topic, and the key by which operators recognize it. */
 export type AnyDeadLetter = DeadLetter & { readonly topic?: string; readonly key?: string }
@@ -25,17 +29,22 @@ export async function* findDeadLetters(
     }
     if (isFound) return
   }
-  yield* new Dure(store).queue(name).deadLetters({ timeoutMs, after })
+  if (name !== OUTBOX) yield* new Dure(store).queue(name).deadLetters({ timeoutMs, after })
   yield* findDeadEvents(store, name, { timeoutMs })
 }
 
-/** Yields the dead letters of the consumer group with this name in every topic. */
+/** Yields the dead letters of the consumer group with this name, or of the outbox, in every topic. */
 export async function* findDeadEvents(
   store: KeyValueStore,
   group: string,
   options: { readonly timeoutMs: number },
 ): AsyncIterable<AnyDeadLetter> {
   const dure = new Dure(store)
+  if (group === OUTBOX) {
+    for await (const topic of outboxTopicNames(store, options))
+      for await (const letter of dure.topic(topic).outboxDeadLetters()) yield fromEvent(topic, letter)
+    return
+  }
   for (const topic of await topicNames(store, options)) {
     for await (const letter of dure.topic(topic).deadLetters(group)) yield fromEvent(topic, letter)
   }

@@ -9,6 +9,7 @@ import { kafka } from '../../src/entries/kafka.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { logCases } from '../../src/ports/event-log/conformance/cases.ts'
 import type { EventLog } from '../../src/ports/event-log/event-log.ts'
+import { describeInteroperability } from './kafka-interoperability.ts'
 import { requireKafka } from './require-kafka.ts'
 
 const found = requireKafka()
@@ -117,4 +118,6 @@ describe.runIf(found !== undefined)('topics on a real Kafka', () => {
     for await (const events of log.read('traced', { from: [], to: [1, 1, 1] })) read.push(...events)
     expect(read).toMatchObject([told])
   })
+
+  describeInteroperability(() => `127.0.0.1:${server.port}`)
 })

@@ -165,8 +165,15 @@ const chaos: Suite = {
   env: { DURE_KILL_ROUNDS: '10', DURE_SHOP_CHAOS: '60', DURE_OPERATIONS_SECONDS: '60' },
 }
 
+/** Three brokers with SASL and TLS. It also needs `openssl`. */
+const kafkaCluster: Suite = {
+  name: 'kafka-cluster',
+  paths: ['test/engines/kafka-cluster.test.ts'],
+  env: { DURE_REQUIRE_ENGINES: '1', DURE_KAFKA_CLUSTER: '1' },
+}
+
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
   ci: [...programSuites, seeds('2', 100), installMethods, mutants, bruteForce(10_000)],
-  long: [chaos, mysql, seeds('1-6', 500), bruteForce(100_000)],
+  long: [chaos, mysql, kafkaCluster, seeds('1-6', 500), bruteForce(100_000)],
 }

@@ -6,6 +6,7 @@ import { copyValue } from '../../foundation/copy-value.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { NewEvent } from '../../ports/event-log/event-log.ts'
 import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
@@ -155,6 +156,7 @@ export class EventStore<State, Event> {
   ) {
     checkOptions(context, options)
     const { schema, initial, evolve, snapshot, upcast } = options
+    checkResourceName('event store', name)
     this.name = name
     this.#context = context
     this.#options = { evolve, ...(schema && { schema }), ...(snapshot && { snapshot: { ...snapshot } }) }

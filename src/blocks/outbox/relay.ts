@@ -1,6 +1,9 @@
 import { utf8 } from '../../foundation/bytes.ts'
+import { errorDetails } from '../../foundation/error-details.ts'
+import { DureError } from '../../foundation/errors.ts'
 import type { EventLog, LogEvent, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
 import { positionToText } from '../../ports/event-log/position.ts'
+import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { BackgroundTask } from '../core/background-task.ts'
@@ -8,13 +11,15 @@ import type { BlockContext } from '../core/block-context.ts'
 import { type Claim, comparisonsOf } from '../core/claim/claim.ts'
 import type { ClaimSession } from '../core/claim/claim-session.ts'
 import { hasCode } from '../core/classify-error.ts'
-import { logOf, monitorOf } from '../core/monitor.ts'
+import { errorText } from '../core/error-text.ts'
+import { logOf, monitorOf, reportTrouble } from '../core/monitor.ts'
 import { retry } from '../core/retry.ts'
-import { listNames } from '../core/rows/list-names.ts'
 import type { WorkerHealth } from '../core/worker-health.ts'
 import { type Candidate, elect } from '../election/elect.ts'
 import { decodePosition } from '../topic/group/checkpoint.ts'
-import { outboxTopic } from './relayed-log.ts'
+import { encodeDeadLetter } from '../topic/group/stored-dead-letter.ts'
+import { outboxDeadLetterKey, outboxTopicNames } from '../topic/outbox-dead-letters.ts'
+import { outboxTopic } from '../topic/stored-log/outbox-topic.ts'
 import { untilResumed } from './restore-pause.ts'
 
 /** The key prefix of all outbox sequences. */
@@ -36,7 +41,7 @@ const BYTES_MAX = 512 << 10
  * dies, the next leader resumes from the last recorded position.
  *
  * Guarantee: every event is forwarded at least once. An event that was forwarded just before a crash is forwarded
- * again, with the same id.
+ * again, with the same id. An event that the log refuses permanently becomes a dead letter, and later events continue.
  */
 export function relay(
   context: BlockContext,
@@ -144,9 +149,7 @@ class Relay {
   /** Forwards all topics. A topic that fails does not block the others. Rejects with the first error. */
   async #forwardAll(): Promise<void> {
     const errors: unknown[] = []
-    for await (const topic of listNames(this.#context.store, OUTBOX_PREFIX, {
-      signal: this.#leadership.signal,
-    })) {
+    for await (const topic of outboxTopicNames(this.#context.store, { signal: this.#leadership.signal })) {
       await this.#forwardTopic(topic).catch((error: unknown) => errors.push(error))
     }
     if (errors.length > 0) throw errors[0]
@@ -188,7 +191,8 @@ class Relay {
   async #forwardBatch(topic: string, events: readonly LogEvent[]): Promise<boolean> {
     const { store } = this.#context
     const { signal } = this.#leadership
-    await this.#external.append(topic, events.map(toNewEvent), { signal })
+    for (const refusal of await this.#appendOrRefuse(topic, events))
+      if (!(await this.#deadLetter(topic, refusal))) return false
     const next = [events.at(-1)!.offset + 1]
     // The next leader resumes from this position.
     const { committed } = await store.commit({
@@ -198,6 +202,58 @@ class Relay {
     if (committed) await this.#outbox.trim(outboxTopic(topic), next, { signal })
     return committed
   }
+
+  /** Appends the events that the log accepts, and returns those that it refuses permanently. */
+  async #appendOrRefuse(topic: string, events: readonly LogEvent[]): Promise<readonly Refusal[]> {
+    try {
+      await this.#append(topic, events)
+      return []
+    } catch (error) {
+      if (error instanceof RefusedEventsError)
+        return error.outcomes.flatMap((outcome, i) =>
+          outcome instanceof DureError ? [{ event: events[i]!, error: outcome }] : [],
+        )
+      if (!hasCode(error, 'invalid')) throw error
+      if (events.length === 1) return [{ event: events[0]!, error }]
+      // The log has not said which event it refuses. Halving finds it.
+      const half = events.length >> 1
+      const first = await this.#appendOrRefuse(topic, events.slice(0, half))
+      return [...first, ...(await this.#appendOrRefuse(topic, events.slice(half)))]
+    }
+  }
+
+  async #append(topic: string, events: readonly LogEvent[]): Promise<void> {
+    const { signal } = this.#leadership
+    await this.#external.append(topic, events.map(toNewEvent), { signal })
+  }
+
+  /**
+   * Stores a dead letter before the position passes its event. A leader that repeats the batch writes the same row.
+   * Returns false if the leadership was lost.
+   */
+  async #deadLetter(topic: string, { event, error }: Refusal): Promise<boolean> {
+    const { store, runtime } = this.#context
+    const text = errorText(error)
+    const value = encodeDeadLetter({
+      ...{ event, attempts: 1, firstError: text, error: text },
+      errorDetails: errorDetails(error, runtime),
+      failedAt: runtime.clock.wallMs(),
+    })
+    const { committed } = await store.commit({
+      comparisons: comparisonsOf(this.#leadership, store),
+      operations: [{ kind: 'put', key: outboxDeadLetterKey(topic, event.offset), value }],
+    })
+    if (!committed) return false
+    const summary = `event ${event.id} of topic ${topic} was dead-lettered (see dure dead-letter list +outbox)`
+    const fields = { topic, id: event.id, key: event.key }
+    reportTrouble(this.#context, undefined, { kind: 'dead-letter', where: WHERE, error, summary, fields })
+    return true
+  }
+}
+
+interface Refusal {
+  readonly event: LogEvent
+  readonly error: unknown
 }
 
 const toNewEvent = ({ id, key, timeMs, data, trace }: NewEvent): NewEvent => ({

@@ -1,7 +1,5 @@
 import type { EventLog } from '../../ports/event-log/event-log.ts'
-
-/** The name of the stored sequence that holds a topic's events until they are relayed. It is not a valid topic name. */
-export const outboxTopic = (topic: string): string => `+${topic}`
+import { outboxTopic } from '../topic/stored-log/outbox-topic.ts'
 
 /**
  * Wraps an external log so that transactions of the store can publish to it. A transaction appends the event to the
@@ -15,6 +13,7 @@ export function relayedLog(external: EventLog, outbox: EventLog): EventLog {
     read: (topic, options) => external.read(topic, options),
     extent: (topic, options) => external.extent(topic, options),
     trim: (topic, before, options) => external.trim(topic, before, options),
+    retention: external.retention?.bind(external),
     ...(operation !== undefined && {
       operation: (topic, events) => operation(outboxTopic(topic), events),
     }),

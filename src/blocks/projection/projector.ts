@@ -1,6 +1,6 @@
 import { errorDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
+import type { EventPlace, LogEvent, LogPosition } from '../../ports/event-log/event-log.ts'
 import { after, positionToText } from '../../ports/event-log/position.ts'
 import { inSpanOf } from '../../tracing/in-span.ts'
 import { BackgroundTask } from '../core/background-task.ts'
@@ -183,7 +183,10 @@ export class Projector<Data, Access> {
     const { start } = await log.extent(name)
     let from = await this.#loadPosition(start)
     let batches = 0
-    for await (const events of log.read(name, { from, signal: leadership.signal })) {
+    const onGap = async (last: EventPlace): Promise<void> => {
+      from = await this.#apply([], from, leadership, after(from, last))
+    }
+    for await (const events of log.read(name, { from, signal: leadership.signal, onGap })) {
       for (let at = 0; at < events.length; at += BATCH_EVENTS) {
         from = await this.#apply(events.slice(at, at + BATCH_EVENTS), from, leadership)
       }
@@ -198,16 +201,20 @@ export class Projector<Data, Access> {
   }
 
   /** Applies events, and returns the position after them. A batch that is too large for one transaction is halved. */
-  async #apply(events: readonly LogEvent[], from: LogPosition, leadership: Claim): Promise<LogPosition> {
+  async #apply(
+    events: readonly LogEvent[],
+    from: LogPosition,
+    leadership: Claim,
+    position = events.reduce(after, from),
+  ): Promise<LogPosition> {
     const { target, version, handle } = this.#options
-    if (events.length === 0) return from
+    if (position === from) return from
     const checkpoint = await target.checkpoint(version)
     const isExpected =
       checkpoint.position === undefined
         ? !this.#hasCheckpoint
         : positionToText(checkpoint.position) === positionToText(from)
     if (!isExpected) throw checkpointConflict()
-    const position = events.reduce(after, from)
     let handling: LogEvent | undefined
     try {
       const isApplied = await target.apply(version, {
@@ -233,7 +240,7 @@ export class Projector<Data, Access> {
     } catch (error) {
       // Too many changes for one commit, or a row that cannot be stored: halving finds the event that is the cause.
       const isInvalid = hasCode(error, 'invalid')
-      if (!isInvalid || events.length === 1) {
+      if (!isInvalid || events.length <= 1) {
         const event = isInvalid ? events[0] : handling
         throw event === undefined || isTransient(error) ? error : new EventFailure(event, error)
       }

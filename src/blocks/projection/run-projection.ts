@@ -72,6 +72,7 @@ export async function runProjection<Data, Access>(
       if (hasCode(error, 'forbidden')) throw error
     }),
   ])
+  source.checkRetention()
   const task = new BackgroundTask(context, {
     where: `projection ${name}`,
     action: 'process events',

@@ -1,7 +1,7 @@
 import { text } from '../../foundation/bytes.ts'
 import { described } from '../../foundation/described.ts'
-import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { EventLog, LogEvent } from '../../ports/event-log/event-log.ts'
+import { checkTopicName } from '../../ports/event-log/limits.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { listNames } from '../core/rows/list-names.ts'
@@ -60,7 +60,7 @@ export class Choreography {
     }
     this.#context = context
     this.#topics = topics.map(({ name }) => name)
-    for (const name of this.#topics) checkResourceName('topic', name)
+    for (const name of this.#topics) checkTopicName(name)
   }
 
   /** Returns the state of the entity with this event key, or undefined if no event has the key. */

@@ -1,6 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { withResolvers } from '../../foundation/with-resolvers.ts'
 import type { EventLog, EventPlace, NewEvent } from '../../ports/event-log/event-log.ts'
+import { RefusedEventsError } from '../../ports/event-log/refused-events.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { aborted, type BlockRuntime } from '../core/block-context.ts'
 import { collectCurrentTick } from '../core/scheduling.ts'
@@ -79,7 +80,13 @@ export class Publisher {
         for (const { event, idempotencyKey, resolve } of batch.filter((_, i) => places[i] === undefined))
           resolve(await this.#log.appendOnce!(this.#topic, event, idempotencyKey!))
       } catch (error) {
-        // This has no effect on the events that are already resolved.
+        if (error instanceof RefusedEventsError) {
+          for (const [i, outcome] of error.outcomes.entries()) {
+            if (outcome instanceof DureError) batch[i]!.reject(outcome)
+            else batch[i]!.resolve(outcome)
+          }
+        }
+        // This has no effect on the events that are already settled.
         for (const { reject } of batch) reject(error)
       }
     }

@@ -1,4 +1,6 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { EventLog } from '../../ports/event-log/event-log.ts'
 import { countBetween, positionFromText } from '../../ports/event-log/position.ts'
 import type { CallOptions, KeyRange, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
@@ -9,6 +11,7 @@ import { listNames } from '../core/rows/list-names.ts'
 import { deleteSchema } from './async-api/event-schema.ts'
 import { checkNoMembers, deleteGroup } from './group/forget-group.ts'
 import { GroupRows } from './group/group-rows.ts'
+import { outboxDeadLetterRange } from './outbox-dead-letters.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 import type { TopicContext } from './topic-context.ts'
 
@@ -22,6 +25,7 @@ export async function removeTopic(
   await store.delete(numberedKey(utf8(`+topic\0${topic}\0`), 0), options)
   await checkNoEventStore(store, topic, options)
   const { start, end } = await log.extent(topic, options)
+  if (countBetween(start, end) > 0) await checkCanTrim(log, topic)
   const groups: GroupRows[] = []
   for await (const group of listNames(store, `+group\0${topic}\0`, options))
     groups.push(new GroupRows(topic, group))
@@ -43,10 +47,41 @@ export async function removeTopic(
     await deleteRange(store, rows.deadLetters, options)
   }
   await deleteRange(store, prefixRange(utf8(`+published\0${topic}\0`)), options)
+  const hadRefused =
+    log instanceof StoredEventLog ? false : await deleteOutboxDeadLetters(store, topic, options)
   await deleteSchema(store, topic, options)
   if (log instanceof StoredEventLog) await log.clear(topic, options)
   else if (countBetween(start, end) > 0) await log.trim(topic, end, options)
-  return groups.length > 0 || countBetween(start, end) > 0
+  return groups.length > 0 || hadRefused || countBetween(start, end) > 0
+}
+
+/** Refuses before anything is deleted. */
+async function checkCanTrim(log: EventLog, topic: string): Promise<void> {
+  const retention = await log.retention?.(topic).catch((error: unknown) => {
+    // Without the permission to read the configuration, `trim` finds out.
+    if (!hasCode(error, 'forbidden')) throw error
+  })
+  if (retention?.canTrim !== false) return
+  const advice = 'set its cleanup.policy to compact,delete, or use forget to delete only a consumer group'
+  throw new DureError(
+    'unsupported',
+    `the events of the compacted topic ${topic} cannot be removed: ${advice}`,
+  )
+}
+
+/** Returns whether there were any. */
+async function deleteOutboxDeadLetters(
+  store: KeyValueStore,
+  topic: string,
+  options: CallOptions,
+): Promise<boolean> {
+  try {
+    return await deleteRange(store, outboxDeadLetterRange(topic), options)
+  } catch (error) {
+    // The role for removing a topic does not include the outbox. The dead letters then stay listed.
+    if (!hasCode(error, 'forbidden')) throw error
+    return false
+  }
 }
 
 /** An event store publishes to the topic of the same name, and its projections are rebuilt from that topic. */
@@ -63,14 +98,15 @@ async function checkNoEventStore(store: KeyValueStore, name: string, options: Ca
   }
 }
 
-async function deleteRange(store: KeyValueStore, range: KeyRange, options: CallOptions): Promise<void> {
+/** Returns whether the range had rows. */
+async function deleteRange(store: KeyValueStore, range: KeyRange, options: CallOptions): Promise<boolean> {
   const limit = limits.commitOperationsMax
   for (let from = range.from; ; ) {
     const keys: Uint8Array[] = []
     for await (const { key } of store.range({ ...range, from }, { ...options, limit })) keys.push(key)
     if (keys.length > 0)
       await store.commit({ operations: keys.map((key) => ({ kind: 'delete', key })) }, options)
-    if (keys.length < limit) return
+    if (keys.length < limit) return keys.length > 0 || from !== range.from
     from = keys.at(-1)!
   }
 }

@@ -1,7 +1,7 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { LogPosition } from '../../ports/event-log/event-log.ts'
+import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -68,7 +68,7 @@ export async function serveRetentionRequest(
   try {
     const topic = text(key).slice(SPACE.length)
     // This also keeps a request away from the outbox, whose sequences are named `+topic`.
-    checkResourceName('topic', topic)
+    checkTopicName(topic)
     const row = decode(value)
     if (row.kind === 'handled') isRequest = false
     else if (row.kind === 'offsets') {

@@ -5,7 +5,7 @@ import { internal } from '../../foundation/internal.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { EventLog, LogPosition, NewEvent } from '../../ports/event-log/event-log.ts'
-import { checkEventKey, checkEventSize } from '../../ports/event-log/limits.ts'
+import { checkEventKey, checkEventSize, checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
@@ -33,7 +33,7 @@ import type { Participant, Staging } from '../transaction/participant.ts'
 import { registerSchema } from './async-api/event-schema.ts'
 import type { Event, PublishedEvent } from './event.ts'
 import { createGroup } from './group/create-group.ts'
-import { type DeadEvent, deadLetters } from './group/dead-letters.ts'
+import { type DeadEvent, deadLetters, type EventCodec } from './group/dead-letters.ts'
 import { forgetGroup } from './group/forget-group.ts'
 import { GroupMember } from './group/group-member.ts'
 import { GroupRows } from './group/group-rows.ts'
@@ -45,11 +45,13 @@ import {
   foreignSubscribeOptions,
   foreignTopicOptions,
 } from './option-advice.ts'
+import { outboxDeadLetters } from './outbox-dead-letters.ts'
 import { Publications } from './publications.ts'
 import { publishInSql } from './publish-in-transaction.ts'
 import { Publisher, type PublishOptions } from './publisher.ts'
 import { removeTopic } from './remove-topic.ts'
 import { Retention } from './retention.ts'
+import { warnOfRetentionConflict } from './retention-conflict.ts'
 import type { TopicContext } from './topic-context.ts'
 import { type TrimOptions, trimTopic } from './trim.ts'
 
@@ -156,6 +158,8 @@ export interface TopicHandle<Data> extends Participant<Data, TxPublishOptions | 
   readonly log: EventLog
   /** Decodes the data of an event in the log. */
   read(bytes: Uint8Array): Data | Promise<Data>
+  /** Warns if the log deletes events earlier than the topic promises. */
+  checkRetention(): void
 }
 
 declare module '../transaction/tx.ts' {
@@ -193,9 +197,10 @@ export class Topic<Data> {
   readonly #keyOf: ((data: Data) => string) | undefined
   readonly #publisher: Publisher
   readonly #retention: Retention | undefined
+  readonly #keepMs: number | undefined
 
   constructor(context: TopicContext, name: string, options: TopicOptions<Data> = {}) {
-    checkResourceName('topic', name)
+    checkTopicName(name)
     checkOptionNames(context, options, {
       call: 'dure.topic',
       names: topicNames as Names<TopicOptions<Data>>,
@@ -207,6 +212,7 @@ export class Topic<Data> {
     this.#keyOf = options.key
     this.#publisher = new Publisher(context.runtime, context.log, name)
     const { keepMs } = options
+    this.#keepMs = keepMs
     this.#retention = keepMs === undefined ? undefined : new Retention(context, name, keepMs)
   }
 
@@ -280,11 +286,12 @@ export class Topic<Data> {
       const isNew = await createGroup(context.store, rows, from === 'start' ? extent.start : extent.end)
       if (!isNew) await checkWriteAccess(context, [rows.accessProbe])
     })
+    this.#checkRetention()
     const decode = (bytes: Uint8Array): Data | Promise<Data> => this.#decode(bytes)
     return new GroupMember(this.#context, {
       ...{ topic: this.name, group, decode, handler, onError, onTrouble, attempts, outageMs, concurrency },
       ...{ timeoutMs, backoffMs },
-      onPoll: () => this.#retention?.trimIfDue(),
+      onPoll: () => this.#applyRetention(),
     })
   }
 
@@ -321,10 +328,15 @@ export class Topic<Data> {
   /** Lists the dead letters of a consumer group, in publication order. */
   deadLetters(group: string): AsyncIterable<DeadEvent<Data>> {
     checkResourceName('group', group)
-    return deadLetters(this.#context.store, this.name, group, {
-      read: (bytes) => this.#decode(bytes),
-      write: (data) => this.#encode(data),
-    })
+    return deadLetters(this.#context.store, this.name, group, this.#eventCodec)
+  }
+
+  /**
+   * Lists the events that were published in transactions and that the external log, such as Kafka, refused
+   * permanently, in commit order. `replay` puts an event back at the end of the outbox, with the same id.
+   */
+  outboxDeadLetters(): AsyncIterable<DeadEvent<Data>> {
+    return outboxDeadLetters(this.#context.store, this.name, this.#eventCodec)
   }
 
   /** Lists the consumer groups of this topic with their lag, including groups that have no running member. */
@@ -369,6 +381,7 @@ export class Topic<Data> {
       log: this.#context.log,
       stage: (attempt, data, options) => this.#stage(attempt, data, options),
       read: (bytes) => this.#decode(bytes),
+      checkRetention: () => this.#checkRetention(),
     }
   }
 
@@ -391,8 +404,17 @@ export class Topic<Data> {
     )
   }
 
-  async #createEvent(data: Data): Promise<NewEvent> {
+  #checkRetention(): void {
+    warnOfRetentionConflict(this.#context, this.name, this.#keepMs)
+  }
+
+  #applyRetention(): void {
+    this.#checkRetention()
     this.#retention?.trimIfDue()
+  }
+
+  async #createEvent(data: Data): Promise<NewEvent> {
+    this.#applyRetention()
     const { schema } = this.#codec
     if (schema !== undefined) registerSchema(this.#context, this.name, schema)
     const { random, clock } = this.#context.runtime
@@ -429,6 +451,10 @@ export class Topic<Data> {
     if (typeof key !== 'string') key = providedKey()
     checkEventKey(key)
     return key
+  }
+
+  get #eventCodec(): EventCodec<Data> {
+    return { read: (bytes) => this.#decode(bytes), write: (data) => this.#encode(data) }
   }
 
   async #encode(data: Data): Promise<Uint8Array> {

@@ -62,15 +62,21 @@ export async function trimTopic(
   const remaining = await log.extent(topic)
   return remaining.start.reduce((sum, offset, partition) => sum + offset - (start[partition] ?? 0), 0)
 
-  /** Returns the position of the first event published at or after `timeMs`, or `before` if there is none. */
+  /** Returns, for each partition, the offset of its first event published at or after `timeMs`, capped at `before`. */
   async function firstSince(timeMs: number): Promise<LogPosition> {
-    let next = start
-    for await (const events of log.read(topic, { from: start, to: before })) {
-      for (const event of events) {
-        if (event.timeMs >= timeMs) return next
-        next = after(next, event)
+    let [next, to] = [start, before]
+    scan: while (countBetween(next, to) > 0) {
+      for await (const events of log.read(topic, { from: next, to })) {
+        for (const event of events) {
+          next = after(next, event)
+          if (event.timeMs < timeMs) continue
+          // This partition is finished. The others may still have older events.
+          to = to.with(event.partition, event.offset)
+          continue scan
+        }
       }
+      break
     }
-    return next
+    return earlier(next, to)
   }
 }

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { Dure } from '../../app/dure.ts'
-import { findDeadEvents, findDeadLetters } from '../../app/find-dead-letters.ts'
+import { findDeadEvents, findDeadLetters, OUTBOX } from '../../app/find-dead-letters.ts'
 import { type CommandContext, say, withStore } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -14,6 +14,7 @@ export function addDeadLetterCommands(program: Command, context: CommandContext)
     ['dure dead-letter replay mails welcome-alice', 'enqueues one job again'],
     ['dure dead-letter replay mails', 'enqueues all of them again'],
     ['dure dead-letter replay payment o-17', 'redelivers the events with this key to the consumer group'],
+    ['dure dead-letter list +outbox', 'lists the events of transactions that Kafka has refused'],
   ]).description('jobs and events that have failed permanently: list, replay, discard')
   deadLetter
     .command('list <name>')
@@ -51,7 +52,8 @@ async function resolve(
   const call = { timeoutMs: options.timeoutMs }
   let count = 0
   await withStore(context, options, 'dead-letter', async (store) => {
-    if (id === undefined) count += await new Dure(store).queue(name)[`${action}DeadLetters`](call)
+    if (id === undefined && name !== OUTBOX)
+      count += await new Dure(store).queue(name)[`${action}DeadLetters`](call)
     for await (const letter of (id === undefined ? findDeadEvents : findDeadLetters)(store, name, call)) {
       if (id !== undefined && letter.id !== id && letter.key !== id) continue
       if (await letter[action](call)) count++

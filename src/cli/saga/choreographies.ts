@@ -6,7 +6,7 @@ import {
   type Handling,
 } from '../../blocks/topic/choreography.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { checkResourceName } from '../../foundation/resource-name.ts'
+import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -29,7 +29,7 @@ const eventColumns: readonly Column[] = ['AFTER', 'TOPIC', 'EVENT', 'HANDLED BY'
 export function parseTopicNames(given: string): readonly string[] {
   const names = given.split(',')
   try {
-    for (const name of names) checkResourceName('topic', name)
+    for (const name of names) checkTopicName(name)
   } catch (error) {
     throw new InvalidArgumentError(error instanceof DureError ? error.message : String(error))
   }

@@ -1,5 +1,5 @@
-import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { LogEvent } from '../../ports/event-log/event-log.ts'
+import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import { type CommandContext, say, writeData } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -19,7 +19,7 @@ export async function readTopic(
   topic: string,
   options: ReadTopicOptions,
 ): Promise<void> {
-  checkResourceName('topic', topic)
+  checkTopicName(topic)
   const { limit = Number.POSITIVE_INFINITY, follow = false } = options
   const signal = context.shell.interrupted
   await withTopics(context, options, 'topic read', async ({ log }) => {

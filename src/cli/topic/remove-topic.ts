@@ -1,4 +1,4 @@
-import { checkResourceName } from '../../foundation/resource-name.ts'
+import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -11,7 +11,7 @@ export async function removeTopic(
   name: string,
   { yes, ...options }: GlobalOptions & { readonly yes?: boolean },
 ): Promise<void> {
-  checkResourceName('topic', name)
+  checkTopicName(name)
   const effect = `permanently deletes the topic ${name} with its events, consumer groups and dead letters`
   await confirmRemoval(context, { name, effect, yes })
   const existed = await withTopics(context, options, 'topic remove', ({ dure }) =>

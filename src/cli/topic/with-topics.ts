@@ -35,6 +35,7 @@ export function withTopics<Result>(
       read: (topic, ...rest) => logOf(topic).read(topic, ...rest),
       extent: (topic, ...rest) => logOf(topic).extent(topic, ...rest),
       trim: (topic, ...rest) => logOf(topic).trim(topic, ...rest),
+      retention: async (topic) => logOf(topic).retention?.(topic),
       [Symbol.asyncDispose]: () => elsewhere[Symbol.asyncDispose](),
     }
     return await run({ store, log: events, dure: new Dure(store, undefined, { events }) })

@@ -9,12 +9,16 @@ import type {
   LogExtent,
   LogGuarantees,
   LogPosition,
+  LogRetention,
   NewEvent,
   ReadLogOptions,
 } from '../../ports/event-log/event-log.ts'
+import { type AppendOutcome, RefusedEventsError } from '../../ports/event-log/refused-events.ts'
 import type { KafkaOptions } from './options.ts'
+import { type PartitionResult, resultsOfFailedSend } from './produce-results.ts'
 import { batchesOf, eventsOf, type FetchedPartition, recordsOf } from './records.ts'
 import { toDureError } from './to-dure-error.ts'
+import { KEEP_UNTIL_TRIMMED, retentionOf } from './topic-config.ts'
 
 export type KafkaPackage = typeof import('@platformatic/kafka')
 
@@ -28,6 +32,8 @@ const PARTITION_BYTES = 1 << 20
 /** The protocol's special timestamps for the first retained offset and the next offset. */
 const [EARLIEST, LATEST] = [-2n, -1n]
 const READ_COMMITTED = 1
+/** The protocol's resource type of a topic's configuration. */
+const TOPIC_RESOURCE = 2
 
 /**
  * Implements the event-log port on Kafka. A Dure topic is the Kafka topic of the same name, and includes the
@@ -67,20 +73,51 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
   }
 
   async append(topic: string, events: readonly NewEvent[]): Promise<readonly EventPlace[]> {
-    const places: EventPlace[] = []
-    for (const batch of batchesOf(events)) {
-      try {
-        places.push(...(await this.#send(topic, batch)))
-      } catch (error) {
-        if (places.length === 0) throw error
-        const message = `only the first ${places.length} of ${events.length} events were published: ${(error as Error).message}`
-        throw new DureError('unavailable', message, { cause: error, outcome: 'unknown', retryable: true })
+    const outcomes = new Map<number, AppendOutcome>()
+    let first = 0
+    try {
+      for (const batch of batchesOf(events)) {
+        await this.#sendAll(
+          topic,
+          batch.map((event, i) => ({ event, index: first + i })),
+          outcomes,
+        )
+        first += batch.length
       }
+    } catch (error) {
+      const published = [...outcomes.values()].filter(isAppended).length
+      if (published === 0) throw error
+      const message = `only ${published} of ${events.length} events are known to be published: ${(error as Error).message}`
+      throw new DureError('unavailable', message, { cause: error, outcome: 'unknown', retryable: true })
     }
-    return places
+    const inOrder = events.map((_, index) => outcomes.get(index)!)
+    if (inOrder.every(isAppended)) return inOrder
+    throw new RefusedEventsError(inOrder)
   }
 
-  async #send(topic: string, events: readonly NewEvent[]): Promise<readonly EventPlace[]> {
+  /**
+   * Sends events, and records the outcome of each. A partition refuses its whole batch, even if only the sum of the
+   * events is too large, so refused events are sent again in halves until each is accepted or refused alone.
+   */
+  async #sendAll(
+    topic: string,
+    events: readonly IndexedEvent[],
+    outcomes: Map<number, AppendOutcome>,
+  ): Promise<void> {
+    const sent = await this.#send(
+      topic,
+      events.map(({ event }) => event),
+    )
+    const refused = events.filter((_, i) => !isAppended(sent[i]!))
+    for (const [i, { index }] of events.entries())
+      if (isAppended(sent[i]!) || refused.length === 1) outcomes.set(index, sent[i]!)
+    if (refused.length <= 1) return
+    const half = refused.length >> 1
+    await this.#sendAll(topic, refused.slice(0, half), outcomes)
+    await this.#sendAll(topic, refused.slice(half), outcomes)
+  }
+
+  async #send(topic: string, events: readonly NewEvent[]): Promise<readonly AppendOutcome[]> {
     const known = this.#producer.currentMetadata?.topics.get(topic)
     const isFresh = known !== undefined && Date.now() - known.lastUpdate < METADATA_MS
     const partitions = isFresh
@@ -90,18 +127,35 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     // Partition like the Java client, so that events with the same key share a partition whichever client
     // publishes them.
     const messages = recordsOf(topic, events, (key) => compatibilityPartitioner({ topic }, key) % partitions)
-    const { offsets = [] } = await this.#producer.send({ messages }).catch((error: Error) => {
-      throw toDureError(error, `publish to ${topic}`, 'unknown')
-    })
-    const next = new Map(offsets.map(({ partition, offset }) => [partition, Number(offset)]))
-    return messages.map(({ partition = 0 }) => {
-      const offset = next.get(partition) ?? 0
-      next.set(partition, offset + 1)
-      return { partition, offset }
+    let results: ReadonlyMap<number, PartitionResult>
+    try {
+      const { offsets = [] } = await this.#producer.send({ messages })
+      results = new Map(offsets.map(({ partition, offset }) => [partition, { offset: Number(offset) }]))
+    } catch (error) {
+      results = resultsOfFailedSend(error)
+      if (!messages.every(({ partition = 0 }) => results.has(partition)))
+        throw toDureError(error as Error, `publish to ${topic}`, 'unknown')
+    }
+    const counts = new Map<number, number>()
+    return messages.map(({ partition = 0 }, i) => {
+      const result = results.get(partition) ?? { offset: 0 }
+      if ('refusal' in result) {
+        const found = `Kafka refuses an event of ${events[i]!.data.length} bytes for the topic ${topic}`
+        return new DureError(
+          'invalid',
+          `${found}, because ${result.refusal}: change the event or the topic's configuration`,
+        )
+      }
+      const earlier = counts.get(partition) ?? 0
+      counts.set(partition, earlier + 1)
+      return { partition, offset: result.offset + earlier }
     })
   }
 
-  async *read(topic: string, { from, to, signal }: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
+  async *read(
+    topic: string,
+    { from, to, signal, onGap }: ReadLogOptions,
+  ): AsyncIterable<readonly LogEvent[]> {
     if ((await this.#waitForTopic(topic, to !== undefined, signal)) === undefined) return
     const next = [...from]
     const ends = to === undefined ? undefined : await this.#offsetsOf(topic, to)
@@ -118,6 +172,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     signal?.addEventListener('abort', abort, { once: true })
     /** One request for each broker. */
     const asked = new Map<number, Promise<Fetched>>()
+    let isInCallback = false
     try {
       while (signal?.aborted !== true) {
         const metadata = await consumer.metadata({ topics: [topic] })
@@ -129,13 +184,20 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
         if (fetched === undefined) return
         asked.delete(fetched.broker)
         for (const { partition, next: after, events } of fetched.partitions) {
+          const hasAdvanced = after > next[partition]!
           next[partition] = after
           const end = ends?.[partition] ?? Number.POSITIVE_INFINITY
           const wanted = events.filter(({ offset }) => offset < end)
           if (wanted.length > 0) yield wanted
+          else if (hasAdvanced && !signal?.aborted) {
+            isInCallback = true
+            await onGap?.({ partition, offset: Math.min(after, end) - 1 })
+            isInCallback = false
+          }
         }
       }
     } catch (error) {
+      if (isInCallback) throw error
       if (this.#hasErrorCode(error, 'OFFSET_OUT_OF_RANGE'))
         throw compactedBefore(topic, next, (await this.extent(topic)).start)
       throw toDureError(error as Error, `read ${topic}`)
@@ -180,8 +242,31 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       offset: BigInt(Math.min(before[partition] ?? 0, last)),
     }))
     await this.#admin.deleteRecords({ topics: [{ name: topic, partitions }] }).catch((error: Error) => {
-      throw toDureError(error, `remove events of ${topic}`)
+      if (!this.#hasErrorCode(error, 'POLICY_VIOLATION'))
+        throw toDureError(error, `remove events of ${topic}`)
+      const advice = 'set its cleanup.policy to compact,delete, or leave the cleanup to Kafka'
+      throw new DureError(
+        'unsupported',
+        `Kafka does not remove events of the compacted topic ${topic}: ${advice}`,
+        { cause: error },
+      )
     })
+  }
+
+  readonly retention = async (topic: string): Promise<LogRetention | undefined> => {
+    if ((await this.#partitionsOf(topic)) === undefined) return undefined
+    const configurationKeys = KEEP_UNTIL_TRIMMED.map(({ name }) => name)
+    try {
+      const [found] = await this.#admin.describeConfigs({
+        resources: [{ resourceType: TOPIC_RESOURCE, resourceName: topic, configurationKeys }],
+      })
+      return retentionOf(found?.configs ?? [])
+    } catch (error) {
+      if (!this.#hasErrorCode(error, 'TOPIC_AUTHORIZATION_FAILED'))
+        throw toDureError(error as Error, `describe the topic ${topic}`)
+      const message = `Kafka does not show the retention of the topic ${topic}: allow its user the operation DescribeConfigs`
+      throw new DureError('forbidden', message, { cause: error })
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -203,6 +288,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       const { topics } = await this.#producer.metadata({ topics: [topic], forceUpdate })
       return topics.get(topic)!.partitionsCount
     } catch (error) {
+      // The topic was deleted, or is so new that this broker does not know it. The client gives this error no code.
+      if ((error as Error).message === `Unknown topic ${topic}.`) return void this.#known.delete(topic)
       throw toDureError(error as Error, `look for ${topic}`)
     }
   }
@@ -222,12 +309,24 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
 
   async #createTopic(topic: string): Promise<number> {
     const { partitions = PARTITIONS, replicas = -1 } = this.#options
+    const options = { topics: [topic], partitions, replicas }
     try {
-      await this.#admin.createTopics({ topics: [topic], partitions, replicas })
+      await this.#admin
+        .createTopics({ ...options, configs: [...KEEP_UNTIL_TRIMMED] })
+        .catch((error: unknown) => {
+          // A cluster may forbid unlimited retention. The topic then gets its defaults, which Dure logs as a conflict.
+          if (!['POLICY_VIOLATION', 'INVALID_CONFIG'].some((code) => this.#hasErrorCode(error, code)))
+            throw error
+          return this.#admin.createTopics(options)
+        })
     } catch (error) {
+      if (this.#hasErrorCode(error, 'INVALID_TOPIC_EXCEPTION')) {
+        const advice = 'use a name that differs from those of other topics by more than "." and "_"'
+        throw new DureError('invalid', `Kafka refuses the topic name ${topic}: ${advice}`, { cause: error })
+      }
       // Another client created the topic first.
       if (!this.#hasErrorCode(error, 'TOPIC_ALREADY_EXISTS'))
-        throw toDureError(error as Error, `make the topic ${topic}`)
+        throw toDureError(error as Error, `create the topic ${topic}`)
     }
     return (await this.#waitForTopic(topic, false))!
   }
@@ -268,12 +367,20 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     })
     const partitions = responses.flatMap((response) =>
       response.partitions.map(({ partitionIndex, records, abortedTransactions }) =>
-        eventsOf(partitionIndex, next[partitionIndex]!, records ?? [], abortedTransactions ?? []),
+        eventsOf(topic, partitionIndex, next[partitionIndex]!, records ?? [], abortedTransactions ?? []),
       ),
     )
     return { broker, partitions }
   }
 }
+
+/** An event, with its index in the call of `append`. */
+interface IndexedEvent {
+  readonly event: NewEvent
+  readonly index: number
+}
+
+const isAppended = (outcome: AppendOutcome): outcome is EventPlace => !(outcome instanceof DureError)
 
 interface Fetched {
   readonly broker: number

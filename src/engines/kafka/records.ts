@@ -1,6 +1,6 @@
 import type { KafkaRecord, MessageToProduce, RecordsBatch } from '@platformatic/kafka'
 import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
-import type { LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
+import type { EventPlace, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
 
 /** A broker refuses a batch above 1,048,588 bytes by default. */
 const BATCH_BYTES_MAX = 1_000_000
@@ -59,7 +59,7 @@ export function recordsOf(
 }
 
 /** Bits of a batch's attributes. */
-const [IS_TRANSACTIONAL, IS_CONTROL] = [1 << 4, 1 << 5]
+const [IS_LOG_APPEND_TIME, IS_TRANSACTIONAL, IS_CONTROL] = [1 << 3, 1 << 4, 1 << 5]
 
 interface Aborted {
   readonly producerId: bigint
@@ -78,30 +78,38 @@ export interface FetchedPartition {
  * events of aborted transactions.
  */
 export function eventsOf(
+  topic: string,
   partition: number,
   from: number,
   batches: readonly RecordsBatch[],
   aborted: readonly Aborted[],
 ): FetchedPartition {
   const events: LogEvent[] = []
-  const givenUp = new Set<bigint>()
+  const aborting = new Set<bigint>()
   const waiting = aborted.toSorted((left, right) => Number(left.firstOffset - right.firstOffset))
   let next = from
-  for (const { firstOffset, lastOffsetDelta, attributes, producerId, firstTimestamp, records } of batches) {
+  for (const batch of batches) {
+    const { firstOffset, lastOffsetDelta, attributes, producerId, firstTimestamp, maxTimestamp, records } =
+      batch
     const last = Number(firstOffset) + lastOffsetDelta
     while (waiting[0] !== undefined && waiting[0].firstOffset <= last)
-      givenUp.add(waiting.shift()!.producerId)
+      aborting.add(waiting.shift()!.producerId)
     if (attributes & IS_CONTROL) {
       // A marker ends the transaction, so the producer's next records belong to another one.
-      givenUp.delete(producerId)
-    } else if (!(attributes & IS_TRANSACTIONAL && givenUp.has(producerId))) {
+      aborting.delete(producerId)
+    } else if (!(attributes & IS_TRANSACTIONAL && aborting.has(producerId))) {
       for (const record of records) {
         const offset = Number(firstOffset) + record.offsetDelta
-        if (offset >= from)
-          events.push(eventOf(record, partition, offset, Number(firstTimestamp + record.timestampDelta)))
+        // With `LogAppendTime` the broker stamps only the batch, and the records keep the producer's times.
+        const timeMs = attributes & IS_LOG_APPEND_TIME ? maxTimestamp : firstTimestamp + record.timestampDelta
+        if (offset >= from) events.push(eventOf(record, topic, { partition, offset }, Number(timeMs)))
       }
     }
     next = Math.max(next, last + 1)
+  }
+  for (const [i, event] of events.entries()) {
+    const nextOffset = events[i + 1]?.offset ?? next
+    if (nextOffset > event.offset + 1) events[i] = { ...event, nextOffset }
   }
   return { partition, next, events }
 }
@@ -110,7 +118,12 @@ export function eventsOf(
  * Other programs also write to the topic, so missing metadata is derived from the record's position and
  * timestamp.
  */
-function eventOf(record: KafkaRecord, partition: number, offset: number, timeMs: number): LogEvent {
+function eventOf(
+  record: KafkaRecord,
+  topic: string,
+  { partition, offset }: EventPlace,
+  timeMs: number,
+): LogEvent {
   const trace = headerOf(record, TRACE)
   // Kafka refuses implausible timestamps, so the event's own time is in a header and may differ from the
   // record's.
@@ -118,10 +131,12 @@ function eventOf(record: KafkaRecord, partition: number, offset: number, timeMs:
   return {
     partition,
     offset,
-    id: headerOf(record, ID) ?? `${partition}-${offset}`,
+    // A topic's name cannot contain a colon, so this id is unique across topics.
+    id: headerOf(record, ID) || `${topic}:${partition}:${offset}`,
     key: text(record.key ?? none),
     timeMs: Number.isNaN(toldMs) ? timeMs : toldMs,
-    data: record.value ?? none,
+    data: record.value ?? TOMBSTONE,
+    ...(record.key === null && { isKeyless: true }),
     ...(trace !== undefined && { trace }),
   }
 }
@@ -130,3 +145,5 @@ const headerOf = ({ headers }: KafkaRecord, wanted: Buffer): string | undefined 
   headers.findLast(([name]) => equalBytes(name ?? none, wanted))?.[1]?.toString()
 
 const none = utf8('')
+/** A record without a value deletes its key in a compacted topic. Handlers receive it as `null`. */
+const TOMBSTONE = utf8('null')

@@ -19,8 +19,11 @@ export interface EventLog {
    * Appends the events in the given order, and returns the partition and offset of each.
    *
    * Guarantee: the events are durable before the call returns. If `guarantees.atomic` is true, either all are appended
-   * or none. The offsets of a partition have no gaps and are assigned when the log accepts the events, so a reader that
-   * has read up to an offset never sees a new event before it.
+   * or none. Offsets are assigned when the log accepts the events, so a reader that has read up to an offset never sees
+   * a new event before it.
+   *
+   * Throws `invalid` if the log refuses an event permanently, for example for its size. Nothing was appended then,
+   * unless the error is a `RefusedEventsError`, which has the outcome of each event.
    */
   append(topic: string, events: readonly NewEvent[], options?: CallOptions): Promise<readonly EventPlace[]>
 
@@ -38,6 +41,12 @@ export interface EventLog {
 
   /** Deletes the events before a position. A log that stores events in batches deletes only whole batches. */
   trim(topic: string, before: LogPosition, options?: CallOptions): Promise<void>
+
+  /**
+   * Returns the rules by which the log deletes a topic's events without a `trim`, or undefined if the topic does not
+   * exist. The method is undefined if the log never does that.
+   */
+  readonly retention?: ((topic: string) => Promise<LogRetention | undefined>) | undefined
 
   /**
    * Returns an operation that appends the events in a commit of the underlying key-value store, atomically with other
@@ -62,6 +71,17 @@ export interface LogGuarantees {
   readonly atomic: boolean
 }
 
+export interface LogRetention {
+  /** The age at which the log deletes events, or infinity. */
+  readonly ageMs: number
+  /** The size of a partition above which the log deletes its oldest events, or infinity. */
+  readonly sizeBytes: number
+  /** Whether the log deletes an event once a later one has the same key. */
+  readonly isCompacted: boolean
+  /** Whether the log accepts `trim` for this topic. */
+  readonly canTrim: boolean
+}
+
 /** For each partition, the offset of the next event. */
 export type LogPosition = readonly number[]
 
@@ -76,6 +96,12 @@ export interface ReadLogOptions {
   readonly from: LogPosition
   readonly to?: LogPosition | undefined
   readonly signal?: AbortSignal | undefined
+  /**
+   * Called, and awaited, when the reader has passed offsets that hold no events and that no event's `nextOffset`
+   * covers. It receives the last of them. A reader that stores its position must advance it, because a position before
+   * deleted offsets is `compacted`, whatever they held.
+   */
+  readonly onGap?: ((last: EventPlace) => unknown) | undefined
 }
 
 export interface NewEvent {
@@ -96,4 +122,9 @@ export interface EventPlace {
   readonly offset: number
 }
 
-export interface LogEvent extends NewEvent, EventPlace {}
+export interface LogEvent extends NewEvent, EventPlace {
+  /** Where reading continues, if the offsets after this event hold no events, such as Kafka's transaction markers. */
+  readonly nextOffset?: number
+  /** The record has no key, so it has no order relative to other events. `key` is then the empty string. */
+  readonly isKeyless?: true
+}

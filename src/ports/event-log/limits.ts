@@ -10,6 +10,14 @@ const logLimits = {
   eventBytesMax: 1_000_000,
 } as const
 
+/** Kafka's rule, so that Dure can open the topics of other programs. Every log accepts these names. */
+const TOPIC_NAME = /^(?!\.\.?$)[\w.-]{1,249}$/
+
+export function checkTopicName(name: string): void {
+  if (typeof name === 'string' && TOPIC_NAME.test(name)) return
+  refuseArgument(`the topic is called ${described(name)}`, 'use up to 249 of a-z, A-Z, 0-9, ".", "_" and "-"')
+}
+
 export function checkEventSize(sizeBytes: number): void {
   if (sizeBytes <= logLimits.eventBytesMax) return
   const advice = `at most ${logLimits.eventBytesMax} are allowed; store the payload in a keyspace, and publish its key`

@@ -1,6 +1,6 @@
 import { described } from '../../foundation/described.ts'
 import { refuseArgument } from '../key-value/limits.ts'
-import type { EventPlace, LogPosition } from './event-log.ts'
+import type { EventPlace, LogEvent, LogPosition } from './event-log.ts'
 
 /** Formats a position as the cursor that applications store: the next offset of each partition, joined by dots. */
 export const positionToText = (position: LogPosition): string => position.join('.')
@@ -32,10 +32,13 @@ export const countBetween = (from: LogPosition, to: LogPosition): number =>
   to.reduce((sum, offset, partition) => sum + Math.max(0, offset - (from[partition] ?? 0)), 0)
 
 /** Returns the position advanced past the given event. It never moves backwards. */
-export function after(position: LogPosition, { partition, offset }: EventPlace): LogPosition {
+export function after(
+  position: LogPosition,
+  { partition, offset, nextOffset = offset + 1 }: EventPlace & Pick<LogEvent, 'nextOffset'>,
+): LogPosition {
   const next = [...position]
   while (next.length <= partition) next.push(0)
-  next[partition] = Math.max(next[partition]!, offset + 1)
+  next[partition] = Math.max(next[partition]!, nextOffset)
   return next
 }
 

@@ -1,15 +1,29 @@
-import type { CallOptions, KeyValueStore, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { text } from '../../../foundation/bytes.ts'
+import type {
+  CallOptions,
+  KeyValueStore,
+  Operation,
+  StoredRow,
+} from '../../../ports/key-value/key-value-store.ts'
 import { type BaseDeadLetter, readDeadLetterData } from '../../core/dead-letter.ts'
 import { GroupRows, slotOf } from './group-rows.ts'
-import { decodeDeadLetter, encodeDeadLetter } from './stored-dead-letter.ts'
+import { decodeDeadLetter, encodeDeadLetter, type StoredDeadLetter } from './stored-dead-letter.ts'
 
-/** An event that has failed permanently in one consumer group. It is kept until it is replayed or discarded. */
+/**
+ * An event that has failed permanently in one consumer group, or in the outbox. It is kept until it is replayed or
+ * discarded.
+ */
 export interface DeadEvent<Data> extends BaseDeadLetter<Data> {
   readonly key: string
   /** When the event was published, in milliseconds since 1970. */
   readonly publishedAtMs: number
   /**
-   * Redelivers the event to this group. If `data` is set, it replaces the event's data. Returns false if the event is
+   * Set if the event is too large for a dead letter (about 1 MiB), which only other programs' events can be. `data` is
+   * then a string with its first 1,024 bytes, and `replay` reads the whole event from the topic again.
+   */
+  readonly isTruncated?: true
+  /**
+   * Redelivers the event to this group, or returns it to the outbox. If `data` is set, it replaces the event's data. Returns false if the event is
    * no longer a dead letter.
    */
   replay(options?: CallOptions & { readonly data?: Data }): Promise<boolean>
@@ -28,36 +42,42 @@ export async function* deadLetters<Data>(
   codec: EventCodec<Data>,
 ): AsyncIterable<DeadEvent<Data>> {
   const rows = new GroupRows(topic, group)
-  for await (const row of store.range(rows.deadLetters)) yield await toDeadEvent(store, rows, row, codec)
+  const requeue = (letter: StoredDeadLetter): Operation => ({
+    kind: 'put',
+    key: rows.replay(slotOf(letter.event.key), letter.event),
+    value: encodeDeadLetter(letter),
+  })
+  for await (const row of store.range(rows.deadLetters)) yield await toDeadEvent(store, row, codec, requeue)
 }
 
-async function toDeadEvent<Data>(
+/** `requeue` returns the operation that replays the event. It is committed together with the removal of the row. */
+export async function toDeadEvent<Data>(
   store: KeyValueStore,
-  rows: GroupRows,
   row: StoredRow,
   { read, write }: EventCodec<Data>,
+  requeue: (letter: StoredDeadLetter) => Operation,
 ): Promise<DeadEvent<Data>> {
   const deadLetter = decodeDeadLetter(row)
-  const { event, attempts, firstError, error, errorDetails, failedAt, corruption } = deadLetter
+  const { event, attempts, firstError, error, errorDetails, failedAt, corruption, isTruncated } = deadLetter
   const { id, key, timeMs } = event
-  const { key: rowKey, value, version } = row
+  const { key: rowKey, version } = row
   const comparisons = [{ key: rowKey, version }]
   const remove = { kind: 'delete', key: rowKey } as const
   return {
     ...{ id, key, attempts, firstError, error },
     ...(errorDetails !== undefined && { errorDetails: structuredClone(errorDetails) }),
     // If the data cannot be decoded, the dead letter's `error` says why.
-    data: await readDeadLetterData(event.data, read),
+    data: isTruncated ? (text(event.data) as Data) : await readDeadLetterData(event.data, read),
+    ...(isTruncated && { isTruncated }),
     publishedAtMs: timeMs,
     failedAtMs: failedAt,
     async replay({ data: replacement, ...options } = {}) {
       if (corruption !== undefined) throw corruption
-      const replayValue =
+      const replayed =
         replacement === undefined
-          ? value
-          : encodeDeadLetter({ ...deadLetter, event: { ...event, data: await write(replacement) } })
-      const replayRow = { kind: 'put', key: rows.replay(slotOf(key), event), value: replayValue } as const
-      return (await store.commit({ comparisons, operations: [remove, replayRow] }, options)).committed
+          ? deadLetter
+          : { ...deadLetter, isTruncated: undefined, event: { ...event, data: await write(replacement) } }
+      return (await store.commit({ comparisons, operations: [remove, requeue(replayed)] }, options)).committed
     },
     async discard(options) {
       return (await store.commit({ comparisons, operations: [remove] }, options)).committed

@@ -20,6 +20,7 @@ import { detached } from './event-buffer.ts'
 import type { GroupHealth } from './group-health.ts'
 import type { GroupRows } from './group-rows.ts'
 import type { Entry } from './lane-entry.ts'
+import { type MissingEvent, rereadEvent } from './reread-event.ts'
 import type { Slot } from './slot.ts'
 import { encodeDeadLetter } from './stored-dead-letter.ts'
 
@@ -116,8 +117,9 @@ export class Delivery<Data> {
       this.#inheritedRetryAtMs = undefined
       if (delayMs > 0) return delayMs
     }
-    if (this.#entry.isUnloaded) await this.#reload()
+    const missing = this.#entry.isUnloaded ? await this.#reload() : undefined
     if (slot.signal.aborted) return undefined
+    if (missing !== undefined) return this.#missing(missing)
     this.#counts = { ...this.#counts, counted: this.#attemptNumber + 1 }
     let data: Data
     try {
@@ -211,26 +213,31 @@ export class Delivery<Data> {
     })
   }
 
-  /** Reads the payload that the buffer dropped after the last failure. */
-  async #reload(): Promise<void> {
-    const { rows, compacted } = this.#options
-    const { signal } = this.#slot
+  /**
+   * Reads the payload that the buffer dropped after the last failure, or that did not fit in a dead letter. Returns the
+   * reason if the log no longer has the event.
+   */
+  async #reload(): Promise<MissingEvent | undefined> {
     const entry = this.#entry
-    const { from } = entry
-    const to = after(from, entry.event)
-    const read = async (): Promise<LogEvent> => {
-      for await (const [event] of this.#context.log.read(rows.topic, { from, to, signal })) return event!
-      throw new DureError('compacted', `event ${entry.event.id} was removed before its retry`)
-    }
-    const event = await this.#retryOrLoseSlot('read an event for its retry', () =>
-      read().catch((error: unknown) => {
-        if (signal.aborted || !hasCode(error, 'compacted')) throw error
-        return void compacted(error)
-      }),
+    const found = await this.#retryOrLoseSlot('read an event for its retry', () =>
+      rereadEvent(this.#context.log, this.#options.rows.topic, entry, this.#slot.signal),
     )
-    if (event === undefined) return
-    entry.event = detached(event)
+    if (found === undefined || 'error' in found) return found
+    entry.event = detached(found)
     entry.isUnloaded = false
+    return undefined
+  }
+
+  async #missing({ error, isSuperseded }: MissingEvent): Promise<undefined> {
+    // The dead letter returns, so that an operator can replay it with other data or discard it.
+    if (this.#isReplayed) return this.#deadLetter(error)
+    if (isSuperseded) {
+      this.#logFailure(error, 'and the event is skipped')
+      return this.#finish()
+    }
+    this.#options.compacted(error)
+    this.#slot.lose()
+    return undefined
   }
 
   /**
@@ -344,6 +351,7 @@ export class Delivery<Data> {
       error: text,
       errorDetails: errorDetails(error, this.#context.runtime),
       failedAt: this.#context.runtime.clock.wallMs(),
+      ...(this.#entry.isUnloaded && { isTruncated: true }),
     })
     const key = rows.deadLetter(event)
     if (!(await this.#write([{ kind: 'put', key, value: deadLetter }, this.#markDone]))) return

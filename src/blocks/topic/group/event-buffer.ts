@@ -69,14 +69,15 @@ export class EventBuffer {
   add(slot: Slot, event: LogEvent): void {
     const from = slot.advancePast(event)
     if (from === undefined) return
-    const lane = this.#laneOf(slot, event.key)
+    const lane = this.#laneOf(slot, slot.laneKeyOf(event))
     if (lane.backlog === undefined) this.#push(lane, entryOf(event, from))
     else lane.backlog.to = after(lane.backlog.to, event)
   }
 
-  addReplayed(slot: Slot, event: LogEvent, replay: Comparison): void {
+  /** `isUnloaded` is true if the event has to be read from the log, because it was too large for its dead letter. */
+  addReplayed(slot: Slot, event: LogEvent, replay: Comparison, isUnloaded = false): void {
     // A replayed event cannot be evicted, so it does not count toward the limit.
-    this.#push(this.#laneOf(slot, event.key), { event, from: slot.next, replay, sizeBytes: 0 })
+    this.#push(this.#laneOf(slot, event.key), { event, from: slot.next, replay, isUnloaded, sizeBytes: 0 })
   }
 
   /** Adds the next event of a backlog. Returns false if the lane or the buffer is full, or the backlog was replaced. */

@@ -285,8 +285,9 @@ export class GroupMember<Data> implements Closable {
       const started = this.#replaying.get(slot) ?? new Set()
       if (started.has(text(row.key))) continue
       this.#replaying.set(slot, started.add(text(row.key)))
-      const { event, corruption: error } = decodeDeadLetter(row)
-      if (error === undefined) this.#buffer.addReplayed(slot, event, { key: row.key, version: row.version })
+      const { event, isTruncated, corruption: error } = decodeDeadLetter(row)
+      if (error === undefined)
+        this.#buffer.addReplayed(slot, event, { key: row.key, version: row.version }, isTruncated)
       else this.#health.report({ kind: 'failed', error, summary: 'cannot replay an event' })
     }
   }

@@ -1,4 +1,4 @@
-import type { LogPosition } from '../../../ports/event-log/event-log.ts'
+import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier } from '../../../ports/event-log/position.ts'
 import type { BackgroundTask } from '../../core/background-task.ts'
 import { hasCode } from '../../core/classify-error.ts'
@@ -124,7 +124,15 @@ export class GroupReader {
   async #readFrom(from: LogPosition, task: BackgroundTask, signal: AbortSignal): Promise<void> {
     const { topic, slots, buffer, advanced } = this.#dependencies
     let next = from
-    for await (const events of this.#context.log.read(topic, { from, signal })) {
+    const advance = (): void => {
+      for (const slot of slots.values()) slot.advanceTo(next)
+      advanced()
+    }
+    const onGap = (last: EventPlace): void => {
+      next = after(next, last)
+      if (!signal.aborted) advance()
+    }
+    for await (const events of this.#context.log.read(topic, { from, signal, onGap })) {
       task.succeeded()
       for (const event of events) {
         while (this.#mustWait && !signal.aborted) await new Promise<void>((resume) => (this.#resume = resume))
@@ -135,8 +143,7 @@ export class GroupReader {
         if (slot !== undefined) buffer.add(slot, event)
       }
       if (signal.aborted) return
-      for (const slot of slots.values()) slot.advanceTo(next)
-      advanced()
+      advance()
     }
   }
 

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events'
-import type { EventPlace, LogPosition } from '../../../ports/event-log/event-log.ts'
+import type { EventPlace, LogEvent, LogPosition } from '../../../ports/event-log/event-log.ts'
 import { after, earlier, isAtLeast, isBefore, later } from '../../../ports/event-log/position.ts'
 import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
@@ -7,8 +7,12 @@ import type { Checkpoint } from './checkpoint.ts'
 import type { DoneRows } from './done-rows.ts'
 import { Drain } from './drain.ts'
 import type { FailedEvents } from './failed-events.ts'
+import { offsetId } from './group-rows.ts'
 import type { Backlog, Entry } from './lane-entry.ts'
 import type { OwnedSlot } from './membership.ts'
+
+/** Starts the name of a keyless event's lane. Keys are well-formed strings, so none starts with a lone surrogate. */
+const KEYLESS = '\udc00'
 
 export interface SlotStart {
   /** The committed position: all events of the slot before it are done. */
@@ -93,8 +97,21 @@ export class Slot {
 
   get checkpoint(): Checkpoint {
     const behind = new Map<string, LogPosition>()
-    for (const { key, position } of this.lanes.values()) if (position !== undefined) behind.set(key, position)
+    for (const { key, position } of this.lanes.values()) {
+      if (position === undefined) continue
+      // A checkpoint names the keys of events, so the lanes of keyless events share one entry.
+      const eventKey = key.startsWith(KEYLESS) ? '' : key
+      behind.set(eventKey, earlier(behind.get(eventKey) ?? position, position))
+    }
     return { next: this.#next, behind }
+  }
+
+  /**
+   * Returns the name of the lane for a new event. A keyless event gets a lane of its own, so that such events run
+   * concurrently. While a lane for the empty key exists they join it instead, because a scan of its backlog finds them.
+   */
+  laneKeyOf(event: LogEvent): string {
+    return event.isKeyless && !this.lanes.has('') ? `${KEYLESS}${offsetId(event)}` : event.key
   }
 
   /** Moves past an event of this slot, and returns its position; undefined if the slot has seen it before. */

@@ -20,15 +20,23 @@ export interface Failure {
  */
 export interface StoredDeadLetter extends Failure {
   readonly event: LogEvent
+  /** The event was too large for a row, which holds only the start of its data. A replay reads it from the log. */
+  readonly isTruncated?: true | undefined
   /** Set if the row is malformed. The other fields then describe the row, and `event.data` is its value. */
   readonly corruption?: DureError
 }
 
+/** How much of each field of an event is kept if the event does not fit in a row. */
+const TRUNCATED_LENGTH = 1_024
+
 export function encodeDeadLetter({ event, ...failure }: StoredDeadLetter): Uint8Array {
   const { data, ...rest } = event
   const header = utf8(`${JSON.stringify({ ...failure, event: rest })}\n`)
-  if (header.length + data.length > limits.valueBytesMax && failure.errorDetails !== undefined) {
-    return encodeDeadLetter({ ...failure, event, errorDetails: undefined })
+  if (header.length + data.length > limits.valueBytesMax) {
+    if (failure.errorDetails !== undefined && data.length < limits.valueBytesMax)
+      return encodeDeadLetter({ ...failure, event, errorDetails: undefined })
+    // Only other programs write such events: Dure's own limit leaves room for the header.
+    return encodeDeadLetter({ ...failure, event: truncated(event), isTruncated: true })
   }
   const bytes = new Uint8Array(header.length + data.length)
   bytes.set(header)
@@ -36,18 +44,33 @@ export function encodeDeadLetter({ event, ...failure }: StoredDeadLetter): Uint8
   return bytes
 }
 
+const truncated = ({ partition, offset, timeMs, id, key, data }: LogEvent): LogEvent => ({
+  ...{ partition, offset, timeMs },
+  id: id.slice(0, TRUNCATED_LENGTH),
+  key: key.slice(0, TRUNCATED_LENGTH),
+  data: data.subarray(0, TRUNCATED_LENGTH),
+})
+
 /** Never throws: a malformed row must not hide the rows after it. */
 export function decodeDeadLetter({ key, value }: StoredRow): StoredDeadLetter {
   const end = value.indexOf(0x0a)
   try {
     const header = JSON.parse(text(value.subarray(0, end))) as StoredDeadLetter
-    const { event, attempts, firstError, error, errorDetails, failedAt } = header
+    const { event, attempts, firstError, error, errorDetails, failedAt, isTruncated } = header
     const areStrings = [event.id, event.key, firstError, error].every((each) => typeof each === 'string')
     const areNumbers = [event.timeMs, attempts, failedAt].every(Number.isFinite)
     const hasOffset = [event.partition, event.offset].every((each) => Number.isSafeInteger(each) && each >= 0)
     if (!(areStrings && areNumbers && hasOffset)) throw new Error('a field is missing, or has the wrong type')
     const data = value.subarray(end + 1)
-    return { attempts, firstError, error, errorDetails, failedAt, event: { ...event, data } }
+    return {
+      attempts,
+      firstError,
+      error,
+      errorDetails,
+      failedAt,
+      event: { ...event, data },
+      ...(isTruncated && { isTruncated }),
+    }
   } catch (cause) {
     const error = `the row ${JSON.stringify(text(key))} is not a dead letter`
     const eventOffset = offsetOfKey(key) ?? { partition: 0, offset: 0 }

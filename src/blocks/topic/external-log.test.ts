@@ -1,0 +1,118 @@
+import { expect, test, vi } from 'vitest'
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { LogEvent, ReadLogOptions } from '../../ports/event-log/event-log.ts'
+import { ReferenceEventLog } from '../../ports/event-log/reference/reference-event-log.ts'
+import { inVirtualTime } from '../core/testing/in-virtual-time.ts'
+import { recordingLogger } from '../core/testing/recording-logger.ts'
+
+/** A log that other programs also write to, and that compacts. */
+class ExternalLog extends ReferenceEventLog implements AsyncDisposable {
+  readonly superseded = new Set<string>()
+
+  override async *read(topic: string, options: ReadLogOptions): AsyncIterable<readonly LogEvent[]> {
+    for await (const events of super.read(topic, options)) {
+      const retained = events.filter(({ id }) => !this.superseded.has(id))
+      if (retained.length > 0) yield retained
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {}
+}
+
+const record = (id: string, key: string, data: unknown, timeMs = 0) => ({ id, key, timeMs, data: utf8(JSON.stringify(data)) })
+
+async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = []
+  for await (const item of items) found.push(item)
+  return found
+}
+
+test('an event that the log refuses becomes a dead letter of the outbox', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const events = new ExternalLog()
+    const append = events.append.bind(events)
+    const limit = vi
+      .spyOn(events, 'append')
+      .mockImplementation((topic, batch) =>
+        batch.some(({ data }) => data.length > 5) ? Promise.reject(new DureError('invalid', 'too large')) : append(topic, batch),
+      )
+    const logger = recordingLogger()
+    const { dure } = start({ events, logger })
+    const topic = dure.topic<string>('notes')
+    await dure.transact((tx) => {
+      for (const data of ['a', 'large 1', 'b', 'large 2', 'large 3', 'c']) tx.publish(topic, data)
+    })
+    const relayed = async () => (await all(topic.read({ follow: false }))).map(({ data }) => data)
+    await eventually(async () => (await all(topic.outboxDeadLetters())).length, 3)
+    expect(await relayed()).toEqual(['a', 'b', 'c'])
+    expect(logger.events()).toEqual(['dead-letter', 'dead-letter', 'dead-letter'])
+
+    const [first, second] = await all(topic.outboxDeadLetters())
+    expect(first).toMatchObject({ data: 'large 1', error: 'too large' })
+    limit.mockRestore()
+    expect([await first!.replay(), await first!.replay(), await second!.discard()]).toEqual([true, false, true])
+    await eventually(relayed, ['a', 'b', 'c', 'large 1'])
+    expect((await all(topic.read({ follow: false }))).at(-1)!.id).toBe(first!.id)
+    await topic.remove()
+    expect(await all(topic.outboxDeadLetters())).toEqual([])
+  }))
+
+test('a recent event in one partition does not keep the old events of the others', () =>
+  inVirtualTime(async ({ start, runtime }) => {
+    const events = new ExternalLog({ partitions: 3 })
+    const keys = [...'abcdefghijkl']
+    const nowMs = runtime.clock.wallMs()
+    for (const timeMs of [nowMs - 10_000, nowMs]) await events.append('log', keys.map((key) => record(key, key, 1, timeMs)))
+    expect(await start({ events }).dure.topic('log').trim({ olderThanMs: 5_000 })).toBe(keys.length)
+  }))
+
+test('a failing keyless event does not block the others, and survives a crash', () =>
+  inVirtualTime(async ({ start, eventually, sleep }) => {
+    const events = new ExternalLog({ partitions: 2 })
+    const keyless = (data: number) => ({ ...record(`${data}`, '', data), isKeyless: true })
+    await events.append('clicks', [1, 2, 3].map(keyless))
+    const seen = new Set<number>()
+    const first = start({ events })
+    const failing = ({ data }: { data: number }) => (data === 1 ? Promise.reject(new Error('no')) : seen.add(data))
+    await first.dure.topic<number>('clicks').subscribe('group', failing, { backoffMs: 600_000 })
+    await eventually(async () => [...seen], [2, 3])
+    await sleep(5_000)
+    first.kill()
+    await events.append('clicks', [keyless(4)])
+    const topic = start({ events }).dure.topic<number>('clicks')
+    await topic.subscribe('group', ({ data }) => seen.add(data))
+    await eventually(async () => [...seen].sort(), [1, 2, 3, 4])
+    await eventually(async () => (await topic.groups())[0]?.events, 0)
+  }))
+
+test('an event that compaction removes before its retry is skipped', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const events = new ExternalLog()
+    // The buffer does not keep a payload of this size for the retry.
+    await events.append('table', [record('old', 'k', 'x'.repeat(9 << 20)), record('new', 'k', 'x')])
+    const seen: string[] = []
+    await start({ events }).dure.topic('table').subscribe('group', ({ id }) => {
+      seen.push(id)
+      events.superseded.add('old')
+      if (id === 'old') throw new Error('no')
+    })
+    await eventually(async () => seen, ['old', 'new'])
+  }))
+
+test('a truncated dead letter whose event was trimmed returns when it is replayed', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const events = new ExternalLog()
+    await events.append('huge', [record('e-1', 'k', 'x'.repeat(2 << 20))])
+    const topic = start({ events }).dure.topic<string>('huge')
+    const seen: string[] = []
+    await topic.subscribe('group', ({ data }) => (data === 'small' ? seen.push(data) : Promise.reject(new Error('no'))), { attempts: 1 })
+    const letters = () => all(topic.deadLetters('group'))
+    await eventually(() => topic.trim({ olderThanMs: 0 }), 1)
+    await (await letters())[0]!.replay()
+    await eventually(async () => (await letters()).length, 1)
+    const [letter] = await letters()
+    expect(letter).toMatchObject({ id: 'e-1', isTruncated: true, error: expect.stringContaining('no longer retains') })
+    await letter!.replay({ data: 'small' })
+    await eventually(async () => seen, ['small'])
+  }))

@@ -1,0 +1,33 @@
+import type { LogRetention } from '../../ports/event-log/event-log.ts'
+
+/**
+ * The configuration of a topic that Dure creates. Dure keeps an event until every consumer group has handled it, and
+ * the broker does not know these groups, so it must delete nothing by itself. Its default is to delete after 7 days.
+ */
+export const KEEP_UNTIL_TRIMMED = [
+  { name: 'retention.ms', value: '-1' },
+  { name: 'retention.bytes', value: '-1' },
+  { name: 'cleanup.policy', value: 'delete' },
+] as const
+
+/** Interprets a topic's values of the settings in `KEEP_UNTIL_TRIMMED`. */
+export function retentionOf(
+  configs: readonly { readonly name: string; readonly value?: string | null | undefined }[],
+): LogRetention {
+  const setting = (wanted: string): string | undefined =>
+    configs.find(({ name }) => name === wanted)?.value ?? undefined
+  const policies = (setting('cleanup.policy') ?? 'delete').split(',').map((policy) => policy.trim())
+  const deletes = policies.includes('delete')
+  const isCompacted = policies.includes('compact')
+  // The limits apply only under the policy `delete`.
+  const limit = (name: string): number => {
+    const value = Number(setting(name) ?? -1)
+    return deletes && value >= 0 ? value : Number.POSITIVE_INFINITY
+  }
+  return {
+    ageMs: limit('retention.ms'),
+    sizeBytes: limit('retention.bytes'),
+    isCompacted,
+    canTrim: deletes || !isCompacted,
+  }
+}

@@ -1,0 +1,18 @@
+import { DureError } from '../../foundation/errors.ts'
+import type { EventPlace } from './event-log.ts'
+
+/** The location of an appended event, or the reason why the log refuses it permanently. */
+export type AppendOutcome = EventPlace | DureError
+
+/** A log whose appends are not atomic has refused some events permanently, and has appended all the others. */
+export class RefusedEventsError extends DureError {
+  /** One for each event, in the order of the call. */
+  readonly outcomes: readonly AppendOutcome[]
+
+  constructor(outcomes: readonly AppendOutcome[]) {
+    const refusals = outcomes.filter((outcome) => outcome instanceof DureError)
+    const message = `${refusals.length} of ${outcomes.length} events were refused: ${refusals[0]?.message}`
+    super('invalid', message, { outcome: refusals.length === outcomes.length ? 'failed' : 'unknown' })
+    this.outcomes = outcomes
+  }
+}
