@@ -27,6 +27,13 @@ const PARTITIONS = 12
 const WAIT_MS = 500
 /** How long the producer caches partition metadata. */
 const METADATA_MS = 5_000
+/**
+ * Retries of a send, one second apart. They outlast the election after a broker's crash (9 seconds by default). The
+ * client would otherwise retry forever, and one unavailable or deleted topic would stop the outbox for all others.
+ */
+const PRODUCER_RETRIES = 15
+/** Retries of a request for a topic's partitions, as in the other clients. */
+const METADATA_RETRIES = 3
 const FETCH_BYTES = 8 << 20
 const PARTITION_BYTES = 1 << 20
 /** The protocol's special timestamps for the first retained offset and the next offset. */
@@ -68,6 +75,7 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       ...this.#base,
       idempotent: true,
       acks: -1,
+      retries: PRODUCER_RETRIES,
       metadataMaxAge: METADATA_MS,
     })
   }
@@ -283,9 +291,10 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
     try {
       if (!this.#known.has(topic) && !(await this.#admin.listTopics()).includes(topic)) return undefined
       this.#known.add(topic)
+      const retries = forceUpdate ? METADATA_RETRIES : PRODUCER_RETRIES
       // Use the producer's count, because it would redirect an event for a partition that it does not know
       // yet.
-      const { topics } = await this.#producer.metadata({ topics: [topic], forceUpdate })
+      const { topics } = await this.#producer.metadata({ topics: [topic], forceUpdate, retries })
       return topics.get(topic)!.partitionsCount
     } catch (error) {
       // The topic was deleted, or is so new that this broker does not know it. The client gives this error no code.
