@@ -22,7 +22,12 @@ export async function kafkaClients(options: KafkaOptions) {
   const directory = mkdtempSync(join(tmpdir(), 'dure-kafka-'))
   cleanup.defer(() => rmSync(directory, { recursive: true, force: true }))
   const { brokers, tls, sasl } = options
-  const base = { clientId: 'test', bootstrapBrokers: [...brokers], ...(tls && { tls }), ...(sasl && { sasl }) }
+  const base = {
+    clientId: 'test',
+    bootstrapBrokers: [...brokers],
+    ...(tls && { tls }),
+    ...(sasl && { sasl }),
+  }
   const admin = cleanup.adopt(new Admin(base), (client) => client.close())
   const producer = cleanup.adopt(new Producer(base), (client) => client.close())
   const logger = recordingLogger()
@@ -33,10 +38,14 @@ export async function kafkaClients(options: KafkaOptions) {
       const configs = Object.entries(settings).map(([name, value]) => ({ name, value }))
       await admin.createTopics({ topics: [topic], partitions, replicas: options.replicas ?? 1, configs })
       // A broker learns of a topic shortly after its creation is acknowledged.
-      while (!(await admin.listTopics()).includes(topic)) await new Promise((resolve) => setTimeout(resolve, 50))
+      while (!(await admin.listTopics()).includes(topic))
+        await new Promise((resolve) => setTimeout(resolve, 50))
     },
     /** Sends records without headers to partition 0. */
-    async send(topic: string, ...records: { key?: string; value?: string; timestamp?: bigint }[]): Promise<void> {
+    async send(
+      topic: string,
+      ...records: { key?: string; value?: string; timestamp?: bigint }[]
+    ): Promise<void> {
       const messages = records.map(({ key, value, timestamp }) => ({
         ...{ topic, partition: 0 },
         ...(key !== undefined && { key: Buffer.from(key) }),

@@ -25,7 +25,14 @@ describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_00
 
   const sasl = { mechanism: 'PLAIN', username: 'app', password: PASSWORD } as const
   const connect = (options: Partial<KafkaOptions> = {}) =>
-    kafkaClients({ brokers: cluster.brokers, partitions: 6, replicas: 3, tls: { ca: cluster.ca }, sasl, ...options })
+    kafkaClients({
+      brokers: cluster.brokers,
+      partitions: 6,
+      replicas: 3,
+      tls: { ca: cluster.ca },
+      sasl,
+      ...options,
+    })
 
   test.each(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const)('%s authenticates', async (mechanism) => {
     await using kafka = await connect({ sasl: { ...sasl, mechanism } })
@@ -47,7 +54,9 @@ describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_00
     await kafka.create('guarded')
     // The protocol's numbers for a topic, a literal name, the operation Write, and the permission Allow.
     const write = { resourceType: 2, resourcePatternType: 3, operation: 4, permissionType: 3 } as const
-    await kafka.admin.createAcls({ creations: [{ ...write, resourceName: 'guarded', principal: 'User:app', host: '*' }] })
+    await kafka.admin.createAcls({
+      creations: [{ ...write, resourceName: 'guarded', principal: 'User:app', host: '*' }],
+    })
     let keepMs = 1e9
     const events = async () => {
       // Each new value is checked again, so that the test outlasts the propagation of the ACL.
@@ -70,7 +79,11 @@ describe.runIf(found)('three Kafka brokers with SASL and TLS', { timeout: 240_00
 
   test('a group continues across the gaps that compaction leaves', async () => {
     await using kafka = await connect()
-    await kafka.create('table', { 'cleanup.policy': 'compact', 'segment.ms': '100', 'min.cleanable.dirty.ratio': '0' })
+    await kafka.create('table', {
+      'cleanup.policy': 'compact',
+      'segment.ms': '100',
+      'min.cleanable.dirty.ratio': '0',
+    })
     const topic = kafka.dure.topic<number>('table')
     const last = new Map<string, number>()
     const subscribe = () => topic.subscribe('group', ({ key, data }) => void last.set(key, data))

@@ -1,10 +1,10 @@
 import { describe, test } from 'vitest'
+import { checkpointKey, readCheckpoint } from '../../src/blocks/projection/checkpoint-rows.ts'
 import { GroupRows } from '../../src/blocks/topic/group/group-rows.ts'
 import { text } from '../../src/foundation/bytes.ts'
-import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
-import { positionToText } from '../../src/ports/event-log/position.ts'
-import { checkpointKey, readCheckpoint } from '../../src/blocks/projection/checkpoint-rows.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
+import { positionToText } from '../../src/ports/event-log/position.ts'
+import type { KeyValueStore } from '../../src/ports/key-value/key-value-store.ts'
 import { all, call, kafkaClients, patiently } from './kafka-clients.ts'
 
 const DAY_MS = 24 * 3_600_000
@@ -32,7 +32,8 @@ export function describeInteroperability(broker: () => string): void {
       await using kafka = await connect()
       await kafka.create('weekly')
       await kafka.dure.topic('weekly', { keepMs: DAY_MS }).publish(0, call)
-      for (const number of [1, 2]) await kafka.dure.topic('weekly', { keepMs: 30 * DAY_MS }).publish(number, call)
+      for (const number of [1, 2])
+        await kafka.dure.topic('weekly', { keepMs: 30 * DAY_MS }).publish(number, call)
       await expect
         .poll(() => kafka.logger.entries.filter(({ event }) => event === 'retention-conflict'), patiently)
         .toMatchObject([{ where: 'topic weekly', keepMs: 30 * DAY_MS }])
@@ -44,7 +45,9 @@ export function describeInteroperability(broker: () => string): void {
       const producer = kafka.transactional('marks')
       const send = async (value: number, end: 'commit' | 'abort'): Promise<void> => {
         const transaction = await producer.beginTransaction()
-        await transaction.send({ messages: [{ topic: 'marks', key: Buffer.from('k'), value: Buffer.from(`${value}`) }] })
+        await transaction.send({
+          messages: [{ topic: 'marks', key: Buffer.from('k'), value: Buffer.from(`${value}`) }],
+        })
         await transaction[end]()
       }
       const topic = kafka.dure.topic<number>('marks')
@@ -64,7 +67,9 @@ export function describeInteroperability(broker: () => string): void {
         await send(99, 'abort')
         await expect.poll(() => storedPositions(kafka.dure.store), patiently).toEqual(['4'])
       }
-      await kafka.admin.deleteRecords({ topics: [{ name: 'marks', partitions: [{ partition: 0, offset: 4n }] }] })
+      await kafka.admin.deleteRecords({
+        topics: [{ name: 'marks', partitions: [{ partition: 0, offset: 4n }] }],
+      })
       await send(2, 'commit')
       await using _group = await subscribe()
       await using _projection = await last.run()
@@ -162,7 +167,9 @@ export function describeInteroperability(broker: () => string): void {
       const topic = kafka.dure.topic<number>('keyless')
       const { promise, resolve } = withResolvers<void>()
       let running = 0
-      await using _group = await topic.subscribe('group', () => (++running === 3 ? resolve() : promise), { concurrency: 3 })
+      await using _group = await topic.subscribe('group', () => (++running === 3 ? resolve() : promise), {
+        concurrency: 3,
+      })
       await expect.poll(() => topic.groups(), patiently).toMatchObject([{ events: 0, deadLetters: 0 }])
     })
 
@@ -187,7 +194,11 @@ export function describeInteroperability(broker: () => string): void {
     test('a record that is too large for a dead letter does not block its key', async ({ expect }) => {
       await using kafka = await connect()
       await kafka.create('huge', { 'max.message.bytes': '5000000' })
-      await kafka.send('huge', { key: 'k', value: JSON.stringify('x'.repeat(2_000_000)) }, { key: 'k', value: '"next"' })
+      await kafka.send(
+        'huge',
+        { key: 'k', value: JSON.stringify('x'.repeat(2_000_000)) },
+        { key: 'k', value: '"next"' },
+      )
       const topic = kafka.dure.topic<string>('huge')
       const seen: number[] = []
       let isFixed = false

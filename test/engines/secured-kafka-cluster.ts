@@ -51,7 +51,10 @@ export async function startSecuredKafkaCluster(
     log.cleaner.backoff.ms=200
     log.cleaner.dedupe.buffer.size=8388608
   `
-  const scram = [256, 512].flatMap((bits) => ['--add-scram', `SCRAM-SHA-${bits}=[name=app,password=${PASSWORD}]`])
+  const scram = [256, 512].flatMap((bits) => [
+    '--add-scram',
+    `SCRAM-SHA-${bits}=[name=app,password=${PASSWORD}]`,
+  ])
   const servers = await Promise.all(
     IDS.map(async (id) => {
       mkdirSync(join(directory, `${id}`))
@@ -59,14 +62,19 @@ export async function startSecuredKafkaCluster(
       writeFileSync(settings, settingsOf(id))
       const flags = ['-Xmx384m', '-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-cp', classPath]
       const logPath = join(directory, `${id}`, 'kafka.log')
-      const run = (...args: string[]) => new ServerProcess({ program: java, args: [...flags, ...args], logPath })
+      const run = (...args: string[]) =>
+        new ServerProcess({ program: java, args: [...flags, ...args], logPath })
       await run('kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', settings, ...scram).exited
       return { server: run('kafka.Kafka', settings), logPath }
     }),
   )
   await waitFor('three Kafka brokers', 150_000, async () => {
-    for (const { server } of servers) if (!server.isRunning) throw new WaitAborted(`kafka ended: ${server.lastOutput}`)
-    return servers.every(({ logPath }) => readFileSync(logPath, 'utf8').includes('Kafka Server started')) || undefined
+    for (const { server } of servers)
+      if (!server.isRunning) throw new WaitAborted(`kafka ended: ${server.lastOutput}`)
+    return (
+      servers.every(({ logPath }) => readFileSync(logPath, 'utf8').includes('Kafka Server started')) ||
+      undefined
+    )
   })
   return {
     brokers: IDS.map((id) => address(id, 0)),

@@ -20,7 +20,12 @@ class ExternalLog extends ReferenceEventLog implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {}
 }
 
-const record = (id: string, key: string, data: unknown, timeMs = 0) => ({ id, key, timeMs, data: utf8(JSON.stringify(data)) })
+const record = (id: string, key: string, data: unknown, timeMs = 0) => ({
+  id,
+  key,
+  timeMs,
+  data: utf8(JSON.stringify(data)),
+})
 
 async function all<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
   const found: Item[] = []
@@ -35,7 +40,9 @@ test('an event that the log refuses becomes a dead letter of the outbox', () =>
     const limit = vi
       .spyOn(events, 'append')
       .mockImplementation((topic, batch) =>
-        batch.some(({ data }) => data.length > 5) ? Promise.reject(new DureError('invalid', 'too large')) : append(topic, batch),
+        batch.some(({ data }) => data.length > 5)
+          ? Promise.reject(new DureError('invalid', 'too large'))
+          : append(topic, batch),
       )
     const logger = recordingLogger()
     const { dure } = start({ events, logger })
@@ -51,7 +58,11 @@ test('an event that the log refuses becomes a dead letter of the outbox', () =>
     const [first, second] = await all(topic.outboxDeadLetters())
     expect(first).toMatchObject({ data: 'large 1', error: 'too large' })
     limit.mockRestore()
-    expect([await first!.replay(), await first!.replay(), await second!.discard()]).toEqual([true, false, true])
+    expect([await first!.replay(), await first!.replay(), await second!.discard()]).toEqual([
+      true,
+      false,
+      true,
+    ])
     await eventually(relayed, ['a', 'b', 'c', 'large 1'])
     expect((await all(topic.read({ follow: false }))).at(-1)!.id).toBe(first!.id)
     await topic.remove()
@@ -63,7 +74,11 @@ test('a recent event in one partition does not keep the old events of the others
     const events = new ExternalLog({ partitions: 3 })
     const keys = [...'abcdefghijkl']
     const nowMs = runtime.clock.wallMs()
-    for (const timeMs of [nowMs - 10_000, nowMs]) await events.append('log', keys.map((key) => record(key, key, 1, timeMs)))
+    for (const timeMs of [nowMs - 10_000, nowMs])
+      await events.append(
+        'log',
+        keys.map((key) => record(key, key, 1, timeMs)),
+      )
     expect(await start({ events }).dure.topic('log').trim({ olderThanMs: 5_000 })).toBe(keys.length)
   }))
 
@@ -74,7 +89,8 @@ test('a failing keyless event does not block the others, and survives a crash', 
     await events.append('clicks', [1, 2, 3].map(keyless))
     const seen = new Set<number>()
     const first = start({ events })
-    const failing = ({ data }: { data: number }) => (data === 1 ? Promise.reject(new Error('no')) : seen.add(data))
+    const failing = ({ data }: { data: number }) =>
+      data === 1 ? Promise.reject(new Error('no')) : seen.add(data)
     await first.dure.topic<number>('clicks').subscribe('group', failing, { backoffMs: 600_000 })
     await eventually(async () => [...seen], [2, 3])
     await sleep(5_000)
@@ -92,11 +108,13 @@ test('an event that compaction removes before its retry is skipped', () =>
     // The buffer does not keep a payload of this size for the retry.
     await events.append('table', [record('old', 'k', 'x'.repeat(9 << 20)), record('new', 'k', 'x')])
     const seen: string[] = []
-    await start({ events }).dure.topic('table').subscribe('group', ({ id }) => {
-      seen.push(id)
-      events.superseded.add('old')
-      if (id === 'old') throw new Error('no')
-    })
+    await start({ events })
+      .dure.topic('table')
+      .subscribe('group', ({ id }) => {
+        seen.push(id)
+        events.superseded.add('old')
+        if (id === 'old') throw new Error('no')
+      })
     await eventually(async () => seen, ['old', 'new'])
   }))
 
@@ -106,13 +124,21 @@ test('a truncated dead letter whose event was trimmed returns when it is replaye
     await events.append('huge', [record('e-1', 'k', 'x'.repeat(2 << 20))])
     const topic = start({ events }).dure.topic<string>('huge')
     const seen: string[] = []
-    await topic.subscribe('group', ({ data }) => (data === 'small' ? seen.push(data) : Promise.reject(new Error('no'))), { attempts: 1 })
+    await topic.subscribe(
+      'group',
+      ({ data }) => (data === 'small' ? seen.push(data) : Promise.reject(new Error('no'))),
+      { attempts: 1 },
+    )
     const letters = () => all(topic.deadLetters('group'))
     await eventually(() => topic.trim({ olderThanMs: 0 }), 1)
     await (await letters())[0]!.replay()
     await eventually(async () => (await letters()).length, 1)
     const [letter] = await letters()
-    expect(letter).toMatchObject({ id: 'e-1', isTruncated: true, error: expect.stringContaining('no longer retains') })
+    expect(letter).toMatchObject({
+      id: 'e-1',
+      isTruncated: true,
+      error: expect.stringContaining('no longer retains'),
+    })
     await letter!.replay({ data: 'small' })
     await eventually(async () => seen, ['small'])
   }))

@@ -11,7 +11,9 @@ import { runInProcess } from '../testing/run-in-process.ts'
 const { clock, timer } = nodeTime
 const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
 const deadLetter = (...args: readonly string[]) =>
-  runInProcess(['--connect', '127.0.0.1:7001', 'dead-letter', ...args], { store: () => new ReferenceStore(model) })
+  runInProcess(['--connect', '127.0.0.1:7001', 'dead-letter', ...args], {
+    store: () => new ReferenceStore(model),
+  })
 const patiently = { timeout: 20_000 }
 
 test('the dead letters of the outbox are listed, discarded and replayed', { timeout: 60_000 }, async () => {
@@ -22,7 +24,9 @@ test('the dead letters of the outbox are listed, discarded and replayed', { time
   await dure.transact((tx) => {
     for (const id of ['o-1', 'o-2']) tx.publish(orders, id)
   })
-  await expect.poll(async () => (await deadLetter('list', '+outbox')).stdout, patiently).toMatch(/o-1.+too large.+o-2/s)
+  await expect
+    .poll(async () => (await deadLetter('list', '+outbox')).stdout, patiently)
+    .toMatch(/o-1.+too large.+o-2/s)
   refusal.mockRestore()
   expect((await deadLetter('discard', '+outbox', 'o-1')).stderr).toContain('1 removed')
   expect((await deadLetter('replay', '+outbox')).stderr).toContain('1 replayed')
