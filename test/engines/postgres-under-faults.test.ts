@@ -47,8 +47,8 @@ describe.runIf(requirePostgres())('a PostgreSQL of our own under faults', { time
     const run = (...args: string[]) =>
       runInProcess(['test', '--engine', 'postgres', '--workload', 'set', ...args])
     const refused = await run('--nemesis', 'member')
-    expect([refused.code, refused.stderr]).toEqual([64, expect.stringContaining('leave member out')])
+    expect([refused.code, refused.stderr]).toEqual([64, expect.stringContaining('omit member')])
     const elsewhere = await run('--endpoints', '127.0.0.1:1')
-    expect([elsewhere.code, elsewhere.stderr]).toEqual([64, expect.stringContaining('leave it out')])
+    expect([elsewhere.code, elsewhere.stderr]).toEqual([64, expect.stringContaining('omit it')])
   })
 })

@@ -84,8 +84,8 @@ describe.concurrent('dure check', { timeout: 60_000 }, () => {
     [['prose.txt', '--model', 'register'], '--format'],
     [['never-called.jsonl', '--model', 'register'], 'process 3, which has no call open'],
     [['twice.jsonl', '--model', 'register'], 'is still open'],
-    [['fine.jsonl'], 'what is this history of?'],
-    [['fine.jsonl', '--model', 'rgister'], 'Did you mean register? The known ones:'],
+    [['fine.jsonl'], 'no model was chosen for this history'],
+    [['fine.jsonl', '--model', 'rgister'], 'Did you mean register? The models are:'],
     [['fine.jsonl', '--model', 'bank', '--option', 'totl=3'], 'bank has no option "totl": it has total'],
     [
       ['fine.jsonl', '--model', 'bank', '--option', 'total=x'],

@@ -35,7 +35,7 @@ test('a thread that outgrows its memory is an answer, and no crash', { timeout: 
   const { result, history } = await runCheck(job(many.join('\n'), -230 * MIB), never)
   expect(result).toMatchObject({
     verdict: 'unknown',
-    summary: expect.stringContaining('The memory was spent'),
+    summary: expect.stringContaining('The memory budget ran out'),
   })
   expect(history).toBeUndefined()
 })
@@ -62,7 +62,10 @@ test('what fits no check is refused with its file and line', async () => {
 
 test('time that is over is an answer', { timeout: 60_000 }, async () => {
   const { result } = await runCheck(job(hard(60), 256 * MIB, 1), never)
-  expect(result).toMatchObject({ verdict: 'unknown', summary: expect.stringContaining('the time is over') })
+  expect(result).toMatchObject({
+    verdict: 'unknown',
+    summary: expect.stringContaining('the time limit was reached'),
+  })
 })
 
 test('a check that does not look at the time is ended after it', { timeout: 60_000 }, async () => {
@@ -70,7 +73,7 @@ test('a check that does not look at the time is ended after it', { timeout: 60_0
   const late = { ...job(text.join('\n'), 256 * MIB, 0), request: { model: 'unique-ids' } }
   expect((await runCheck(late, never, { graceMs: 0 })).result).toMatchObject({
     verdict: 'unknown',
-    summary: expect.stringContaining('The time was spent'),
+    summary: expect.stringContaining('The time budget ran out'),
   })
 })
 

@@ -117,7 +117,7 @@ describe.concurrent('dure maelstrom test', () => {
     [
       'writes what is no message',
       'echo "Listening on port 8080"; cat > /dev/null',
-      /^invalid {2}n1 wrote to stdout what cannot be taken: it is not JSON.*it wrote +Listening on port 8080.*expected +\{"src": "n1"/ms,
+      /^invalid {2}n1 wrote an invalid message to stdout: it is not JSON.*it wrote +Listening on port 8080.*expected +\{"src": "n1"/ms,
     ],
   ])('says what a program did that %s', async ([, script, told]) => {
     const { code, stdout } = await maelstrom(
@@ -141,7 +141,7 @@ describe.concurrent('dure maelstrom test', () => {
       [['--bin', 'sh', '--nemesis', 'fire'], /"fire" is not a kind of fault/],
       [['--bin', 'sh', '--concurrency', 'n4'], /10, 4n/],
       [['--bin', 'sh', '-w', 'broadcast', '--concurrency', '2'], /reads every node at the end/],
-      [['--bin', 'sh', '--topology', 'ring'], /no topology is called "ring"/],
+      [['--bin', 'sh', '--topology', 'ring'], /unknown topology "ring"/],
       [['--bin', 'sh', '--availability', 'all'], /total, or a fraction/],
       [[], /--bin/],
     ]

@@ -25,7 +25,10 @@ describe('dure test', () => {
       ['--workload', 'bank', '--engine', 'etcd', '--endpoints', 'x:1', '--nemesis', 'kill'],
       'use --nemesis none',
     ],
-    [['--workload', 'bank', '--endpoints', 'x:1', '--nemesis', 'kill'], 'on a cluster that runs already'],
+    [
+      ['--workload', 'bank', '--endpoints', 'x:1', '--nemesis', 'kill'],
+      'into a cluster that is already running',
+    ],
     [['--workload', 'bank', '--name', '../up'], 'Use letters, digits, dots, dashes and spaces'],
     [['--check', 'nothing'], 'no test was recorded in nothing'],
     [['--check', 'nothing', '--workload', 'bank'], 'omit --workload'],

@@ -111,7 +111,7 @@ describe('programs of your own', () => {
       { name: 'web', command: words, ready: () => Promise.reject(new Error('not yet')) },
     ]
     await expect(childProcesses(command(process.execPath, '-e', 'process.exit(3)'))).rejects.toThrow(
-      'web ended before it was ready (exit code 3)',
+      'web exited before it was ready (exit code 3)',
     )
     // Keeps the child's complaint out of the test output: it inherits whatever `process.stderr` is when it is spawned.
     const stderr = vi.spyOn(process, 'stderr', 'get').mockReturnValue('ignore' as never)

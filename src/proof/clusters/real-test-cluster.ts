@@ -81,7 +81,7 @@ export class RealTestCluster implements TestCluster {
   }
 
   report(): string {
-    return this.#lastReport ?? `What the nodes of the test's cluster wrote last:\n\n${this.#cluster.logs()}`
+    return this.#lastReport ?? `The latest logs of the test cluster's nodes:\n\n${this.#cluster.logs()}`
   }
 
   async close(): Promise<void> {

@@ -148,7 +148,7 @@ test('other processes reach real nodes, and faults of testService strike them', 
 test('nothing outside its thread reaches a simulated cluster', async () => {
   await using cluster = await testCluster({ simulated: true, nodes: 1 })
   expect(() => cluster.addresses).toThrow('a simulated cluster has no addresses')
-  expect(() => cluster.underTest).toThrow('Leave out simulated: true')
+  expect(() => cluster.underTest).toThrow('Omit simulated: true')
 })
 
 test('simulated minutes take none, and a seed repeats what happens', async () => {
@@ -181,7 +181,7 @@ test('after close nothing of a simulated cluster settles by chance: whoever wait
 test.for([
   [{ nodes: 0 }, 'asked for a cluster of 0 nodes'],
   [{ nodes: 2.5 }, 'asked for a cluster of 2.5 nodes'],
-  [{ seed: 3 }, 'a seed was given for real processes'],
+  [{ seed: 3 }, 'a seed has no effect on real processes'],
 ] as const)('%j is refused', async ([options, message]) => {
   await expect(testCluster(options)).rejects.toThrow(message)
 })

@@ -42,7 +42,7 @@ export async function testCluster(options: TestClusterOptions = {}): Promise<Tes
   if (seed !== undefined && !simulated) {
     throw new DureError(
       'invalid',
-      'a seed was given for real processes, which follow none: add simulated: true, or leave it out',
+      'a seed has no effect on real processes: add simulated: true, or omit the seed',
     )
   }
   const cluster = await begin(nodes, options)

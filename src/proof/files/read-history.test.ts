@@ -58,7 +58,7 @@ describe('reading a history from a file', () => {
     for (const event of readEvents(path).events) if (event.index === 3) break
     expect(() => readHistory(file('bad.edn', '{:type :nothing}'))).toThrow('one of invoke, ok, fail, info')
     expect(() => readHistory(file('other.txt', 'hello'))).toThrow(
-      'expected a history in a form that can be told',
+      'expected a history in a recognizable format',
     )
     expect(openDescriptors()).toBe(before)
   })

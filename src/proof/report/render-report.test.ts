@@ -35,7 +35,7 @@ describe('a page of a run', () => {
   })
 
   test.for([
-    ['valid', 'Valid', 'Nothing that was recorded contradicts'],
+    ['valid', 'Valid', 'Nothing in the history contradicts'],
     ['unknown', 'Unknown', 'shows neither'],
   ] as const)('of a run that is %s', ([verdict, title, meaning]) => {
     const results = { ...small.results, verdict, anomalies: [], summary: 'So it is.' }

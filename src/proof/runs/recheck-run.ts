@@ -35,7 +35,7 @@ export async function recheckRun(directory: RunDirectory, signal: AbortSignal): 
     surprises: before?.surprises ?? [],
     files: before?.files ?? ['history.jsonl', 'history.edn'],
     finalFrom: before?.finalFrom,
-    unfinished: before === undefined ? 'The run did not come to its end.' : before.unfinished,
+    unfinished: before === undefined ? 'The run did not finish.' : before.unfinished,
   }
   const { calls, faults } = testResults({ ...judged, verdict: result.verdict, summary: '' })
   const concluded = conclude(result, {
@@ -59,5 +59,5 @@ export async function recheckRun(directory: RunDirectory, signal: AbortSignal): 
 function requireOurs({ checkCommand, name }: TestSetup, directory: RunDirectory): void {
   if (checkCommand?.startsWith('dure test --check') === true) return
   const advice = checkCommand ?? `dure check ${directory.at('history.jsonl')} --model …`
-  throw new DureError('invalid', `${name} has a check of its own, which is not known here: use ${advice}`)
+  throw new DureError('invalid', `${name} has its own check, which is not available here: use ${advice}`)
 }

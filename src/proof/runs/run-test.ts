@@ -93,7 +93,7 @@ function requireAbilities({ faultKinds }: TestPlan, { cluster }: TestedEngine): 
   const able = faultKinds.filter((kind) => cluster.abilities.has(kind))
   throw new DureError(
     'unsupported',
-    `this cannot be done to these nodes here: ${missing.join(', ')}; use --nemesis ${able.join(',') || 'none'}`,
+    `these faults cannot be injected into these nodes: ${missing.join(', ')}; use --nemesis ${able.join(',') || 'none'}`,
   )
 }
 
@@ -174,7 +174,7 @@ async function brokenOff(
 ): Promise<TestRun> {
   if (!(error instanceof Error) || isMistake(error)) throw error
   const result = await judge()
-  const unfinished = `The run broke off: ${error.message}.`
+  const unfinished = `The run was aborted: ${error.message}.`
   const amounts = { acknowledged: new Map(), faults: new Map() }
   return {
     ...conclude(result, { ...amounts, atLeast: {}, kinds: [], unfinished }),

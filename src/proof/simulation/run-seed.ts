@@ -259,7 +259,7 @@ function* live(
   if (!(yield { world, until: progressed, withinMs: LIVENESS_MS_MAX })) {
     const stuck = all.flatMap(({ completed, name }, i) => (completed > before[i]! + 1 ? [] : [name]))
     throw world.failure(
-      new BrokenInvariant('liveness', `all is mended, but ${stuck.join(', ')} got no answers`),
+      new BrokenInvariant('liveness', `all faults are healed, but ${stuck.join(', ')} got no answers`),
     )
   }
   load.end()
@@ -272,7 +272,7 @@ function* live(
     const what = !operator.isSettled
       ? 'the nodes that are whole cannot all be made voters'
       : (churn.unfinished ?? 'the nodes do not come to the same state, or keep leases that are over')
-    throw world.failure(new BrokenInvariant('liveness', `all is mended, but ${what}`))
+    throw world.failure(new BrokenInvariant('liveness', `all faults are healed, but ${what}`))
   }
   compareStates(world, cluster, churn)
 }
@@ -285,7 +285,9 @@ function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wa
     const unrest = nodes.length < cluster.alive.length ? 'a node is down' : pendingPartitionWork(nodes)
     if (unrest === undefined) return
     if (world.nowMs >= untilMs)
-      throw world.failure(new BrokenInvariant('partitions come to rest', `all is mended, but ${unrest}`))
+      throw world.failure(
+        new BrokenInvariant('partitions come to rest', `all faults are healed, but ${unrest}`),
+      )
     yield { world, until: () => false, withinMs: 1_000 }
   }
 }

@@ -52,7 +52,7 @@ export function callThread<Answer>(question: ThreadRequest, signal: AbortSignal)
     const overdue = setTimeout(
       () => {
         void thread.terminate()
-        unknown('time', 'The time was spent before there was an answer.', 0)
+        unknown('time', 'The time budget ran out before the check had a result.', 0)
       },
       Math.max(0, limits.deadlineMs - Date.now()) + graceMs,
     )
@@ -61,12 +61,12 @@ export function callThread<Answer>(question: ThreadRequest, signal: AbortSignal)
     thread.on('error', (error) => {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_WORKER_OUT_OF_MEMORY') return reject(error)
       const held = `the history and its check took more than ${Math.floor(heapBytes / MIB)} MiB`
-      unknown('memory', `The memory was spent before there was an answer: ${held}.`, heapBytes)
+      unknown('memory', `The memory budget ran out before the check had a result: ${held}.`, heapBytes)
     })
     thread.on('exit', () => {
       clearTimeout(overdue)
       signal.removeEventListener('abort', interrupt)
-      reject(new Error('the thread that was asked ended without an answer'))
+      reject(new Error('the checker thread exited without a result'))
     })
   })
 }

@@ -32,9 +32,9 @@ valid    12 reads found a total of 100.
   })
 
   test('a node that ended by itself is no pass', () => {
-    const text = renderTest(finishedTest({ surprises: ['node 2 ended by itself (exit code 70)'] }), plain)
+    const text = renderTest(finishedTest({ surprises: ['node 2 exited unexpectedly (exit code 70)'] }), plain)
     expect(text).toMatch(
-      /^unknown {2}12 reads found a total of 100\. Node 2 ended by itself \(exit code 70\)\.\n/,
+      /^unknown {2}12 reads found a total of 100\. Node 2 exited unexpectedly \(exit code 70\)\.\n/,
     )
   })
 

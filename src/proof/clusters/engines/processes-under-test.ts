@@ -86,7 +86,7 @@ export class ProcessesUnderTest implements ClusterUnderTest {
   /** Removes a running node, which may be the leader. */
   async removeMember(): Promise<string> {
     const running = this.#processes.nodes.filter((node) => this.#processes.isRunning(node))
-    if (running.length === 0) throw new DureError('unavailable', 'no node runs that could be removed')
+    if (running.length === 0) throw new DureError('unavailable', 'no running node can be removed')
     const node = running[this.#random.integer(0, running.length - 1)]!
     await this.#withMembers(async (members) => {
       await members.remove(node, { timeoutMs: REMOVE_TIMEOUT_MS })

@@ -24,7 +24,7 @@ export async function openProcesses(options: EngineOptions): Promise<TestedEngin
     directory,
     directoryOf: (node) => join(data, `node-${node}`),
     onDeath: (node, ending) =>
-      onSurprise(`node ${node} ended by itself (${ending}); node-${node}.log may say why`),
+      onSurprise(`node ${node} exited unexpectedly (${ending}); see node-${node}.log`),
   })
   const stores: ClientStore[] = []
   const end = async (): Promise<void> => {

@@ -106,7 +106,7 @@ function visitor(sessions: SqlSessions, tables: readonly Table[]): Pick<KeyValue
     run: (table: Table) => Promise<Result>,
   ): Promise<Result> {
     const session = new SqlSession(cookie)
-    const call = new Call(options?.timeoutMs ?? TIMEOUT_MS, 'the database did not answer')
+    const call = new Call(options?.timeoutMs ?? TIMEOUT_MS, 'the database did not respond')
     call.isOutcomeUnknown = true
     const ended = await call.waitForShared(
       sessions.run(session, () => run(tables[requests++ % tables.length]!)),

@@ -16,13 +16,13 @@ export function checkSqlOptions({ nodes, faultKinds, endpoints }: EngineOptions)
   if (endpoints !== undefined) {
     throw new DureError(
       'invalid',
-      '--endpoints goes with --engine etcd: leave it out, and servers are started',
+      '--endpoints requires --engine etcd: omit it, and the test starts its own servers',
     )
   }
   if (nodes === 1 && faultKinds.includes('member')) {
     throw new DureError(
       'unsupported',
-      'one server has no replica to promote: give --nodes 3, or leave member out of --nemesis',
+      'a single server has no replica to promote: pass --nodes 3, or omit member from --nemesis',
     )
   }
 }

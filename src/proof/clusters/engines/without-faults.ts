@@ -4,7 +4,7 @@ import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-un
 /** An existing cluster, which is loaded and checked but receives no faults. */
 export function withoutFaults(nodes: readonly string[]): ClusterUnderTest {
   const refuse = async (): Promise<never> => {
-    throw new DureError('unsupported', 'nothing is done to a cluster that was there before')
+    throw new DureError('unsupported', 'faults are not injected into an existing cluster')
   }
   return {
     nodes,
@@ -20,9 +20,9 @@ export function withoutFaults(nodes: readonly string[]): ClusterUnderTest {
 
 export function refuseFaults(kinds: readonly FaultKind[], cluster: string): void {
   if (kinds.length === 0) return
-  const advice = 'it is not ours to break: use --nemesis none, or leave --endpoints out and one is started'
+  const advice = 'use --nemesis none, or omit --endpoints so that the test starts its own cluster'
   throw new DureError(
     'invalid',
-    `asked for faults (${kinds.join(', ')}) on ${cluster} that runs already: ${advice}`,
+    `cannot inject faults (${kinds.join(', ')}) into ${cluster} that is already running: ${advice}`,
   )
 }

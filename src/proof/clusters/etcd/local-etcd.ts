@@ -78,7 +78,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
   static async start(options: LocalEtcdOptions): Promise<LocalEtcd> {
     const program = findEtcd()
     if (program === undefined) {
-      const advice = 'install it (apt-get install etcd-server), name it in ETCD, or say --endpoints'
+      const advice = 'install it (apt-get install etcd-server), set ETCD to its path, or pass --endpoints'
       throw new DureError('invalid', `no etcd was found in PATH: ${advice}`)
     }
     const cluster = new LocalEtcd(options.random, await mkdtemp(join(tmpdir(), 'dure-test-etcd-')))
@@ -87,7 +87,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     } catch (cause) {
       await cluster[Symbol.asyncDispose]()
       const advice = `its logs are in ${options.logDirectory}`
-      throw new DureError('unavailable', `etcd did not begin: ${(cause as Error).message}; ${advice}`, {
+      throw new DureError('unavailable', `etcd did not start: ${(cause as Error).message}; ${advice}`, {
         cause,
       })
     }
@@ -132,7 +132,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
       return memberStatus(endpoint, STATUS_TIMEOUT_MS)
     }).catch(() => undefined)
     if (served === undefined && process.state === 'dead')
-      throw new DureError('unavailable', `node ${node} did not start: node-${node}.log may say why`)
+      throw new DureError('unavailable', `node ${node} did not start: see node-${node}.log`)
     process.served()
   }
 
@@ -187,8 +187,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
         program,
         args,
         logPath: join(logDirectory, `node-${node}.log`),
-        onDeath: (ending) =>
-          onSurprise(`node ${node} ended by itself (${ending}); node-${node}.log may say why`),
+        onDeath: (ending) => onSurprise(`node ${node} exited unexpectedly (${ending}); see node-${node}.log`),
       })
       this.#proxies[i]!.behindPort = ports[nodes + i]!
       this.#members.set(node, { endpoint, process })

@@ -12,7 +12,7 @@ import { LocalEtcd } from './local-etcd.ts'
 export async function openLocalEtcd(options: EngineOptions): Promise<TestedEngine> {
   const { nodes, workers, faultKinds, directory, random, onSurprise } = options
   if (faultKinds.includes('member')) {
-    throw new DureError('unsupported', 'members of etcd are not changed: leave member out of --nemesis')
+    throw new DureError('unsupported', 'the membership of etcd cannot be changed: omit member from --nemesis')
   }
   const cluster = await LocalEtcd.start({ nodes, random, logDirectory: directory, onSurprise })
   const stores: KeyValueStore[] = []

@@ -54,7 +54,7 @@ export async function testMariadb({
   logDirectory,
 }: TestMariadbOptions = {}): Promise<TestMariadb> {
   if (!(Number.isInteger(replicas) && replicas >= 0 && replicas <= REPLICAS_MAX)) {
-    throw new DureError('invalid', `asked for ${replicas} replicas: give a number from 0 to ${REPLICAS_MAX}`)
+    throw new DureError('invalid', `asked for ${replicas} replicas: use a number from 0 to ${REPLICAS_MAX}`)
   }
   const directory = mkdtempSync(join(tmpdir(), 'dure-mariadb-'))
   chownToNobody(directory)
@@ -219,7 +219,7 @@ export class TestMariadb implements AsyncDisposable {
   #server(node: string): Server {
     const server = this.#servers[this.nodes.indexOf(node)]
     if (server !== undefined) return server
-    throw new DureError('invalid', `there is no server ${node}: they are called ${this.nodes.join(', ')}`)
+    throw new DureError('invalid', `there is no server ${node}: the servers are ${this.nodes.join(', ')}`)
   }
 
   async #follow(node: string): Promise<void> {

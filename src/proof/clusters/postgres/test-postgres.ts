@@ -50,13 +50,13 @@ interface Server {
 export async function testPostgres(options: TestPostgresOptions = {}): Promise<TestPostgres> {
   const { replicas = 0, lagMs = 0, synchronous = false, logDirectory } = options
   if (!(Number.isInteger(replicas) && replicas >= 0 && replicas <= REPLICAS_MAX)) {
-    throw new DureError('invalid', `asked for ${replicas} replicas: give a number from 0 to ${REPLICAS_MAX}`)
+    throw new DureError('invalid', `asked for ${replicas} replicas: use a number from 0 to ${REPLICAS_MAX}`)
   }
   if (!(Number.isInteger(lagMs) && lagMs >= 0)) {
-    throw new DureError('invalid', `lagMs is ${lagMs}: give whole milliseconds, 0 or more`)
+    throw new DureError('invalid', `lagMs is ${lagMs}: use a whole number of milliseconds, 0 or more`)
   }
   if (synchronous && replicas === 0) {
-    throw new DureError('invalid', 'synchronous commits would wait for ever without a replica: give replicas')
+    throw new DureError('invalid', 'synchronous commits would wait forever without a replica: set replicas')
   }
   const directory = mkdtempSync(join(tmpdir(), 'dure-postgres-'))
   chownToNobody(directory)
@@ -252,7 +252,7 @@ export class TestPostgres implements AsyncDisposable {
   #server(node: string): Server {
     const server = this.#servers[this.nodes.indexOf(node)]
     if (server !== undefined) return server
-    throw new DureError('invalid', `there is no server ${node}: they are called ${this.nodes.join(', ')}`)
+    throw new DureError('invalid', `there is no server ${node}: the servers are ${this.nodes.join(', ')}`)
   }
 
   #configure(data: string, settings: Readonly<Record<string, string | number>>): void {

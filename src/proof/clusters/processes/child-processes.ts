@@ -73,11 +73,9 @@ export class ChildProcesses implements ClusterUnderTest, AsyncDisposable {
     this.#children.set(name, child)
     await waitFor(`${name} to be ready`, READY_TIMEOUT_MS, async () => {
       if (child.exitCode === NOT_FOUND || child.exitCode === NOT_EXECUTABLE)
-        throw new WaitAborted(
-          `${name} could not be started: ${program} is no program that can be found and run`,
-        )
+        throw new WaitAborted(`${name} could not be started: ${program} was not found, or is not executable`)
       if (hasEnded(child))
-        throw new WaitAborted(`${name} ended before it was ready (exit code ${child.exitCode})`)
+        throw new WaitAborted(`${name} exited before it was ready (exit code ${child.exitCode})`)
       await ready()
       return true
     })
@@ -100,10 +98,7 @@ export class ChildProcesses implements ClusterUnderTest, AsyncDisposable {
   }
 
   cut(): Promise<never> {
-    throw new DureError(
-      'unsupported',
-      'the network between programs that are not ours cannot be cut from here',
-    )
+    throw new DureError('unsupported', 'network partitions cannot be injected between external programs')
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -92,7 +92,7 @@ export class ProcessCluster implements AsyncDisposable {
     } catch (error) {
       const logs = cluster.logs()
       await cluster[Symbol.asyncDispose]()
-      throw new Error(`the nodes did not begin; they wrote:\n${logs}`, { cause: error })
+      throw new Error(`the nodes did not start; their logs:\n${logs}`, { cause: error })
     }
     return cluster
   }
@@ -253,7 +253,7 @@ export class ProcessCluster implements AsyncDisposable {
   leader(among: readonly number[] = this.nodes, timeoutMs = WAIT_MS_MAX): Promise<number> {
     return waitFor('a leader', timeoutMs, async () => {
       const running = among.filter((node) => this.isRunning(node))
-      if (running.length === 0) throw new WaitAborted('none of the nodes runs')
+      if (running.length === 0) throw new WaitAborted('no node is running')
       const found = await Promise.allSettled(running.map((node) => this.status(node)))
       const statuses = found.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []))
       const leaders = statuses.filter(({ state }) => state === 'leader').sort((a, b) => b.term - a.term)

@@ -165,5 +165,5 @@ export class SimulatedTestCluster implements TestCluster {
 const onlyHere = (what: string): DureError =>
   new DureError(
     'unsupported',
-    `a simulated cluster ${what}: other processes cannot reach it, and its time is not theirs. Leave out simulated: true`,
+    `a simulated cluster ${what}: other processes cannot reach it, and it runs on virtual time. Omit simulated: true`,
   )

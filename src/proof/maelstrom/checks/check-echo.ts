@@ -15,13 +15,13 @@ export function checkEcho(history: RecordedHistory): CheckResult {
     answered++
     if (valueKey(answer) === valueKey(value)) continue
     anomalies.add('wrong-echo', () => ({
-      explanation: `Operation ${call} sent ${formatValue(value)} and was answered ${formatValue(answer)}.`,
+      explanation: `Operation ${call} sent ${formatValue(value)} and received ${formatValue(answer)}.`,
       events: [call],
     }))
   }
   return conclude(anomalies, {
     subject: 'The echo',
-    unknown: answered === 0 ? 'Nothing can be said of the echo: nothing was answered.' : undefined,
+    unknown: answered === 0 ? 'The echo cannot be checked: no request got a response.' : undefined,
     valid: `${counted(answered, 'echo')}, each as it was sent.`,
     spent: spentOn(operations.length, 0),
   })

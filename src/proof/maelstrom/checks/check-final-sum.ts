@@ -43,16 +43,15 @@ export function checkFinalSum(
     const sum = answer as number
     if (acceptable.some(([least, greatest]) => least <= sum && sum <= greatest)) continue
     anomalies.add('wrong-sum', () => ({
-      explanation: `The final read of process ${process}, operation ${call}, told ${sum}. The additions make ${rangesInWords(acceptable)}.`,
+      explanation: `The final read of process ${process}, operation ${call}, returned ${sum}. The additions allow ${rangesInWords(acceptable)}.`,
       events: [call],
     }))
   }
   return {
     ...conclude(anomalies, {
       subject: 'The counter',
-      unknown:
-        reads.length === 0 ? 'Nothing can be said of the counter: no final read was answered.' : undefined,
-      valid: `${counted(reads.length, 'final read')} told a sum that ${counted(adds.length, 'addition')} make: ${rangesInWords(acceptable)}.`,
+      unknown: reads.length === 0 ? 'The counter cannot be checked: no final read succeeded.' : undefined,
+      valid: `${counted(reads.length, 'final read')} returned a sum that ${counted(adds.length, 'addition')} allow: ${rangesInWords(acceptable)}.`,
       spent: spentOn(operations.length, acceptable.length),
     }),
     statistics: {

@@ -39,7 +39,7 @@ export function checkPropagation(
     anomalies.add('missing-element', () => {
       const { process, call: readCall } = without[0]!.read
       const others =
-        without.length === 1 ? '' : ` So it is with ${counted(without.length - 1, 'other final read')}.`
+        without.length === 1 ? '' : ` The same holds for ${counted(without.length - 1, 'other final read')}.`
       return {
         explanation: `Element ${formatValue(value)} was acknowledged by operation ${call}, but the final read of process ${process}, operation ${readCall}, does not have it.${others}`,
         events: [call, readCall],
@@ -65,6 +65,6 @@ export function checkPropagation(
 function withoutLost(followed: CheckResult): CheckResult {
   const anomalies = followed.anomalies.filter(({ name }) => name !== 'lost-element')
   if (anomalies.length > 0 || followed.verdict !== 'invalid') return { ...followed, anomalies }
-  const summary = 'Nothing can be said of the set: no final read was answered.'
+  const summary = 'The set cannot be checked: no final read succeeded.'
   return { ...followed, verdict: 'unknown', summary, anomalies }
 }

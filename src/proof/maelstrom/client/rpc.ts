@@ -31,7 +31,7 @@ export class MalformedReply extends Error {
   readonly details: string
 
   constructor(rpc: Rpc<unknown>, request: Message, reply: Pick<Message, 'src' | 'body'>, because: string) {
-    super(`${reply.src} gave an answer that cannot be taken: ${because}.`)
+    super(`${reply.src} sent an invalid response: ${because}.`)
     this.details =
       `  asked      ${JSON.stringify(request.body)}\n  answered   ${JSON.stringify(reply.body)}\n` +
       `  expected   ${rpc.expected}`

@@ -29,7 +29,7 @@ export function topologyOf(name: string, nodes: readonly string[]): Topology {
   if (Number.isNaN(children)) {
     throw new DureError(
       'invalid',
-      `no topology is called ${JSON.stringify(name)}: use ${topologyNames.join(', ')}`,
+      `unknown topology ${JSON.stringify(name)}: use ${topologyNames.join(', ')}`,
     )
   }
   return links(

@@ -83,7 +83,7 @@ async function serveTransaction(rows: Rows, body: Body): Promise<Body> {
     const { committed } = await rows.commit(read, written)
     if (committed) return { type: 'txn_ok', txn: done }
   }
-  return { type: 'error', code: 30, text: `other transactions were first, ${ATTEMPTS_MAX} times` }
+  return { type: 'error', code: 30, text: `the transaction conflicted with others ${ATTEMPTS_MAX} times` }
 }
 
 const nameOf = (key: unknown): string => `key/${structuralKey(key)}`

@@ -12,7 +12,7 @@ export class MalformedMessage extends Error {
       wrote.length > SHOWN_CHARACTERS_MAX
         ? `${wrote.slice(0, SHOWN_CHARACTERS_MAX)}… (${wrote.length} characters)`
         : wrote
-    super(`${node} wrote to stdout what cannot be taken: ${because}.`)
+    super(`${node} wrote an invalid message to stdout: ${because}.`)
     this.details = `  it wrote   ${shown}\n  expected   ${expected}\nWhat is not a message belongs on stderr.`
     this.node = node
   }

@@ -57,7 +57,7 @@ function wrongSource(src: string, node: string, isAnswer: boolean, senders: Send
   if (!senders.knows(src)) return `"src" is ${JSON.stringify(src)}, and no node or client has that name`
   // The most common mistake is a response that still has the "src" of its request.
   if (isAnswer && senders.isClient(src))
-    return `"src" is ${JSON.stringify(src)}, a client, and clients send no answers`
+    return `"src" is ${JSON.stringify(src)}, a client, and clients send no responses`
   return undefined
 }
 

@@ -170,7 +170,7 @@ export class MaelstromCluster implements ClusterUnderTest {
     this.#tell(
       node,
       'unknown-destination',
-      `${node} sent a message to ${JSON.stringify(dest)}, and there is nobody of that name: ${known}.`,
+      `${node} sent a message to ${JSON.stringify(dest)}, and no node or service has that name: ${known}.`,
       `  it wrote   ${JSON.stringify(message)}`,
     )
   }

@@ -14,10 +14,7 @@ export function recheckPrograms(
 ): { readonly result: CheckResult; readonly atLeast: Readonly<Record<string, number>> } {
   const workload = maelstromWorkloads.find((each) => each.name === name)
   if (workload === undefined)
-    throw new DureError(
-      'invalid',
-      `what was recorded is of the workload ${name}, and there is none of that name`,
-    )
+    throw new DureError('invalid', `the recorded run has the unknown workload ${name}`)
   const { consistencyModels = ['strict-serializable'], availability } = maelstrom ?? {}
   // The other options shape only the load, not the check.
   const plan = workload.plan({

@@ -149,17 +149,17 @@ describe('a program that breaks the protocol', () => {
     [
       'leaves the source of a request in its answer',
       (write) => write('{"src":"c1","dest":"n1","body":{"type":"echo_ok","in_reply_to":3}}'),
-      /"src" is "c1", a client, and clients send no answers/,
+      /"src" is "c1", a client, and clients send no responses/,
     ],
     [
       'speaks to nobody',
       (write) => write('{"src":"n1","dest":"n9","body":{}}'),
-      /to "n9", and there is nobody/,
+      /to "n9", and no node or service has that name/,
     ],
     [
       'answers with another type',
       answer({ type: 'read_ok' }),
-      /n1 gave an answer .*"type".*asked.*"echo".*expected +\{"type": "echo_ok"/s,
+      /n1 sent an invalid response: .*"type".*asked.*"echo".*expected +\{"type": "echo_ok"/s,
     ],
     ['leaves out what was asked for', answer({ type: 'echo_ok' }), /"echo": it is missing/],
   ])('%s, is told so, and the test is over', async ([, misbehave, told]) => {
@@ -254,7 +254,7 @@ describe('a test', () => {
     const program = programOf(programs.echo!)
     const total = await stagedTest(program, { ...asked, availability: 1 })
     expect(total.verdict).toBe('invalid')
-    expect(total.summary).toMatch(/% of the calls were acknowledged, and 100 % were asked for/)
+    expect(total.summary).toMatch(/% of the calls were acknowledged, and 100 % are required/)
     const half = await stagedTest(program, { ...asked, availability: total.availability.found - 0.01 })
     expect(half.verdict).toBe('valid')
   })
@@ -274,7 +274,7 @@ describe('a test', () => {
     })
     expect([verdict, summary]).toEqual([
       'unknown',
-      'No fault of this kind struck: partition. Give it more time.',
+      'No fault of this kind was injected: partition. Run the test for longer.',
     ])
   })
 
@@ -305,7 +305,7 @@ describe('a test', () => {
     expect(tooSlow.result.anomalies).toEqual([])
     expect([tooSlow.verdict, tooSlow.summary]).toEqual([
       'unknown',
-      expect.stringMatching(/^What the logs have in the end is not known/),
+      expect.stringMatching(/^The final state of the logs is not known/),
     ])
     expect((tooSlow.result as LogResult).statistics.unseen).toBeGreaterThan(0)
   })
@@ -333,7 +333,7 @@ describe('a test', () => {
     )
     expect([one.verdict, one.summary]).toEqual([
       'unknown',
-      'What n5 had in the end is not known: no final read of it was answered.',
+      'The final state of n5 is not known: no final read of it succeeded.',
     ])
     const all = await stagedTest(
       silent(() => true),

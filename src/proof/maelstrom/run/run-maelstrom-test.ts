@@ -223,7 +223,7 @@ const PROBLEMS_MAX = 16
 function neverReady(problems: readonly NodeProblem[], network: MessageNetwork): MaelstromRun {
   const nothing: CheckResult = {
     verdict: 'unknown',
-    summary: 'The test was ended before the nodes were ready.',
+    summary: 'The test was interrupted before the nodes were ready.',
     anomalies: [],
     spent: { steps: 0, memoryBytes: 0 },
   }

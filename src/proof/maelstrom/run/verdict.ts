@@ -45,7 +45,7 @@ export function protocolViolation(problems: readonly NodeProblem[], result: Chec
 /** Too few acknowledged calls also make the result invalid. */
 function available(result: CheckResult, { found, asked }: Availability): CheckResult {
   if (asked === undefined || found >= asked) return result
-  const summary = `${percent(found)} of the calls were acknowledged, and ${percent(asked)} were asked for.`
+  const summary = `${percent(found)} of the calls were acknowledged, and ${percent(asked)} are required.`
   const anomaly = { name: 'unavailable', explanation: summary, events: [] }
   return {
     ...result,

@@ -42,6 +42,6 @@ export class FinalReads {
   get unfinished(): string | undefined {
     const silent = this.#nodes.filter((node) => !this.#answered.has(node))
     if (!this.#hasBegun || silent.length === 0) return undefined
-    return `What ${silent.join(', ')} had in the end is not known: no final read of it was answered.`
+    return `The final state of ${silent.join(', ')} is not known: no final read of it succeeded.`
   }
 }

@@ -66,7 +66,7 @@ export const kafka: MaelstromWorkload = {
       check: (history, { finalFrom }) => checkLog(history, { finalPolls: isPolledOut(history, finalFrom) }),
       unfinished: () =>
         isAtTheEnd && !isPolledToTheEnd
-          ? 'What the logs have in the end is not known: no client could poll all of them to their end.'
+          ? 'The final state of the logs is not known: no client could poll all of them to their end.'
           : undefined,
     }
   },

@@ -60,11 +60,11 @@ function titleOf(verdict: Verdict): string {
 function meaningOf(verdict: Verdict): string {
   switch (verdict) {
     case 'valid':
-      return 'Nothing that was recorded contradicts what the store claims. That is no proof that it never fails: it says what this load and these faults did not bring out.'
+      return 'Nothing in the history contradicts the guarantees of the store. This is not a proof of correctness: it shows only that this load and these faults revealed no violation.'
     case 'invalid':
-      return 'A store that keeps what it claims cannot have given these answers.'
+      return 'A store that keeps its guarantees cannot have produced this history.'
     case 'unknown':
-      return 'This run shows neither that the store keeps what it claims nor that it does not.'
+      return 'This run shows neither that the store keeps its guarantees nor that it violates them.'
     default:
       return unreachable(verdict)
   }

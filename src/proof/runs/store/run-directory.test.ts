@@ -71,7 +71,7 @@ describe('the directory of a run', () => {
     )
     writeFileSync(join(store, 'file'), '')
     expect(() => RunDirectory.create(join(store, 'file'), 'bank', at)).toThrow(
-      'choose another place with --store',
+      'choose another directory with --store',
     )
   })
 })
@@ -100,7 +100,7 @@ describe('the history of a run', () => {
     const directory = RunDirectory.create(store, 'bank', at)
     directory.writeSetup(setup)
     await expect(recheckRun(directory, new AbortController().signal)).rejects.toThrow(
-      /has a check of its own, which is not known here: use dure check .*history\.jsonl --model/,
+      /has its own check, which is not available here: use dure check .*history\.jsonl --model/,
     )
   })
 
@@ -108,7 +108,7 @@ describe('the history of a run', () => {
     [100, 'ended', 'unknown', 'Too few calls were acknowledged'],
     [90, 'ended', 'invalid', 'wrong total'],
     [100, 'broke off', 'unknown', 'The disk was full.'],
-    [100, 'died', 'unknown', 'The run did not come to its end.'],
+    [100, 'died', 'unknown', 'The run did not finish.'],
     [90, 'died', 'invalid', 'wrong total'],
   ] as const)(
     'with a last total of %d, of a run that %s, is judged again: %s',

@@ -106,7 +106,7 @@ function make(directory: string): void {
   try {
     mkdirSync(directory, { recursive: true })
   } catch (cause) {
-    const advice = 'choose another place with --store'
+    const advice = 'choose another directory with --store'
     throw new DureError('invalid', `cannot write to ${directory}: ${(cause as Error).message}; ${advice}`, {
       cause,
     })

@@ -27,9 +27,7 @@ describe('a check by its name', () => {
     expect(checkHistory(balances, { model: 'bank', settings: { total: 90 } }).verdict).toBe('valid')
     expect(checkHistory(read, { model: 'counter' }).verdict).toBe('invalid')
     expect(checkHistory(read, { model: 'counter', initial: 3 }).verdict).toBe('valid')
-    expect(() => checkHistory(read, { model: 'counter', initial: 'x' })).toThrow(
-      'counter begins with a number',
-    )
+    expect(() => checkHistory(read, { model: 'counter', initial: 'x' })).toThrow('counter must be a number')
   })
 
   test('of registers in transactions infers what it is allowed to', () => {
@@ -47,12 +45,12 @@ describe('a check by its name', () => {
     expect(nameCheck({}, { origin: 'isolation' }).name).toBe('isolation')
     expect(nameCheck({}, { origin: 'porcupine' }).name).toBe('key-value')
     expect(nameCheck({}, { origin: 'jepsen-log' }).name).toBe('cas-register')
-    expect(() => nameCheck({}, { origin: 'jepsen' })).toThrow('what is this history of?')
+    expect(() => nameCheck({}, { origin: 'jepsen' })).toThrow('no model was chosen for this history')
   })
 
   test('that is not known is met with those that are', () => {
     const name = (model: string) => nameCheck({ model }, { origin: 'dure' })
-    expect(() => name('cas-regster')).toThrow('Did you mean cas-register? The known ones:')
+    expect(() => name('cas-regster')).toThrow('Did you mean cas-register? The models are:')
     expect(() => name('toString')).toThrow('no model is called "toString"')
   })
 
@@ -109,7 +107,7 @@ describe('a history of faults alone', () => {
   test.each(checkNames)('says nothing of %s', (model) => {
     const { verdict, summary } = checkHistory(faults, { model })
     expect(verdict).toBe('unknown')
-    expect(summary).toMatch(/^Nothing can be said of /)
+    expect(summary).toMatch(/^[^:]*(cannot|No key can) be checked/)
   })
 
   test.each([undefined, 'read-committed', 'serializable'])(
@@ -118,7 +116,7 @@ describe('a history of faults alone', () => {
       const empty = { ...history([['txn', [], []]]), origin: 'isolation' as const }
       const { verdict, summary } = checkHistory(empty, { ...(consistency !== undefined && { consistency }) })
       expect(verdict).toBe('unknown')
-      expect(summary).toBe('Nothing can be said of isolation: no transaction committed a step.')
+      expect(summary).toBe('Isolation cannot be checked: no transaction committed a step.')
     },
   )
 })

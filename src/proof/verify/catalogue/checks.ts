@@ -26,7 +26,7 @@ const initialAndNil = ['initial', 'nilRead'] as const
 export const keyed = {
   keyed: {
     type: 'boolean',
-    about: 'whether values are [key value] pairs, as Jepsen writes many objects; guessed unless said',
+    about: 'whether values are [key value] pairs, as Jepsen writes independent objects; detected by default',
   },
 } as const satisfies Readonly<Record<string, CheckSetting>>
 
@@ -54,7 +54,7 @@ export const checks = {
     settings: keyed,
   },
   'key-value': {
-    about: 'get, put, append of texts under keys: linearizable',
+    about: 'get, put, append of strings under keys: linearizable',
     family: 'linearizability',
     takes: initialAndNil,
     settings: keyed,
@@ -66,7 +66,7 @@ export const checks = {
     settings: keyed,
   },
   'fenced-lock': {
-    about: 'acquire, release with tokens that grow: never two holders',
+    about: 'acquire, release with increasing tokens: never two holders',
     family: 'linearizability',
     takes: [],
     settings: keyed,
@@ -107,14 +107,14 @@ export const checks = {
     settings: {
       initialState: {
         type: 'boolean',
-        about: 'whether the initial value comes before all others; true unless said',
+        about: 'whether the initial value comes before all others; true by default',
       },
       writesFollowReads: {
         type: 'boolean',
-        about: 'whether what a transaction writes comes after what it read of the key; true unless said',
+        about: 'whether what a transaction writes comes after what it read of the key; true by default',
       },
-      sequentialKeys: { type: 'boolean', about: 'whether each key by itself is sequentially consistent' },
-      linearizableKeys: { type: 'boolean', about: 'whether each key by itself is linearizable' },
+      sequentialKeys: { type: 'boolean', about: 'whether each individual key is sequentially consistent' },
+      linearizableKeys: { type: 'boolean', about: 'whether each individual key is linearizable' },
     },
   },
   isolation: {
@@ -127,7 +127,7 @@ export const checks = {
     family: 'single',
     takes: [],
     settings: {
-      total: { type: 'number', about: 'what all accounts hold together' },
+      total: { type: 'number', about: 'the total of all accounts' },
       negativeBalances: { type: 'boolean', about: 'whether an account may be overdrawn' },
     },
   },
@@ -165,7 +165,7 @@ export const checks = {
       drained: { type: 'boolean', about: 'whether the queue was empty at the end' },
       unansweredTake: {
         type: 'boolean',
-        about: 'whether an answer that is lost may take an element with it',
+        about: 'whether a dequeue with a lost response may have removed an element',
       },
     },
   },
@@ -178,7 +178,7 @@ export const checks = {
     about: 'txn of one write, or of reads: all see writes in one order',
     family: 'single',
     takes: [],
-    settings: { groupSize: { type: 'number', about: 'how many keys each read looks at' } },
+    settings: { groupSize: { type: 'number', about: 'the number of keys in each read' } },
   },
   'causal-register': {
     about: 'read-init, write, read, one after another: each finds the one before',
@@ -218,7 +218,7 @@ export const checks = {
       finalPolls: { type: 'boolean', about: 'whether every partition was polled to its end' },
       fromBeginning: {
         type: 'boolean',
-        about: 'whether clients read partitions from their beginning; true unless said',
+        about: 'whether clients read partitions from their beginning; true by default',
       },
     },
   },

@@ -25,7 +25,8 @@ export function linearizabilityModel({
   const options = { ...(initial !== undefined && { initial }), ...(nilRead !== undefined && { nilRead }) }
   try {
     const model = modelNamed(otherNames[name] ?? name, options)
-    if (model === undefined) throw new RangeError(`${name} is none of ${modelNames.join(', ')}`)
+    if (model === undefined)
+      throw new RangeError(`unknown model ${name}: use one of ${modelNames.join(', ')}`)
     return model
   } catch (error) {
     // A model throws a TypeError for an initial value of the wrong type.
@@ -68,6 +69,6 @@ function withKeyApart(event: HistoryEvent, history: RecordedHistory): HistoryEve
   if (event.type === 'info' || event.type === 'fail') return event
   throw wrongShape(history, event.index, event.value, {
     expected: 'a pair of a key and a value',
-    advice: 'If the values of this history do not begin with keys, say --option keyed=false.',
+    advice: 'If the values of this history do not start with keys, pass --option keyed=false.',
   })
 }

@@ -72,7 +72,7 @@ function nameOf(model: string | undefined, origin: HistoryOrigin): CheckName {
   if (name === undefined) {
     throw new DureError(
       'invalid',
-      `what is this history of? Say it with --model (the option model): ${listChecks()}`,
+      `no model was chosen for this history. Choose one with --model (the option model): ${listChecks()}`,
     )
   }
   if (isCheckName(name)) return name
@@ -80,7 +80,7 @@ function nameOf(model: string | undefined, origin: HistoryOrigin): CheckName {
   const hint = meant === undefined ? '' : ` Did you mean ${meant}?`
   throw new DureError(
     'invalid',
-    `no model is called ${JSON.stringify(name)}.${hint} The known ones: ${listChecks()}`,
+    `no model is called ${JSON.stringify(name)}.${hint} The models are: ${listChecks()}`,
   )
 }
 
@@ -134,7 +134,10 @@ function requireLevel(family: CheckFamily, level: string): void {
 function requireInitial(name: CheckName, initial: HistoryValue | undefined): void {
   const { initial: type } = describeCheck(name)
   if (type === undefined || initial === undefined || typeof initial === type) return
-  throw new DureError('invalid', `${name} begins with a ${type}, and --initial is ${formatValue(initial)}`)
+  throw new DureError(
+    'invalid',
+    `the initial value of ${name} must be a ${type}, but --initial is ${formatValue(initial)}`,
+  )
 }
 
 function requireSettings(name: CheckName, settings: Readonly<Record<string, unknown>>): void {

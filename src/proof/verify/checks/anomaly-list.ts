@@ -49,7 +49,7 @@ export class AnomalyList<Name extends string> {
 /** The plurals of names whose noun is not their last word. */
 const plurals: Readonly<Record<string, string>> = {
   'stale-token-accepted': 'stale tokens accepted',
-  'token-not-growing': 'tokens not growing',
+  'token-not-growing': 'tokens not increasing',
   'read-out-of-bounds': 'reads out of bounds',
   'overlapping-holds': 'overlapping holds',
 }

@@ -72,7 +72,7 @@ describe('pairing the events of a history', () => {
     expect(error).toMatchObject({ index: 2, line: 12 })
     expect(error.message).toBe(
       'line 12, event 2: found ok of read for process 0, which has no call open, expected an invoke of that process ' +
-        'before it. If the history is cut off, keep its beginning: only the end may be missing.',
+        'before it. If the history is truncated, keep its beginning: only the end may be missing.',
     )
   })
 

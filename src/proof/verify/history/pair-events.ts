@@ -88,7 +88,7 @@ function openTwice(history: RecordedHistory, position: number, before: OpenOpera
   return problem(history, position, {
     found: `a call of ${event.f} by process ${event.process}, whose ${before.f} of event ${before.call} is still open`,
     expected: 'an ok, fail or info of that call first',
-    advice: 'A process calls one thing at a time: give each client a process of its own.',
+    advice: 'A process has one call in flight at a time: give each client its own process.',
   })
 }
 
@@ -97,7 +97,7 @@ function neverCalled(history: RecordedHistory, position: number): HistoryError {
   return problem(history, position, {
     found: `${event.type} of ${event.f} for process ${event.process}, which has no call open`,
     expected: 'an invoke of that process before it',
-    advice: 'If the history is cut off, keep its beginning: only the end may be missing.',
+    advice: 'If the history is truncated, keep its beginning: only the end may be missing.',
   })
 }
 

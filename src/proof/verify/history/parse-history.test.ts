@@ -297,9 +297,9 @@ describe('bad input', () => {
       39,
       'NaN, Infinity or -Infinity in $number',
     ],
-    ['{:type :ok, :f :get, :key "a", :value 3}', 1, 41, 'a text or nil as :value'],
+    ['{:type :ok, :f :get, :key "a", :value 3}', 1, 41, 'a string or nil as :value'],
     ['{:type :ok, :f :get, :key "a"}{:type :ok, :f :read, :key "a"}', 1, 62, 'get, put or append as :f'],
-    ['{:type :ok, :f :get, :key "a"}{:type :ok, :f :get}', 1, 51, 'a text as :key'],
+    ['{:type :ok, :f :get, :key "a"}{:type :ok, :f :get}', 1, 51, 'a string as :key'],
   ])('%j is refused at line %i, column %i', (text, line, column, expected) => {
     const error = problemOf(text, { fileName: 'history' })
     expect([error.line, error.column, error.expected]).toEqual([line, column, expected])
@@ -310,7 +310,7 @@ describe('bad input', () => {
   it('that is no UTF-8 is refused, naming the line', () => {
     const bytes = new TextEncoder().encode('{:type :ok}\n{:type :ok, :value "é"}')
     expect(problemOf(bytes.subarray(0, bytes.length - 3)).message).toBe(
-      'line 2: found bytes that are no UTF-8, expected text in UTF-8. Histories are text: unpack compressed files, and ' +
+      'line 2: found bytes that are not UTF-8, expected text in UTF-8. Histories are text: unpack compressed files, and ' +
         'convert other encodings, first.',
     )
     expect(problemOf(Uint8Array.of(123, 10, 10, 255, 10)).line).toBe(3)

@@ -162,12 +162,17 @@ describe('a history written in the form of another tool', () => {
   })
 
   it.each<readonly [HistoryFormat, RecordedHistory['origin'], Partial<HistoryEvent>, string]>([
-    ['json', 'jepsen', { value: [new Set([1])] }, 'found the value [#{1}], expected maps with texts as keys'],
+    [
+      'json',
+      'jepsen',
+      { value: [new Set([1])] },
+      'found the value [#{1}], expected maps with strings as keys',
+    ],
     [
       'json',
       'jepsen',
       { error: new Map([[1, 2]]) },
-      'found the error {1: 2}, expected maps with texts as keys',
+      'found the error {1: 2}, expected maps with strings as keys',
     ],
     ['json', 'jepsen', { key: Number.NaN }, 'found the key NaN, expected'],
     [

@@ -172,7 +172,7 @@ describe('isolation of broken stores', () => {
     const history = historyOf(sketch('w x 1 | w x 2 / r x 2, w y 1 / r y 1, r x 1'))
     const [anomaly] = checkIsolation(history, { consistency: 'causal' }).anomalies
     expect(anomaly!.explanation).toBe(
-      'No order of commits is possible: T1 → T0 → T1 would be a circle. T3 read x = 1 of T0, and it must have seen x = 2 of T1 (T2 read x = 2 of T1, T3 read y = 1 of T2): so T1 committed before T0. T0 comes before T1 in session 0.',
+      'No order of commits is possible: T1 → T0 → T1 would be a cycle. T3 read x = 1 of T0, and it must have seen x = 2 of T1 (T2 read x = 2 of T1, T3 read y = 1 of T2): so T1 committed before T0. T0 comes before T1 in session 0.',
     )
     expect(anomaly!.drawing).toBe(
       [

@@ -284,7 +284,7 @@ class Check {
     return {
       name:
         this.#level === 'serializable' ? 'G2-item' : this.#level === 'prefix' ? 'long-fork' : 'G-nonadjacent',
-      explanation: `No order of commits explains all reads: every one was tried (${tried} places at which sessions cannot go on). The longest places ${placed} of ${nodes.count} ${unit}; then each of ${names.join(', ')}${more} would overwrite what another still has to read, or read what is overwritten.`,
+      explanation: `No order of commits explains all reads: every one was tried (${tried} dead ends). The longest order covers ${placed} of ${nodes.count} ${unit}; then each of ${names.join(', ')}${more} would overwrite what another still has to read, or read what is overwritten.`,
       events: this.#events(stuck),
     }
   }
@@ -314,7 +314,7 @@ class Check {
 
   #valid(order: CommitOrder): IsolationResult {
     if (this.#history.operations === 0)
-      return this.#result('unknown', 'Nothing can be said of isolation: no transaction committed a step.')
+      return this.#result('unknown', 'Isolation cannot be checked: no transaction committed a step.')
     const ambiguous = this.#history.problems.filter(({ name }) => name === 'ambiguous-read')
     if (ambiguous.length > 0) {
       const why = explainReadProblem(ambiguous[0]!, (transaction) =>
@@ -322,7 +322,7 @@ class Check {
       )
       return this.#result(
         'unknown',
-        `Whether the history is ${levelTitle(this.#level)} cannot be told: ${why}`,
+        `Whether the history is ${levelTitle(this.#level)} cannot be decided: ${why}`,
       )
     }
     return {

@@ -328,7 +328,7 @@ it('cannot tell anything of nothing, nor of what failed', () => {
   for (const nothing of [history(), history([1, 0, 'failed', put('a', '1')])]) {
     const { verdict, summary } = checkLinearizable(nothing, keyValueModel)
     expect(verdict).toBe('unknown')
-    expect(summary).toMatch(/^Nothing can be said of the history: no operation was answered/)
+    expect(summary).toMatch(/^The history cannot be checked: no operation completed/)
   }
 })
 

@@ -136,9 +136,9 @@ function takeTurns<Input, Output>(
         verdict = part.run(Math.min(left, SLICE_STEPS, stepsMax - steps))
         steps += part.steps - before
         if (verdict !== undefined) break
-        if (steps >= stepsMax) over = 'the budget of steps is spent'
-        else if (isOver?.()) over = 'the time is over'
-        if (heldBytes + part.memoryBytes > memoryMax) given = 'the budget of memory is spent'
+        if (steps >= stepsMax) over = 'the step budget is exhausted'
+        else if (isOver?.()) over = 'the time limit was reached'
+        if (heldBytes + part.memoryBytes > memoryMax) given = 'the memory budget is exhausted'
         given ??= over
       }
       if (given !== undefined) results.push(part.unknown(given))

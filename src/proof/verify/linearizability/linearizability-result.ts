@@ -74,7 +74,7 @@ export function combineParts(results: readonly PartResult[]): LinearizabilityRes
   }
   if (results.length === 0) {
     const summary =
-      'Nothing can be said of the history: no operation was answered, or can have changed anything.'
+      'The history cannot be checked: no operation completed, and none can have changed anything.'
     return { verdict: 'unknown', summary, anomalies: [], spent, key: '' }
   }
   return { verdict: 'valid', summary: 'The history is linearizable.', anomalies: [], spent }

@@ -181,12 +181,12 @@ describe('a history that does not fit its model', () => {
 
   it('is refused with the event and what was expected', () => {
     expect(problem('cas-register', [1, 'invoke', 'cas', 3])).toBe(
-      'event 0: found a call of cas with 3, expected a list of two: the value expected and the new one. Choose the model that fits the history, or write down what the model asks for.',
+      'event 0: found a call of cas with 3, expected a list of two: the value expected and the new one. Choose the model that fits the history, or record what the model requires.',
     )
     expect(
       problem('register', [1, 'invoke', 'write', 1], [1, 'ok', 'write', 1], [1, 'invoke', 'cas', [1, 2]]),
     ).toBe(
-      'event 2: found the function cas, expected one of read, write. These are what the model register knows: choose the model that fits the history.',
+      'event 2: found the function cas, expected one of read, write. These are the functions of the model register: choose the model that fits the history.',
     )
     expect(problem('counter', [1, 'invoke', 'read'], [1, 'ok', 'read', 'many'])).toMatch(
       /^event 1: found the answer of read with "many", expected the number that was read/,

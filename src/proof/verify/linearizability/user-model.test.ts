@@ -105,13 +105,13 @@ describe('a budget', () => {
   it('of steps ends as unknown and says what was spent', () => {
     const result = checkLinearizable(hard('a', 0.5).history(), sums, { budget: { steps: 10_000 } })
     expect(result).toMatchObject({ verdict: 'unknown', key: 'a', spent: { steps: 10_000 } })
-    expect(result.summary).toBe('Key a could not be decided: the budget of steps is spent.')
+    expect(result.summary).toBe('Key a could not be decided: the step budget is exhausted.')
   })
 
   it('of memory is kept to', () => {
     const result = checkLinearizable(hard('a', 0.5).history(), sums, { budget: { memoryBytes: 2_000_000 } })
     expect(result).toMatchObject({ verdict: 'unknown', key: 'a' })
-    expect(result.summary).toMatch(/the budget of memory is spent/)
+    expect(result.summary).toMatch(/the memory budget is exhausted/)
     expect(result.spent.memoryBytes).toBeGreaterThan(1_000_000)
     expect(result.spent.memoryBytes).toBeLessThan(8_000_000)
   })

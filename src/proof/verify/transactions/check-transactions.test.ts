@@ -438,7 +438,7 @@ describe('histories that others recorded', () => {
   test('sessions have no real time: strict serializability is refused', () => {
     const history: RecordedHistory = { ...concurrentHistory(steps(['w', 'x', 1])), origin: 'isolation' }
     expect(() => registers(history, 'strict-serializable')).toThrow(
-      /asks for real time.*strong-session-serializable/,
+      /requires real-time order.*strong-session-serializable/,
     )
   })
 

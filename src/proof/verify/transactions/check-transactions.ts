@@ -97,16 +97,16 @@ export function checkTransactions(
   if ((scope === 'real-time' || scope === 'object') && history.origin === 'isolation') {
     throw new DureError(
       'invalid',
-      `${modelTitle(model)} asks for real time, and a history of the form "isolation" has none: ask for ` +
-        'strong-session-serializable or less',
+      `${modelTitle(model)} requires real-time order, which a history of the form "isolation" lacks: check for ` +
+        'strong-session-serializable or a weaker model',
     )
   }
   const isUnordered = hasAnswersAlone(history)
   if (isUnordered && (scope !== 'transactions' || options.sequentialKeys || options.linearizableKeys)) {
     throw new DureError(
       'invalid',
-      `${scope === 'transactions' ? 'What is said of the keys' : modelTitle(model)} asks who called what before what, and ` +
-        'this history has answers alone: record calls too, or ask for serializable or less',
+      `${scope === 'transactions' ? 'What is said of the keys' : modelTitle(model)} requires the order of the calls, and ` +
+        'this history has only completions: record invocations too, or check for serializable or a weaker model',
     )
   }
   const effort = new Effort(options.budget)
@@ -306,7 +306,7 @@ class Check {
       summary:
         isAnswered || verdict === 'invalid'
           ? this.#summary(verdict, anomalies, counts, models, decided)
-          : 'Nothing can be said of the transactions: none committed a step.',
+          : 'The transactions cannot be checked: none committed a step.',
       anomalies,
       spent: this.#effort.spent,
       consistency: this.#model,
@@ -366,7 +366,7 @@ class Check {
       return `the budget was spent after ${this.#effort.spent.steps} steps`
     if (decided !== undefined && this.#options.workload === 'list-append' && !isRefutedOnly(this.#model))
       return 'it depends on an order of elements that no read shows'
-    return 'not all that it forbids is looked for here, and what implies it is violated'
+    return 'not all anomalies that it forbids are checked here, and a stronger model is violated'
   }
 
   #direct({ name, transactions, explanation }: Finding): TransactionAnomaly {

@@ -89,7 +89,7 @@ function readTransaction(operation: RecordedOperation, index: number): Transacti
     throw new HistoryError({
       found: `the value ${formatValue(steps, { charactersMax: 60 })}`,
       expected: 'a transaction: a list of steps such as ["append", "x", 1]',
-      advice: 'Choose a check for what this history holds, or take its other operations out.',
+      advice: 'Choose a check that fits this history, or remove its other operations.',
       index: event,
     })
   }
@@ -114,7 +114,7 @@ function requireNoOpenRead(operation: RecordedOperation, operations: readonly Mi
   throw new HistoryError({
     found: `no answer to step ${open + 1}, ${formatValue(step!, { charactersMax: 60 })}`,
     expected: 'what it read',
-    advice: 'An answer repeats the steps of its request, with the values that were read filled in.',
+    advice: 'A response repeats the steps of its request, with the values that were read filled in.',
     index: operation.return!,
   })
 }
@@ -138,7 +138,7 @@ function requireSameSteps(
   throw new HistoryError({
     found: `${shown(found)} as step ${place + 1} of the answer`,
     expected: `${shown(wanted)}, as event ${operation.call} asked for`,
-    advice: 'An answer repeats the steps of its request, with the values that were read filled in.',
+    advice: 'A response repeats the steps of its request, with the values that were read filled in.',
     index: operation.return!,
   })
 }

@@ -28,7 +28,7 @@ describe('a history that holds nothing to be judged', () => {
     for (const workload of ['list-append', 'rw-register'] as const) {
       const { verdict, summary } = checkTransactions(history, { workload })
       expect(verdict).toBe('unknown')
-      expect(summary).toBe('Nothing can be said of the transactions: none committed a step.')
+      expect(summary).toBe('The transactions cannot be checked: none committed a step.')
     }
   })
 })
@@ -132,8 +132,8 @@ test('answers without calls have no order, and levels that ask for one are refus
     verdict: 'valid',
     models: { strongestPossible: ['serializable'] },
   })
-  expect(() => check('strong-session-serializable')).toThrow('this history has answers alone')
-  expect(() => check('serializable', { linearizableKeys: true })).toThrow('this history has answers alone')
+  expect(() => check('strong-session-serializable')).toThrow('this history has only completions')
+  expect(() => check('serializable', { linearizableKeys: true })).toThrow('this history has only completions')
 })
 
 test('registers are acquitted by an order of all transactions, and of nothing above what has one', () => {

@@ -91,11 +91,11 @@ function summaryOf(
 ): string {
   switch (verdict) {
     case 'valid':
-      return `${watchers} watchers were shown ${shown} changes, in one order, each once.`
+      return `${watchers} watchers received ${shown} changes, in one order, each once.`
     case 'invalid':
       return `The watches are wrong in ${anomalies.length === 1 ? 'one place' : `${anomalies.length} places`}. ${anomalies[0]!.explanation}`
     case 'unknown':
-      return 'Nothing can be said of the watches: no watcher was shown a last write.'
+      return 'The watches cannot be checked: no watcher received a last write.'
   }
 }
 
@@ -179,7 +179,7 @@ function inventions(runs: readonly Run[], writes: readonly RecordedOperation[]):
         writer === undefined
           ? {
               name: 'unwritten-change',
-              explanation: `Operation ${by} showed ${change} to watcher ${watcher}, and nobody wrote that.`,
+              explanation: `Operation ${by} showed ${change} to watcher ${watcher}, which was never written.`,
               events: [by],
             }
           : {

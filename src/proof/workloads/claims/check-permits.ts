@@ -30,14 +30,14 @@ export function checkPermits(history: RecordedHistory, permits: number): CheckRe
     if (held.length <= permits || hold.end === hold.start) continue
     const events = held.map(({ start }) => start)
     anomalies.add('too-many-holders', () => ({
-      explanation: `${held.length} held one of ${permits} permits at a time: those who were granted it at ${events.join(', ')}. The store accepted what each of them wrote afterwards.`,
+      explanation: `${held.length} clients held one of ${permits} permits at the same time: those granted at events ${events.join(', ')}. The store accepted later writes from each of them.`,
       events,
     }))
   }
   return conclude(anomalies, {
     subject: 'The semaphore',
-    unknown: holds.size === 0 ? 'Nothing can be said of the semaphore: no permit was granted.' : undefined,
-    valid: `Of ${counted(holds.size, 'grant')} never more than ${permits} were in use at a time.`,
+    unknown: holds.size === 0 ? 'The semaphore cannot be checked: no permit was granted.' : undefined,
+    valid: `Across ${counted(holds.size, 'grant')}, at most ${permits} permits were in use at a time.`,
     spent: spentOn(operations.length, holds.size),
   })
 }

@@ -156,7 +156,7 @@ const takeLock =
 /** Mutual exclusion with `lock`, held across several calls. */
 export const locks: Workload = workloadOf(
   'locks',
-  'holds a lock and writes with it; tokens grow, and nothing is written with an older one',
+  'holds a lock and writes with it; fencing tokens increase, and no write with an older token is accepted',
   takeLock(1),
 )
 
@@ -165,7 +165,7 @@ const PERMITS = 3
 /** A semaphore with `lock`. */
 export const permits: Workload = workloadOf(
   'permits',
-  `holds one of ${PERMITS} permits of a lock and writes with it; never more of them write at a time`,
+  `holds one of ${PERMITS} permits of a lock and writes with it; no more holders than that write at a time`,
   takeLock(PERMITS),
   (history) => checkPermits(history, PERMITS),
 )
@@ -173,7 +173,7 @@ export const permits: Workload = workloadOf(
 /** Mutual exclusion with `elect`. */
 export const elections: Workload = workloadOf(
   'elections',
-  'leads and writes as the leader; tokens grow, and nothing is written by a leader of before',
+  'wins elections and writes as the leader; fencing tokens increase, and no write of a former leader is accepted',
   (context, session, name, waitMs) =>
     new Promise((resolve, reject) => {
       const candidate = elect(context, session, name, (claim) => {
@@ -182,7 +182,7 @@ export const elections: Workload = workloadOf(
       })
       const late = context.runtime.timer(waitMs, () => {
         void candidate.close()
-        reject(new DureError('not-acquired', `others led for ${waitMs} ms`))
+        reject(new DureError('not-acquired', `another candidate was the leader for ${waitMs} ms`))
       })
       candidate.ended.catch(reject)
     }),

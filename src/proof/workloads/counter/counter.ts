@@ -12,7 +12,7 @@ const ADDED_MAX = 5
  */
 export const counter: Workload = {
   name: 'counter',
-  description: 'raises and reads a number; no read is below what was acknowledged or above what was tried',
+  description: 'increments and reads a counter; every read is between the acknowledged and the attempted sum',
   plan: ({ prefix }) => ({
     load: mix([repeat(({ random }) => ({ f: 'add', value: random.integer(1, ADDED_MAX) })), reads()]),
     finalReads: retried(eachWorker(() => limit(1, reads()))),

@@ -4,10 +4,10 @@ import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 const explanations = {
-  'left-prepared': 'is prepared to the end, though nothing is in its way',
+  'left-prepared': 'is still prepared at the end, although nothing blocks it',
   'half-committed': 'is in one database and not in the other',
   'lost-transaction': 'was acknowledged, and is in neither database',
-  'failed-transaction': 'was said to have failed, and is in both databases',
+  'failed-transaction': 'was reported as failed, but is in both databases',
 } as const
 type Anomaly = keyof typeof explanations
 
@@ -30,8 +30,9 @@ export function checkDatabases(history: RecordedHistory): CheckResult {
     anomalies.add(name, () => ({ explanation, events: [each.call, end.call] }))
   }
   return conclude(anomalies, {
-    subject: 'What the databases hold',
-    unknown: end === undefined ? 'Nothing can be said of the databases: nobody saw their end.' : undefined,
+    subject: 'The final state of the databases',
+    unknown:
+      end === undefined ? 'The databases cannot be checked: no client read their final state.' : undefined,
     valid: `${counted(calls.length, 'transaction')}, ${shop!.size} of which are in both databases; the others are in neither.`,
     spent: spentOn(calls.length, shop!.size),
   })

@@ -20,7 +20,7 @@ export class FlakyDatabase {
     const { random } = runtime
     const travel = async (): Promise<void> => {
       await sleep(runtime, random.integer(0, random.next() < SLOW_RATE ? SLOW_MS_MAX : WAY_MS_MAX))
-      if (random.next() < LOST_RATE) throw new DureError('unavailable', 'the database does not answer')
+      if (random.next() < LOST_RATE) throw new DureError('unavailable', 'the database does not respond')
     }
     const ask = async <Answer>(work: () => Answer): Promise<Answer> => {
       if (isDead()) throw new DureError('unavailable', 'the process has died')

@@ -63,14 +63,17 @@ export function checkStreams(history: RecordedHistory): CheckResult {
     for (const [program, all] of folded) states.set(`${stream} ${program}`, all)
     const inTopic = (found.get(`topic ${stream}`) ?? []) as readonly number[]
     if (inTopic.join() !== stored.map(([, event]) => event).join()) {
-      add('wrong-order', `The order of all streams has other events of stream ${stream} than the stream.`)
+      add(
+        'wrong-order',
+        `The topic of all streams has different events for stream ${stream} than the stream itself.`,
+      )
     }
     for (const [i, [length, digest]] of (found.get(`states ${stream}`) as unknown as State[]).entries()) {
       const right = folded.get(programs[i]!)!
       if (length === stored.length && digest === right.at(-1)) continue
       add(
         'wrong-state',
-        `Program ${programs[i]} loads stream ${stream} as state ${digest} after ${length} events, and ${stored.length} events make ${right.at(-1)}.`,
+        `Program ${programs[i]} loads stream ${stream} as state ${digest} after ${length} events, but ${stored.length} events fold to ${right.at(-1)}.`,
       )
     }
   }
@@ -79,15 +82,17 @@ export function checkStreams(history: RecordedHistory): CheckResult {
   for (const { f, value, outcome, call } of drain === undefined ? [] : decisions) {
     const place = places.get(2 * (value as number))
     if (outcome === 'ok' && place === undefined) {
-      add('lost-event', `Decision ${value} was acknowledged by operation ${call}, and its event is gone.`, [
-        call,
-      ])
+      add(
+        'lost-event',
+        `Decision ${value} was acknowledged by operation ${call}, but its event is missing.`,
+        [call],
+      )
     }
     if (outcome === 'failed' && place !== undefined && f === 'decide') {
-      add('failed-event', `Operation ${call} failed, and the event of decision ${value} is there.`, [call])
+      add('failed-event', `Operation ${call} failed, but the event of decision ${value} exists.`, [call])
     }
     if (place !== undefined && place.count > 1 && !keyed.has(value as number)) {
-      add('repeated-event', `The event of decision ${value} is there ${place.count} times.`, [call])
+      add('repeated-event', `The event of decision ${value} is stored ${place.count} times.`, [call])
     }
     keyed.add(value as number)
   }
@@ -97,7 +102,7 @@ export function checkStreams(history: RecordedHistory): CheckResult {
     if (first?.stream === stream && first.number === number - 1) continue
     add(
       'torn-decision',
-      `Event ${number} of stream ${stream} is there without the first one of its decision.`,
+      `Event ${number} of stream ${stream} is stored without the first event of its decision.`,
     )
   }
 
@@ -109,7 +114,7 @@ export function checkStreams(history: RecordedHistory): CheckResult {
     if (right !== digest) {
       add(
         'wrong-state',
-        `Operation ${call} read state ${digest} of stream ${stream} after ${length} events, which make ${right}.`,
+        `Operation ${call} read state ${digest} of stream ${stream} after ${length} events, which fold to ${right}.`,
         [call],
       )
     }
@@ -124,8 +129,9 @@ export function checkStreams(history: RecordedHistory): CheckResult {
   }
   return conclude(anomalies, {
     subject: 'The event store',
-    unknown: drain === undefined ? 'Nothing can be said of the streams: nobody saw their end.' : undefined,
-    valid: `${counted(events, 'event')}, each decided on the state that all events before it make.`,
+    unknown:
+      drain === undefined ? 'The streams cannot be checked: no client read their final state.' : undefined,
+    valid: `${counted(events, 'event')}, each decided on the state of all events before it.`,
     spent: spentOn(decisions.length + reads.length, events),
   })
 }

@@ -33,7 +33,7 @@ const streamOf = (value: number): string => `${value % STREAMS}`
  */
 export const eventStore: Workload = {
   name: 'event-store',
-  description: 'decides on streams of events; each decision saw all events before its own, and happened once',
+  description: 'makes decisions on event streams; each decision saw all earlier events, and is applied once',
   appends: true,
   plan({ prefix }) {
     let count = 0

@@ -50,7 +50,7 @@ export function checkFlows(history: RecordedHistory): CheckResult {
   }
   const sagas = (found?.states.size ?? 1) - 1
   return conclude(anomalies, {
-    subject: 'What the sagas did',
+    subject: 'The final state of the sagas',
     unknown: found === undefined ? 'The final state of the sagas could not be read.' : undefined,
     valid: `${counted(sagas, 'saga')} fanned out, and ${counted(found?.results.get('loop')?.length ?? 0, 'message')} crossed generations, each once.`,
     spent: spentOn(calls.length, sagas),

@@ -19,7 +19,7 @@ const STALL_MS_MAX = 30_000
  */
 export const jobs: Workload = {
   name: 'jobs',
-  description: 'adds jobs and works on them, in processes that die; each is done, and confirmed once',
+  description: 'adds and runs jobs in processes that die; each is completed, and confirmed once',
   plan({ prefix }) {
     let count = 0
     let repeated = 0

@@ -24,7 +24,7 @@ const ADDED_MAX = 5
  */
 export const additionsLoad = ({ isCounter = true, isCurrent = false }): Workload => ({
   name: 'additions',
-  description: 'a counter that every side of a cut adds to: in the end each addition counts once',
+  description: 'adds to a counter on all sides of a network partition; in the end each addition counts once',
   appends: true,
   plan({ prefix }) {
     return {

@@ -14,7 +14,8 @@ const ITEMS_IN_A_ROW = 8
 /** Clients add items to carts that are sets, or lists that they merge themselves. `isCurrent`: no read may miss an acknowledged item. */
 export const cartsLoad = ({ isSet = false, isCurrent = false }): Workload => ({
   name: 'carts',
-  description: 'carts that clients read, merge and write on every side of a cut: in the end no item is lost',
+  description:
+    'reads, merges and writes carts on all sides of a network partition; in the end no item is lost',
   appends: true,
   plan({ prefix }) {
     let items = 0

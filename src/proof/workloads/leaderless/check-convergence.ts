@@ -37,7 +37,7 @@ export function checkConvergence(
     }
     if (seen.value !== null && !written.get(key)?.has(seen.value)) {
       anomalies.add('phantom', () => ({
-        explanation: `Operation ${call} read ${seen.value} of key ${key}, which nobody wrote.`,
+        explanation: `Operation ${call} read ${seen.value} of key ${key}, which was never written.`,
         events: [call],
       }))
     }
@@ -55,14 +55,14 @@ export function checkConvergence(
     const found = last.get(key)
     if (mayLose || found === undefined || found.version >= version) continue
     anomalies.add('lost-write', () => ({
-      explanation: `Operation ${event} wrote ${value} to key ${key} at version ${version}. In the end operation ${found.event} finds ${found.value} at version ${found.version}.`,
+      explanation: `Operation ${event} wrote ${value} to key ${key} at version ${version}. In the end operation ${found.event} read ${found.value} at version ${found.version}.`,
       events: [event, found.event],
     }))
   }
   return conclude(anomalies, {
     subject: 'The keyspace',
-    unknown: last.size === 0 ? 'Nothing can be said of the keyspace: nobody read it in the end.' : undefined,
-    valid: `All clients find the same newest values under ${counted(last.size, 'key')}.`,
+    unknown: last.size === 0 ? 'The keyspace cannot be checked: no client read its final state.' : undefined,
+    valid: `All clients read the same newest values of ${counted(last.size, 'key')}.`,
     spent: spentOn(operations.length, newest.size + last.size),
   })
 }

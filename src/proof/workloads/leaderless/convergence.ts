@@ -19,8 +19,7 @@ export const SETTLED_AFTER_MS = 5_000
 /** Eventual consistency: any node accepts writes alone, and in the end all nodes have the newest write. */
 export const convergenceLoad: Workload = {
   name: 'convergence',
-  description:
-    'a keyspace that every side of a cut goes on with: in the end all nodes have the newest writes',
+  description: 'writes on all sides of a network partition; in the end all nodes have the newest writes',
   appends: true,
   trustsDisks: true,
   plan({ prefix }) {

@@ -11,7 +11,7 @@ const settings = { copy: 'quorum', copies: 3, write: 2, read: 2, conflicts: 'new
 export const overlap: Workload = {
   name: 'overlap',
   description:
-    'a keyspace without a leader whose reads meet its writes: no client sees less than it wrote or saw before',
+    'a leaderless keyspace with overlapping quorums; no client reads anything older than it wrote or read before',
   appends: true,
   plan({ prefix, workers }) {
     const keyspace = createRunKeyspace('overlap', prefix, settings)

@@ -12,7 +12,7 @@ const KEYS = 20
 /** Each client passes a token from call to call, as services would. */
 export const ownWritesLoad: Workload = {
   name: 'own-writes',
-  description: 'session tokens on a keyspace whose reads may be old: no client sees less than it wrote',
+  description: 'session tokens on a keyspace that allows stale reads; every client reads its own writes',
   appends: true,
   trustsDisks: true,
   plan({ prefix }) {

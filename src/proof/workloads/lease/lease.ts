@@ -18,7 +18,7 @@ const RELEASE_RATE = 0.2
 export const lease: Workload = {
   name: 'lease',
   description:
-    'holds a row by a lease and uses a fenced resource; tokens grow, and none is used after a newer one',
+    'holds a row on a lease and uses a fenced resource; tokens increase, and none is used after a newer one',
   plan({ prefix }) {
     /** The lease that each worker believes it holds. */
     const held = new Map<number, Lease>()

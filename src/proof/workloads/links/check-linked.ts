@@ -38,7 +38,11 @@ export function checkLinked(history: RecordedHistory): CheckResult {
     else if (end === null) {
       const write = done.find(({ f }) => f === 'write')
       if (write !== undefined && !possible.some(({ f }) => f === 'delete'))
-        add('lost-write', `was written by operation ${write.call} and never deleted, and is gone`, write.call)
+        add(
+          'lost-write',
+          `was written by operation ${write.call} and never deleted, but is missing`,
+          write.call,
+        )
     } else if (!possible.some(({ f, shown }) => f === 'write' && shown === end)) {
       add('failed-write', `ends as ${end}, which no write can have stored`)
     } else {
@@ -52,8 +56,8 @@ export function checkLinked(history: RecordedHistory): CheckResult {
   }
   return conclude(anomalies, {
     subject: 'The link',
-    unknown: drain === undefined ? 'Nothing can be said of the link: it never caught up.' : undefined,
-    valid: `${counted(byKey.size, 'key')}, each with the same value on both sides, which nobody had replaced.`,
+    unknown: drain === undefined ? 'The link cannot be checked: it never caught up.' : undefined,
+    valid: `${counted(byKey.size, 'key')}, each with the same value on both sides, which no client had overwritten.`,
     spent: spentOn(calls.length, byKey.size),
   })
 }

@@ -20,7 +20,7 @@ const CYCLE_MS = 1_500
 export const links: Workload = {
   name: 'links',
   description:
-    'writes on both sides of a link that is cut now and then; they agree in the end, and no replaced value comes back',
+    'writes on both sides of an intermittent link; they converge, and no overwritten value reappears',
   appends: true,
   plan({ prefix }) {
     let count = 0
@@ -86,7 +86,7 @@ class Regions {
     const { runtime, store } = this.#context
     const overTheLine = async <Result>(call: () => Promise<Result>): Promise<Result> => {
       if (runtime.clock.monotonicMs() % CYCLE_MS < CYCLE_MS / 3)
-        throw new DureError('unavailable', 'the line is cut')
+        throw new DureError('unavailable', 'the connection is down')
       return call()
     }
     const far: LinkedStore = {
@@ -116,7 +116,7 @@ class Regions {
     }
     for (const [key, [eu, us]] of ends) {
       if (eu !== us && !(await this.#staysApart(key)))
-        throw new DureError('unavailable', `key ${key} is not copied yet`)
+        throw new DureError('unavailable', `key ${key} is not replicated yet`)
     }
     return ends
   }

@@ -12,7 +12,7 @@ const CALLS_PER_LOCK = 60
 /** The client that creates the row holds the lock, and the version of the row is its fencing token. */
 export const lock: Workload = {
   name: 'lock',
-  description: 'creates and deletes a row as a lock; one holder at a time, and fencing tokens only grow',
+  description: 'creates and deletes a row as a lock; one holder at a time, and fencing tokens only increase',
   plan: ({ prefix }) => ({
     load: perKey(WORKERS_PER_LOCK, () =>
       limit(

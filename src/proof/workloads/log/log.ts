@@ -12,7 +12,8 @@ import type { Workload } from '../workload.ts'
  */
 export const log: Workload = {
   name: 'log',
-  description: 'appends to a log and reads on by number; no number is left out, and no row comes late',
+  description:
+    'appends to a log and reads it by sequence number; no number is skipped, and no row appears late',
   appends: true,
   plan({ prefix }) {
     let elements = 0

@@ -16,7 +16,7 @@ const all: readonly Workload[] = [bank, listAppend, queue, register, set, watch]
 /** Runs several workloads on one store concurrently, and checks each separately. They share only the store. */
 export const mixed: Workload = {
   name: 'mixed',
-  description: `${all.map(({ name }) => name).join(', ')} at once, each judged by itself`,
+  description: `${all.map(({ name }) => name).join(', ')} concurrently, each checked separately`,
   plan: planOf(all),
 }
 

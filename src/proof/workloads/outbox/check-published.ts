@@ -18,24 +18,24 @@ export function checkPublished(history: RecordedHistory): CheckResult {
     if (outcome === 'ok' && !isThere)
       anomalies.add(
         'lost-change',
-        about(`Change ${value} was acknowledged by operation ${call}, and is gone.`),
+        about(`Change ${value} was acknowledged by operation ${call}, but is missing.`),
       )
     if (outcome === 'failed' && isThere)
-      anomalies.add('failed-change', about(`Operation ${call} failed, and its change ${value} is there.`))
+      anomalies.add('failed-change', about(`Operation ${call} failed, but its change ${value} exists.`))
   }
   const keys = new Set([...found.keys()].map((list) => list.slice(list.indexOf(' ') + 1)))
   for (const key of keys) {
     const [changes, told] = [found.get(`changed ${key}`) ?? [], found.get(`told ${key}`) ?? []]
     if (changes.join() === told.join()) continue
     const isSame = changes.toSorted().join() === told.toSorted().join()
-    const explanation = `Key ${key} was changed by ${changes.join(', ')}, and the log elsewhere was told of ${told.join(', ')}.`
+    const explanation = `Key ${key} has the changes ${changes.join(', ')}, but the external log has the events ${told.join(', ')}.`
     anomalies.add(isSame ? 'wrong-order' : 'untold-event', () => ({ explanation, events }))
   }
   return conclude(anomalies, {
-    subject: 'The log elsewhere',
+    subject: 'The external log',
     unknown:
-      drain === undefined ? 'Nothing can be said of the log elsewhere: nobody saw its end.' : undefined,
-    valid: `${counted(changed.size, 'change')}, each of which was told, and in order.`,
+      drain === undefined ? 'The external log cannot be checked: no client read its final state.' : undefined,
+    valid: `${counted(changed.size, 'change')}, each of which was published, in order.`,
     spent: spentOn(calls.length, changed.size),
   })
 }

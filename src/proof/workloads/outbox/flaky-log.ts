@@ -53,7 +53,7 @@ export class FlakyLog implements EventLog {
 
   // The workload never reads through the port.
   read = (): never => {
-    throw new Error('this log is only told')
+    throw new Error('this log is write-only')
   }
   extent = (): Promise<LogExtent> => this.read()
   trim = (): Promise<void> => this.read()

@@ -25,7 +25,7 @@ const keyOf = (value: number): string => `${value % KEYS}`
 export const outbox: Workload = {
   name: 'outbox',
   description:
-    'publishes events to a log elsewhere, each in the transaction that it tells of; each is told, in order',
+    'publishes events to an external log through the transactional outbox; each is delivered, in order',
   appends: true,
   plan({ prefix }) {
     let count = 0
@@ -98,7 +98,7 @@ class Teller {
     const { name } = this.#topic
     const { end } = await this.#waiting.extent(outboxTopic(name), { timeoutMs })
     const told = await relayedPosition(this.#context.store, name, { timeoutMs })
-    if ((told?.[0] ?? 0) < end[0]!) throw new DureError('unavailable', 'some events wait to be told')
+    if ((told?.[0] ?? 0) < end[0]!) throw new DureError('unavailable', 'some events are not relayed yet')
     const found = this.#elsewhere.valuesOf(name)
     for await (const { key, value } of this.#changed.list({ timeoutMs })) {
       if (!key.includes('/')) continue

@@ -28,7 +28,7 @@ const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
 export const partitions: Workload = {
   name: 'partitions',
   description:
-    'registers, a set and a counter on a keyspace whose partitions are split, each judged by itself',
+    'registers, a set and a counter on a keyspace whose partitions are split, each checked separately',
   appends: true,
   splits: true,
   plan: splitPlanOf('partitions', planOf([register, set, counter])),
@@ -42,7 +42,7 @@ const parts: readonly Workload[] = [
 /** The guarantees of transactions must hold however the keyspace is split. */
 export const spanning: Workload = {
   name: 'spanning',
-  description: 'lists and transfers over several partitions, each judged by itself',
+  description: 'lists and transfers over several partitions, each checked separately',
   appends: true,
   splits: true,
   plan: planOf(parts),

@@ -8,7 +8,8 @@ const synchronous = { copy: 'primary', copies: 3, acknowledge: 'all' } as const
 /** A write is acknowledged once two of three replicas have it, so every new primary has it. */
 export const primary: Workload = {
   name: 'primary',
-  description: 'a keyspace with a primary, two copies of each write: each key is linearizable',
+  description:
+    'a keyspace with a primary, where two replicas acknowledge each write; each key is linearizable',
   appends: true,
   plan({ prefix, workers }) {
     const keyspace = createRunKeyspace('primary', prefix, semiSynchronous)
@@ -19,7 +20,8 @@ export const primary: Workload = {
 /** A write is acknowledged once all in-sync replicas have it, so any one of them can become the primary. */
 export const inStep: Workload = {
   name: 'in-step',
-  description: 'the same with a write on all copies that keep up: one that is silent leaves, and comes back',
+  description:
+    'the same, where all in-sync replicas acknowledge each write; an unresponsive replica leaves that set and rejoins it',
   appends: true,
   plan({ prefix, workers }) {
     const keyspace = createRunKeyspace('in-step', prefix, synchronous)

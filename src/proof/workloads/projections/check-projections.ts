@@ -25,10 +25,10 @@ export function checkProjections(history: RecordedHistory): CheckResult {
     if (what === 'events' && events.join() !== row.join())
       add(
         'wrong-row',
-        `The row ${key} is made of ${row.join(', ')}, and its events are ${events.join(', ')}.`,
+        `The row ${key} reflects the events ${row.join(', ')}, but its key has the events ${events.join(', ')}.`,
       )
     if (what === 'row' && events.length === 0)
-      add('wrong-row', `The row ${key} is made of ${row.join(', ')}, and it has no events.`)
+      add('wrong-row', `The row ${key} reflects the events ${row.join(', ')}, but its key has no events.`)
   }
   for (const { f, outcome, value, answer, call } of calls) {
     if (f === 'publish') {
@@ -49,7 +49,7 @@ export function checkProjections(history: RecordedHistory): CheckResult {
     if (key === undefined || eventsOf(key).slice(0, row.length).join() !== row.join())
       add(
         'wrong-read',
-        `Operation ${call} read ${row.join(', ')}, which are not the first events of key ${key}.`,
+        `Operation ${call} read ${row.join(', ')}, which is not a prefix of the events of key ${key}.`,
         call,
       )
     else if (f === 'see' && !row.includes(about))
@@ -57,8 +57,9 @@ export function checkProjections(history: RecordedHistory): CheckResult {
   }
   return conclude(anomalies, {
     subject: 'The projection',
-    unknown: drain === undefined ? 'Nothing can be said of the projection: nobody saw its end.' : undefined,
-    valid: `${counted(keyOf.size, 'event')}, each once in the rows, and in order.`,
+    unknown:
+      drain === undefined ? 'The projection cannot be checked: no client read its final state.' : undefined,
+    valid: `${counted(keyOf.size, 'event')}, each applied to the rows once, in order.`,
     spent: spentOn(calls.length, keyOf.size),
   })
 }

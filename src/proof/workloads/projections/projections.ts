@@ -30,7 +30,7 @@ const keyOf = (value: number): string => `${value % KEYS}`
 export const projections: Workload = {
   name: 'projections',
   description:
-    'makes rows from events, and makes them anew with each release of a program; they are always those of the first events',
+    'projects events into rows, and rebuilds them with each release of a program; they always reflect a prefix of the events',
   appends: true,
   plan({ prefix }) {
     let count = 0

@@ -15,8 +15,7 @@ import type { Answer, Workload } from '../workload.ts'
  */
 export const queue: Workload = {
   name: 'queue',
-  description:
-    'puts jobs in and takes the first one out; each comes out once, and after a drain none is missing',
+  description: 'enqueues and dequeues jobs; each is dequeued once, and none is missing after a drain',
   plan({ prefix }) {
     let jobs = 0
     let claims = 0

@@ -29,13 +29,13 @@ export function checkReservations(history: RecordedHistory): CheckResult {
     if (decision === undefined)
       anomalies.add(
         'lost-reservation',
-        tell(`Operation ${call} has made the reservation ${value}, and there is none.`),
+        tell(`Operation ${call} made the reservation ${value}, which does not exist.`),
       )
     else if (decision !== said)
       anomalies.add(
         'other-decision',
         tell(
-          `Operation ${call} was told to ${said} the reservation ${value}, and the decision is ${decision}.`,
+          `Operation ${call} got the decision ${said} for the reservation ${value}, but the stored decision is ${decision}.`,
         ),
       )
   }
@@ -50,23 +50,28 @@ export function checkReservations(history: RecordedHistory): CheckResult {
   const decisions = [...(found?.decisions.values() ?? [])]
   const confirmed = decisions.filter((decision) => decision === 'confirm').length
   return conclude(anomalies, {
-    subject: 'What was set aside',
+    subject: 'The final state of the reservations',
     unknown:
-      found === undefined ? 'Nothing can be said of the reservations: nobody saw their end.' : undefined,
-    valid: `${counted(decisions.length, 'reservation')}, ${confirmed} of which were confirmed by all services; the others left nothing set aside.`,
+      found === undefined
+        ? 'The reservations cannot be checked: no client read their final state.'
+        : undefined,
+    valid: `${counted(decisions.length, 'reservation')}, ${confirmed} of which were confirmed by all services; the others left no holds.`,
     spent: spentOn(calls.length, decisions.length),
   })
 }
 
 function judge(value: number, decision: string, holds: readonly (readonly ServiceEffect[])[]) {
   if (decision !== 'confirm' && decision !== 'cancel')
-    return { name: 'undecided-reservation', why: 'it had to end, as nothing was in its way' } as const
+    return { name: 'undecided-reservation', why: 'it should have ended, because nothing blocked it' } as const
   if (holds.some((deeds) => deeds.length === 1))
-    return { name: 'left-hold', why: 'something is set aside for ever' } as const
+    return { name: 'left-hold', why: 'a hold is never released' } as const
   if (holds.some((deeds) => deeds.join() !== `try,${decision}`))
-    return { name: 'half-reserved', why: `each had to do try and ${decision}, once` } as const
+    return {
+      name: 'half-reserved',
+      why: `each service should have run try and ${decision} exactly once`,
+    } as const
   if (decision === 'confirm' && (holds.length !== SERVICES || isRefused(value)))
-    return { name: 'half-reserved', why: `${SERVICES} services had to take part` } as const
+    return { name: 'half-reserved', why: `${SERVICES} services should have taken part` } as const
   return undefined
 }
 

@@ -44,7 +44,7 @@ export class FlakyHttp {
       try {
         await sleep(runtime, random.integer(0, random.next() < LATE_RATE ? LATE_MS_MAX : WAY_MS_MAX))
         const served = this.#serving[random.integer(0, this.#serving.length - 1)]
-        if (served === undefined) throw new TypeError('fetch failed: nobody serves')
+        if (served === undefined) throw new TypeError('fetch failed: no process is serving')
         const { status, text } = await served(url, init)
         return new Response(text, { status })
       } finally {

@@ -31,7 +31,7 @@ const RESERVE_MS = 2_000
  */
 export const reservations: Workload = {
   name: 'reservations',
-  description: 'services that set things aside over HTTP; all of them take it, or all give it back',
+  description: 'try-confirm-cancel across services over HTTP; all of them confirm, or all cancel',
   plan({ prefix }) {
     const http = new FlakyHttp()
     let count = 0

@@ -104,7 +104,7 @@ export class ReservingProcess {
     }
     const left = [...decisions.values()].filter((state) => state !== 'done').length
     if ((left > 0 || this.#http.isBusy) && !isLate(left)) {
-      throw new DureError('unavailable', `${left} reservations have not ended, or requests are under way`)
+      throw new DureError('unavailable', `${left} reservations have not ended, or requests are in flight`)
     }
     // One range read, because with many single reads some response would be lost on every attempt.
     const ends = rowKey('dure-reserve', 'end', this.#place)

@@ -61,7 +61,7 @@ async function run(
   return { ...outcome, tookMs: world.nowMs }
 }
 
-const UNANSWERED = 'What is there in the end is not known: no final read was answered after all was mended.'
+const UNANSWERED = 'The final state is not known: no final read succeeded after the faults were healed.'
 
 describe('a run', () => {
   it('is what its check says when enough was done', async () => {

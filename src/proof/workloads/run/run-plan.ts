@@ -161,7 +161,7 @@ export function unansweredIn(
   }
   const isAnswered = answered.size > 0 && [...made].every((f) => answered.has(f) || !(f in atLeast))
   if (made.size === 0 || isAnswered) return undefined
-  return 'What is there in the end is not known: no final read was answered after all was mended.'
+  return 'The final state is not known: no final read succeeded after the faults were healed.'
 }
 
 /** What a run did, and what it was required to do. */
@@ -218,8 +218,9 @@ function shortOf({ atLeast, acknowledged, kinds, faults }: RunAmounts): string |
     return found < count ? [`${found} of ${f}, and ${count} are needed`] : []
   })
   const absent = kinds.filter((kind) => !faults.has(kind))
-  if (few.length > 0) return `Too few calls were acknowledged to show anything: ${few.join('; ')}.`
-  if (absent.length > 0) return `No fault of this kind struck: ${absent.join(', ')}. Give it more time.`
+  if (few.length > 0) return `Too few calls were acknowledged for a verdict: ${few.join('; ')}.`
+  if (absent.length > 0)
+    return `No fault of this kind was injected: ${absent.join(', ')}. Run the test for longer.`
   return undefined
 }
 

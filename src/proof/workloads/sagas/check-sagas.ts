@@ -34,14 +34,14 @@ export function checkSagas(history: RecordedHistory): CheckResult {
     const tell = (explanation: string) => () => ({ explanation, events: [call, ...seenAt] })
     const state = found!.states.get(`${value}`)
     if (f === 'start' && state === undefined)
-      anomalies.add('lost-saga', tell(`Operation ${call} has started the saga ${value}, and there is none.`))
+      anomalies.add('lost-saga', tell(`Operation ${call} started the saga ${value}, which does not exist.`))
     if (f === 'cancel' && (answer as readonly unknown[])[1] === true && state !== 'undone')
       anomalies.add(
         'ignored-cancel',
-        tell(`Operation ${call} has cancelled the saga ${value}, and it is ${state}.`),
+        tell(`Operation ${call} cancelled the saga ${value}, which is ${state}.`),
       )
     if (f === 'tell' && ![...found!.lists.values()].some((list) => list.includes(value as number)))
-      anomalies.add('lost-message', tell(`Operation ${call} has sent ${value}, and no saga has received it.`))
+      anomalies.add('lost-message', tell(`Operation ${call} sent ${value}, which no saga received.`))
   }
   for (const [id, state] of found?.states ?? []) {
     const effects = found!.effects.get(id) ?? []
@@ -55,22 +55,23 @@ export function checkSagas(history: RecordedHistory): CheckResult {
   }
   for (const [id, list] of found?.lists ?? []) {
     if (new Set(list).size === list.length) continue
-    const explanation = `The saga ${id} received ${list.join(', ')}: each was to come once.`
+    const explanation = `The saga ${id} received ${list.join(', ')}: each message should arrive once.`
     anomalies.add('repeated-message', () => ({ explanation, events: seenAt }))
   }
   const states = [...(found?.states.values() ?? [])]
   const undone = states.filter((state) => state === 'undone').length
   return conclude(anomalies, {
-    subject: 'What the sagas did',
-    unknown: found === undefined ? 'Nothing can be said of the sagas: nobody saw their end.' : undefined,
-    valid: `${counted(states.length, 'saga')}, ${undone} of which were undone; each has all of its effects, or none.`,
+    subject: 'The final state of the sagas',
+    unknown:
+      found === undefined ? 'The sagas cannot be checked: no client read their final state.' : undefined,
+    valid: `${counted(states.length, 'saga')}, ${undone} of which were compensated; each has all of its effects, or none.`,
     spent: spentOn(calls.length, states.length),
   })
 }
 
 function judge(value: number, state: string, effects: readonly Effect[]) {
   if (state !== 'done' && state !== 'undone')
-    return { name: 'stuck-saga', why: 'it had to end, as nothing was in its way' } as const
+    return { name: 'stuck-saga', why: 'it should have ended, because nothing blocked it' } as const
   const isDone = (step: string): boolean => effects.some(([name, kind]) => name === step && kind === 'do')
   const undone = effects.filter(([, kind]) => kind === 'undo').map(([name]) => name)
   for (const step of steps) {
@@ -91,7 +92,7 @@ function judge(value: number, state: string, effects: readonly Effect[]) {
     return { name: 'half-done-saga', why: 'its last step always fails' } as const
   const order = steps.filter((step) => undone.includes(step)).toReversed()
   if (order.join() !== undone.join())
-    return { name: 'wrong-order-of-undo', why: `the order had to be ${order.join(', ')}` } as const
+    return { name: 'wrong-order-of-undo', why: `the order should have been ${order.join(', ')}` } as const
   return undefined
 }
 

@@ -20,7 +20,7 @@ const WORKING = 3
  */
 export const sagas: Workload = {
   name: 'sagas',
-  description: 'sagas in processes that die; each has all of its effects, or all are undone in order',
+  description: 'sagas in processes that die; each has all of its effects, or all are compensated in order',
   plan({ prefix }) {
     let count = 0
     let numbers = 0

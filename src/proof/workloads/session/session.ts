@@ -11,7 +11,7 @@ const keys = Array.from({ length: KEYS }, (_, key) => key)
 export const session: Workload = {
   name: 'session',
   description:
-    'reads and writes a few keys; no client sees less than it wrote or saw before (the four guarantees)',
+    'reads and writes a few keys; no client reads anything older than it wrote or read before (the four session guarantees)',
   plan({ prefix }) {
     let values = 0
     return {
@@ -38,7 +38,8 @@ export const session: Workload = {
 /** `session` for SQL replicas. They do not promise monotonic reads: a second read may lack what others wrote and the first one saw. */
 export const sqlSession: Workload = {
   name: 'sql-session',
-  description: 'the load of session; no client sees less than it wrote (all guarantees but monotonic reads)',
+  description:
+    'the load of session; every client reads its own writes (all session guarantees but monotonic reads)',
   plan: (options) => ({
     ...session.plan(options),
     check: (history) =>

@@ -8,7 +8,7 @@ import type { Workload } from '../workload.ts'
 /** Clients add elements, one row each. A read that starts after an element was acknowledged must include it. */
 export const set: Workload = {
   name: 'set',
-  description: 'adds elements and reads all of them; none that was acknowledged is ever missing again',
+  description: 'adds elements and reads all of them; no acknowledged element is ever missing',
   plan({ prefix }) {
     let elements = 0
     const adds = repeat(() => ({ f: 'add', value: elements++ }))

@@ -68,14 +68,12 @@ export function checkEvents(history: RecordedHistory): CheckResult {
     if (missing.length > 0) {
       anomalies.add(
         'unhandled-event',
-        tell(`The group has done all events of key ${key}, and ${missing.join(', ')} had no effect.`),
+        tell(`The group reports all events of key ${key} as done, but ${missing.join(', ')} had no effect.`),
       )
     } else if (handled.join() !== sound.join()) {
       anomalies.add(
         'wrong-order',
-        tell(
-          `Key ${key} has the events ${sound.join(', ')}, and they had their effects as ${handled.join(', ')}.`,
-        ),
+        tell(`Key ${key} has the events ${sound.join(', ')}, but their effects are ${handled.join(', ')}.`),
       )
     }
     const poison = list.filter(isPoison)
@@ -83,7 +81,9 @@ export function checkEvents(history: RecordedHistory): CheckResult {
     if (poison.toSorted().join() !== dead.toSorted().join()) {
       anomalies.add(
         'wrong-dead-letters',
-        tell(`Key ${key} has the poison [${poison.join(', ')}], and the dead letters [${dead.join(', ')}].`),
+        tell(
+          `Key ${key} has the poison events [${poison.join(', ')}], but the dead letters [${dead.join(', ')}].`,
+        ),
       )
     }
     const changes = new Set(calls.flatMap(({ f, value }) => (f === 'change' ? [value as number] : [])))
@@ -92,15 +92,13 @@ export function checkEvents(history: RecordedHistory): CheckResult {
     if (withChange.join() !== changed.join()) {
       anomalies.add(
         'torn-transaction',
-        tell(
-          `Key ${key} was changed by ${changed.join(', ')}, and has the events of ${withChange.join(', ')}.`,
-        ),
+        tell(`Key ${key} has the changes ${changed.join(', ')}, but the events ${withChange.join(', ')}.`),
       )
     }
   }
   return conclude(anomalies, {
     subject: 'The topic',
-    unknown: drain === undefined ? 'Nothing can be said of the topic: nobody saw its end.' : undefined,
+    unknown: drain === undefined ? 'The topic cannot be checked: no client read its final state.' : undefined,
     valid: `${counted(times.size, 'event')}, each of which had its effect once and in order, is a dead letter, or waits behind a failing key.`,
     spent: spentOn(calls.length, times.size),
   })

@@ -65,7 +65,7 @@ const keyOf = (value: number): string => (isBlocked(value) ? `blocked-${value % 
 export const topics: Workload = {
   name: 'topics',
   description:
-    'publishes events, some in transactions, and handles them in a group; each has its effect once, those of a key in order',
+    'publishes events, some in transactions, and handles them in a consumer group; each takes effect once, in order per key',
   appends: true,
   plan({ prefix }) {
     let count = 0

@@ -5,8 +5,7 @@ import { transactions, transactionsClient } from './transactions.ts'
 /** Append-only lists. Every read reveals the whole version order of its key, so most anomalies are detectable. */
 export const listAppend: Workload = {
   name: 'list-append',
-  description:
-    'transactions that append to lists and read them; there is one order of all, and it is that of time',
+  description: 'transactions that append to lists and read them; they are strictly serializable',
   plan: ({ prefix }) => ({
     ...transactions('append'),
     atLeast: { txn: 20 },

@@ -8,8 +8,7 @@ import { transactions, transactionsClient } from './transactions.ts'
  */
 export const rwRegister: Workload = {
   name: 'rw-register',
-  description:
-    'transactions that write and read registers; there is one order of all, and it is that of time',
+  description: 'transactions that write and read registers; they are strictly serializable',
   plan: ({ prefix }) => ({
     ...transactions('w'),
     atLeast: { txn: 20 },

@@ -25,7 +25,8 @@ class Poor extends Error {}
  */
 export const transfers: Workload = {
   name: 'transfers',
-  description: 'transfers by transact, each once; the total never changes, and no account is overdrawn',
+  description:
+    'transfers with transact and idempotency keys; the total never changes, and no account is overdrawn',
   plan: transfersOver(undefined),
 }
 

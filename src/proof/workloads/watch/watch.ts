@@ -27,7 +27,7 @@ type FindPlace = (
 /** Watchers repeatedly reopen their watches while other workers write. All must see every change, in the same order. */
 export const watch: Workload = {
   name: 'watch',
-  description: 'writes while watchers come and go; each change is shown once, in one order, to all of them',
+  description: 'writes while watchers reconnect; all of them see each change once, in the same order',
   plan: watchFrom(({ store }, _, timeoutMs) => store.cursor({ timeoutMs })),
 }
 

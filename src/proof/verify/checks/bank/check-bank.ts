@@ -91,7 +91,7 @@ export function checkBank(history: RecordedHistory, options: BankOptions = {}): 
     if (isOverdrawn)
       anomalies.add('negative-balance', () => tell(read, `balances below zero: ${overdrawn.join(', ')}`))
     if (unknown.length > 0)
-      anomalies.add('unknown-account', () => tell(read, `accounts that there are not: ${unknown.join(', ')}`))
+      anomalies.add('unknown-account', () => tell(read, `unknown accounts: ${unknown.join(', ')}`))
     if (missing.length > 0)
       anomalies.add('missing-balance', () => tell(read, `nil as the balance of ${missing.join(', ')}`))
   }
@@ -100,9 +100,7 @@ export function checkBank(history: RecordedHistory, options: BankOptions = {}): 
     ...conclude(anomalies, {
       subject: 'The bank',
       unknown:
-        all.length === 0
-          ? 'Nothing can be said of the bank: no read of the accounts returned ok.'
-          : undefined,
+        all.length === 0 ? 'The bank cannot be checked: no read of the accounts returned ok.' : undefined,
       valid: `${counted(all.length, 'read')} found a total of ${total} beside ${counted(transfers, 'transfer')}.`,
       spent: spentOn(operations.length + values, all.length),
     }),
@@ -133,7 +131,7 @@ function balancesIn(
   if (entries === undefined)
     throw wrongShape(history, read.return!, read.answer, {
       expected: 'a map of accounts to balances',
-      advice: 'A read of the bank answers with the balance of each account.',
+      advice: 'A read of the bank returns the balance of each account.',
     })
   let [unknown, missing, overdrawn] = [none, none, none]
   let total: Integer = 0
@@ -147,7 +145,7 @@ function balancesIn(
     if (integer === undefined)
       throw wrongShape(history, read.return!, balance, {
         expected: `an integer as the balance of ${nameOf(account)}`,
-        advice: 'Give balances in the smallest unit of the money.',
+        advice: 'Give balances as integers, in the smallest unit of the currency.',
       })
     total = sum(total, integer)
     if (integer < 0) overdrawn = [...overdrawn, `${nameOf(account)} has ${integer}`]

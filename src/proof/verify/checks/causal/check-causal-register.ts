@@ -73,8 +73,7 @@ export function checkCausalRegister(
       if (value <= greatest)
         throw wrongShape(history, operation.call, operation.value, {
           expected: `a value greater than ${greatest}, which was there before`,
-          advice:
-            'The check of a causal register tells older from newer by values that grow with each write.',
+          advice: 'The causal register check orders writes by their values, which must increase.',
         })
       greatest = value
       calls.set(value, operation)
@@ -104,7 +103,7 @@ export function checkCausalRegister(
     ...conclude(anomalies, {
       subject: 'The causal register',
       unknown:
-        reads === nilReads ? 'Nothing can be said of the causal register: no read found a value.' : undefined,
+        reads === nilReads ? 'The causal register cannot be checked: no read found a value.' : undefined,
       valid: `${counted(reads, 'read')} found the write before it in a chain of ${counted(writes, 'write')}.`,
       spent: spentOn(operations.length, calls.size),
     }),
@@ -144,7 +143,7 @@ function report(
     }))
   else
     anomalies.add('unwritten-value', () => ({
-      explanation: `${because}, and nobody had written ${found}.`,
+      explanation: `${because}, and ${found} was never written.`,
       events: [...events, read.call],
     }))
 }

@@ -49,7 +49,7 @@ export function checkCausalReverse(
     if (place < writes.length)
       throw wrongShape(history, operation.call, operation.value, {
         expected: `a value that operation ${writes[place]!.call} did not write already`,
-        advice: 'Each write has a value of its own, or reads could not tell them apart.',
+        advice: 'Each write needs a unique value, so that reads can identify it.',
       })
     writes.push(operation)
   }
@@ -100,7 +100,7 @@ export function checkCausalReverse(
     ...conclude(anomalies, {
       subject: 'The order of writes',
       unknown: seesNothing
-        ? 'Nothing can be said of the order of writes: no read saw a write, or no write was acknowledged.'
+        ? 'The order of writes cannot be checked: no read saw a write, or no write was acknowledged.'
         : undefined,
       valid: `${counted(reads.length, 'read')} saw no write without all that had been acknowledged before it began.`,
       spent: spentOn(operations.length + values, writes.length),
@@ -114,7 +114,7 @@ function valuesOf(history: RecordedHistory, read: RecordedOperation): readonly H
   if (values !== undefined) return values
   throw wrongShape(history, read.return!, read.answer, {
     expected: 'the values that were seen, as a list',
-    advice: 'A read answers with all values. If values are [key, value] pairs, check key by key.',
+    advice: 'A read returns all values. If values are [key, value] pairs, check key by key.',
   })
 }
 
@@ -163,7 +163,7 @@ function report(
   const what = `Operation ${read.call} saw ${formatValue(value)}`
   if (write === undefined)
     anomalies.add('unwritten-value', () => ({
-      explanation: `${what}, which nobody wrote.`,
+      explanation: `${what}, which was never written.`,
       events: [read.call],
     }))
   else if (write.call > read.return!)

@@ -97,7 +97,7 @@ describe('the counter', () => {
   it('without a read is unknown', () => {
     expect(checkCounter(inTurn([[0, 'add', 1]]))).toMatchObject({
       verdict: 'unknown',
-      summary: 'Nothing can be said of the counter: 1 add, no read.',
+      summary: 'The counter cannot be checked: 1 add, no read.',
     })
     expect(checkCounter(recorded([])).verdict).toBe('unknown')
   })

@@ -83,7 +83,7 @@ export function checkCounter(history: RecordedHistory, options: CounterOptions =
       subject: 'The counter',
       unknown:
         reads === 0
-          ? `Nothing can be said of the counter: ${adds === 0 ? 'no add' : counted(adds, 'add')}, no read.`
+          ? `The counter cannot be checked: ${adds === 0 ? 'no add' : counted(adds, 'add')}, no read.`
           : undefined,
       valid: `${counted(reads, 'read')} within the bounds that ${counted(adds, 'add')} allow.`,
       spent: spentOn(2 * operations.length, 2 * operations.length),
@@ -115,6 +115,6 @@ function integerOrThrow(
   throw wrongShape(history, end === 'call' ? operation.call : operation.return!, found, {
     expected: 'an integer',
     advice:
-      'Adds say by how much, reads what they found. If values are [key, value] pairs, check key by key.',
+      'The value of an add is its amount, and that of a read is its result. If values are [key, value] pairs, check key by key.',
   })
 }

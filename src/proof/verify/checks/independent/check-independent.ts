@@ -43,7 +43,7 @@ export function checkIndependent<Options extends CheckOptions, Result extends Ch
     verdict: invalid.length > 0 ? 'invalid' : valid.length === 0 || unknown.length > 0 ? 'unknown' : 'valid',
     summary:
       keys.length === 0
-        ? 'Nothing can be said of any key: the history has no operations.'
+        ? 'No key can be checked: the history has no operations.'
         : `Of ${counted(keys.length, 'key')}, ${valid.length} valid, ${invalid.length} invalid, ${unknown.length} unknown.${told}`,
     anomalies,
     spent: {

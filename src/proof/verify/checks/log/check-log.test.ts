@@ -227,7 +227,7 @@ describe('a log of partitions', () => {
       ]),
     )
     expect(result.anomalies.map(({ explanation }) => explanation)).toEqual([
-      'Operation 0 sent message 7 of partition a, acknowledged at offset 0. Nobody polled it, though operation 4 polled 8 at offset 3, beyond it.',
+      'Operation 0 sent message 7 of partition a, acknowledged at offset 0. It was never polled, although operation 4 polled 8 at offset 3, beyond it.',
     ])
     expect(result.anomalies[0]!.drawing).toBe('  a: ... [0: 7, never polled] ... [3: 8, polled]')
   })

@@ -68,7 +68,7 @@ export function checkLog(history: RecordedHistory, options: LogOptions = {}): Lo
       unseen++
       if (options.finalPolls === true)
         anomalies.add('unseen-message', () => ({
-          explanation: `Operation ${message.acknowledged} sent ${nameOf(log, message)}, which was acknowledged, and nobody polled it.`,
+          explanation: `Operation ${message.acknowledged} sent ${nameOf(log, message)}, which was acknowledged, but never polled.`,
           events: [message.acknowledged],
         }))
     }
@@ -80,7 +80,7 @@ export function checkLog(history: RecordedHistory, options: LogOptions = {}): Lo
       subject: 'The log',
       unknown:
         polled === 0 || acknowledged === 0
-          ? 'Nothing can be said of the log: no message was polled, or none was acknowledged.'
+          ? 'The log cannot be checked: no message was polled, or none was acknowledged.'
           : undefined,
       valid: `${counted(polled, 'message')} of ${counted(logs.size, 'partition')} polled in order, none lost or made up; ${unseen} acknowledged and not polled yet.`,
       spent: spentOn(operations.length + values, 3 * values),
@@ -258,7 +258,7 @@ function findLost(log: PartitionLog, beyondOf: Beyond, anomalies: LogAnomalies):
     if (beyond === undefined) continue
     lost.add(message)
     anomalies.add('lost-message', () => ({
-      explanation: `Operation ${message.acknowledged} sent ${nameOf(log, message)}, acknowledged at offset ${message.offset}. Nobody polled it, though operation ${beyond.polled} polled ${formatValue(beyond.value)} at offset ${beyond.offset}, beyond it.`,
+      explanation: `Operation ${message.acknowledged} sent ${nameOf(log, message)}, acknowledged at offset ${message.offset}. It was never polled, although operation ${beyond.polled} polled ${formatValue(beyond.value)} at offset ${beyond.offset}, beyond it.`,
       drawing: `  ${log.key}: ... [${message.offset}: ${formatValue(message.value)}, never polled] ... [${beyond.offset}: ${formatValue(beyond.value)}, polled]`,
       events: [message.acknowledged, beyond.polled],
     }))
@@ -294,7 +294,7 @@ function findUnexplained(
         }))
       else
         anomalies.add('unexpected-message', () => ({
-          explanation: `${what}, which ${message.sent < 0 ? 'nobody sent' : `operation ${message.sent} sent only after the poll had returned`}.`,
+          explanation: `${what}, which ${message.sent < 0 ? 'was never sent' : `operation ${message.sent} sent only after the poll had returned`}.`,
           events: [call],
         }))
     }

@@ -108,7 +108,7 @@ function comparePolls(
     }))
   else
     anomalies.add(isInternal ? 'internal-nonmonotonic-poll' : 'nonmonotonic-poll', () => ({
-      explanation: `The client of operation ${call} polled ${first} and next ${told(message)}, which is ${to === from ? 'the same place' : 'before it'}.`,
+      explanation: `The client of operation ${call} polled ${first} and next ${told(message)}, which is ${to === from ? 'the same position' : 'before it'}.`,
       events,
     }))
 }
@@ -116,7 +116,7 @@ function comparePolls(
 function tellSend(log: PartitionLog, before: Last, { message, call }: Last, anomalies: LogAnomalies): void {
   const isInternal = before.call === call
   anomalies.add(isInternal ? 'internal-nonmonotonic-send' : 'nonmonotonic-send', () => ({
-    explanation: `The client of operation ${call} sent ${told(before.message)} to partition ${log.key}${isInternal ? '' : ` by operation ${before.call}`} and then ${told(message)}, which is not behind it.`,
+    explanation: `The client of operation ${call} sent ${told(before.message)} to partition ${log.key}${isInternal ? '' : ` by operation ${before.call}`} and then ${told(message)}, which is not after it in the log.`,
     events: isInternal ? [call] : [before.call, call],
   }))
 }

@@ -74,7 +74,7 @@ function requireSameSteps(
   if (asked.length === answered.length && asked.every(isSame)) return
   throw wrongShape(history, returned!, answer, {
     expected: `the steps of event ${call}, ${formatValue(value, { charactersMax: 80 })}`,
-    advice: 'An answer repeats the steps of its request, with offsets and polled messages filled in.',
+    advice: 'A response repeats the steps of its request, with offsets and polled messages filled in.',
   })
 }
 

@@ -115,7 +115,7 @@ describe('long fork', () => {
     ])
     expect(checkLongFork(history).anomalies.map(({ explanation }) => explanation)).toEqual([
       'Operation 2 read 2 from key 0, but operation 0 wrote 1.',
-      'Operation 2 read 1 from key 1, but nobody wrote that key.',
+      'Operation 2 read 1 from key 1, but that key was never written.',
     ])
   })
 

@@ -73,7 +73,7 @@ export function checkLongFork(history: RecordedHistory, options: LongForkOptions
     const key = elementKey(parts[0]![1])
     const before = written.get(key)
     if (before !== undefined)
-      unusable ??= `Nothing can be said of long forks: key ${formatValue(parts[0]![1])} is written by operations ${before.operation.call} and ${operation.call}, and the check compares keys that are written once.`
+      unusable ??= `Long forks cannot be checked: key ${formatValue(parts[0]![1])} is written by operations ${before.operation.call} and ${operation.call}, and the check compares keys that are written once.`
     written.set(key, { value: parts[0]![2], operation })
   }
 
@@ -105,7 +105,7 @@ export function checkLongFork(history: RecordedHistory, options: LongForkOptions
         }))
       const other = group.values[at]
       if (other !== undefined && !equalValues(other, value))
-        unusable ??= `Nothing can be said of long forks: key ${formatValue(key)} was read as ${formatValue(other)} and as ${formatValue(value)}, and the check compares keys that are written once.`
+        unusable ??= `Long forks cannot be checked: key ${formatValue(key)} was read as ${formatValue(other)} and as ${formatValue(value)}, and the check compares keys that are written once.`
       group.values[at] = value
     }
     if (!seen.includes('1')) earlyReads++
@@ -116,7 +116,7 @@ export function checkLongFork(history: RecordedHistory, options: LongForkOptions
 
   const compared = [...groups.values()].filter((group) => group.reads > 1 && group.keys.length > 1)
   const uncompared =
-    'Nothing can be said of long forks: no two reads looked at the same keys, two or more, and found a write.'
+    'Long forks cannot be checked: no two reads looked at the same keys, two or more, and found a write.'
   return {
     ...conclude(anomalies, {
       subject: 'The order of writes',
@@ -167,7 +167,7 @@ function whyUnwritten(
   // A history of reads alone was recorded without its writes.
   if (written.size === 0) return undefined
   const write = written.get(key)
-  if (write === undefined) return 'nobody wrote that key'
+  if (write === undefined) return 'that key was never written'
   if (!equalValues(write.value, value))
     return `operation ${write.operation.call} wrote ${formatValue(write.value)}`
   if (didNotHappen(write.operation)) return `its write, operation ${write.operation.call}, failed`
@@ -198,7 +198,7 @@ function answerOf(
     return parts
   throw wrongShape(history, read.return!, read.answer, {
     expected: `reads of ${groupSize === undefined ? 'keys' : counted(groupSize, 'key')}, as [["r", 0, 1], ["r", 1, nil]]`,
-    advice: 'Each read looks at one group of keys; tell the size of the groups if it is another.',
+    advice: 'Each read covers one group of keys; set the group size if it differs.',
   })
 }
 

@@ -113,7 +113,7 @@ describe('fenced mutual exclusion', () => {
     const [anomaly] = checkFencedMutualExclusion(history).anomalies
     expect(anomaly!.name).toBe('stale-token-accepted')
     expect(anomaly!.explanation).toBe(
-      'Operation 6 was accepted with token 33, after operation 4 had been accepted with 34: an older holder worked on after a newer one.',
+      'Operation 6 was accepted with token 33, after operation 4 had been accepted with 34: a stale holder acted after a newer one.',
     )
   })
 

@@ -94,7 +94,7 @@ export function checkFencedMutualExclusion(
     // The token may have been granted to an acquire that got no response.
     if (grant === undefined ? unanswered > 0 : grant.call < operation.return!) continue
     const because =
-      grant === undefined ? 'nobody was granted' : `was granted only later, to operation ${grant.call}`
+      grant === undefined ? 'was never granted' : `was granted only later, to operation ${grant.call}`
     anomalies.add('ungranted-token', () => ({
       explanation: `Operation ${operation.call} was accepted with token ${token}, which ${because}.`,
       events: [operation.call],
@@ -105,10 +105,8 @@ export function checkFencedMutualExclusion(
     ...conclude(anomalies, {
       subject: 'Mutual exclusion',
       unknown:
-        grants.size === 0
-          ? 'Nothing can be said of mutual exclusion: the lock was never granted.'
-          : undefined,
-      valid: `The tokens of ${counted(grants.size, 'grant')} grow, and ${counted(accepted, 'use')} of the resource never went back to an older one.`,
+        grants.size === 0 ? 'Mutual exclusion cannot be checked: the lock was never granted.' : undefined,
+      valid: `The tokens of ${counted(grants.size, 'grant')} increase, and ${counted(accepted, 'use')} of the resource never went back to an older one.`,
       spent: spentOn(2 * operations.length, grants.size + releases.size),
     }),
     statistics: { grants: grants.size, accepted, refused, overlaps },
@@ -160,7 +158,7 @@ function tellShrinking(
     }))
   else
     anomalies.add('stale-token-accepted', () => ({
-      explanation: `Operation ${operation.call} was accepted with token ${token}, after operation ${before.operation.call} had been accepted with ${before.token}: an older holder worked on after a newer one.`,
+      explanation: `Operation ${operation.call} was accepted with token ${token}, after operation ${before.operation.call} had been accepted with ${before.token}: a stale holder acted after a newer one.`,
       drawing: [
         `  resource  use ${before.token} (${before.operation.call}) ok, returned at ${before.operation.return}`,
         `  resource  use ${token} (${operation.call}) ok   ◀── older token`,
@@ -192,7 +190,7 @@ function countOverlaps(
       overlaps++
       if (options.overlap === 'forbidden')
         anomalies.add('overlapping-holds', () => ({
-          explanation: `Operation ${hold.call} was granted the lock at ${hold.start}, while the holder of operation ${holder.call} had it${holder.end === never ? ' and never let go' : ` until ${holder.end}`}.`,
+          explanation: `Operation ${hold.call} was granted the lock at ${hold.start}, while the holder of operation ${holder.call} had it${holder.end === never ? ' and never released it' : ` until ${holder.end}`}.`,
           events: [holder.call, hold.call],
         }))
     }
@@ -206,6 +204,6 @@ function tokenOf(history: RecordedHistory, index: number, found: RecordedOperati
   if (token !== undefined) return token
   throw wrongShape(history, index, found, {
     expected: 'a fencing token, an integer',
-    advice: 'An acquire answers with its token; a use and a release name it.',
+    advice: 'An acquire returns its token; a use and a release have it as their value.',
   })
 }

@@ -71,9 +71,9 @@ export function checkPredicateG2(history: RecordedHistory, options: CheckOptions
       subject: 'The isolation of predicates',
       unknown:
         contested === 0
-          ? 'Nothing can be said of predicates: of no key one insert succeeded and another was tried.'
+          ? 'Predicates cannot be checked: no key had both a successful insert and another attempt.'
           : undefined,
-      valid: `${counted(contested, 'key')} that several inserts tried for: one succeeded each.`,
+      valid: `${counted(contested, 'key')} with competing inserts: exactly one succeeded for each.`,
       spent: spentOn(operations.length, keys.size),
     }),
     statistics: { keys: keys.size, legal, illegal: anomalies.counts['G2-predicate'] },

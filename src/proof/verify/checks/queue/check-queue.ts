@@ -40,7 +40,7 @@ export function checkQueue(history: RecordedHistory, options: CheckOptions = {})
   return {
     ...conclude(anomalies, {
       subject: 'The queue',
-      unknown: dequeued === 0 ? 'Nothing can be said of the queue: nothing was taken out of it.' : undefined,
+      unknown: dequeued === 0 ? 'The queue cannot be checked: nothing was dequeued.' : undefined,
       valid: `${counted(dequeued, 'element')} came out of the queue, each put in before and none more often than that.`,
       spent: spentOn(queue.operations + dequeued, enqueued + dequeued),
     }),
@@ -97,7 +97,7 @@ function report(
   } else {
     const because =
       enqueues.length === 0
-        ? 'which nobody enqueued'
+        ? 'which was never enqueued'
         : `which was enqueued first by operation ${enqueues[0]}, called after this had returned`
     anomalies.add('unexpected-element', () => ({
       explanation: `${what()}, ${because}.`,

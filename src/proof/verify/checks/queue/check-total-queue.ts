@@ -77,7 +77,7 @@ export function checkTotalQueue(history: RecordedHistory, options: TotalQueueOpt
     ...conclude(anomalies, {
       subject: 'The queue',
       unknown: whyUnknown({ acknowledged, dequeued, leftInside, missingCount }),
-      valid: `All of ${counted(acknowledged, 'acknowledged element')} came out of the queue, and nothing else but ${recovered} whose enqueue had no answer.`,
+      valid: `All of ${counted(acknowledged, 'acknowledged element')} came out of the queue, and nothing else but ${recovered} whose enqueue had an unknown outcome.`,
       spent: spentOn(queue.operations + dequeued, attempted + dequeued),
     }),
     statistics: {
@@ -110,7 +110,7 @@ function tellLost({ value, enqueues }: QueuedElement, missing: number, mayBeTake
   const excuse =
     mayBeTaken === 0
       ? ''
-      : ` Dequeues without an answer can have taken ${mayBeTaken} of the ${missing} that are missing, not all.`
+      : ` Dequeues with an unknown outcome can have taken ${mayBeTaken} of the ${missing} that are missing, not all.`
   return {
     explanation: `${formatValue(value)} was enqueued by operation ${enqueues[0]} and acknowledged, and never came out, although the queue was found empty afterwards.${excuse}`,
     events: enqueues.slice(0, 8),
@@ -124,9 +124,9 @@ function whyUnknown(found: {
   readonly missingCount: number
 }): string | undefined {
   if (found.acknowledged === 0 && found.dequeued === 0)
-    return 'Nothing can be said of the queue: no enqueue was acknowledged and nothing came out.'
+    return 'The queue cannot be checked: no enqueue was acknowledged and nothing was dequeued.'
   if (found.missingCount > 0)
-    return `${counted(found.missingCount, 'acknowledged element')} never came out of the queue, but dequeues without an answer may have taken as many.`
+    return `${counted(found.missingCount, 'acknowledged element')} never came out of the queue, but dequeues with an unknown outcome may have taken as many.`
   if (found.leftInside > 0)
     return `${counted(found.leftInside, 'acknowledged element')} did not come out of the queue, and the history does not show that it was drained afterwards.`
   return undefined

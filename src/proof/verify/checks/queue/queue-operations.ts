@@ -87,6 +87,6 @@ function valuesOut(history: RecordedHistory, operation: RecordedOperation): read
   if (values !== undefined) return values
   throw wrongShape(history, operation.return!, answer, {
     expected: 'the elements that were drained, as a list',
-    advice: 'A drain answers with everything that it took out.',
+    advice: 'A drain returns everything that it took out.',
   })
 }

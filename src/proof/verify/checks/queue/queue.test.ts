@@ -149,7 +149,7 @@ describe('a queue', () => {
     expect(result.anomalies.map(({ explanation }) => explanation)).toEqual([
       'Operation 6 dequeued 1, which operation 4 had dequeued already, and which was enqueued only once by then.',
       'Operation 8 dequeued 2, whose enqueue, operation 2, failed.',
-      'Operation 8 dequeued 3, which nobody enqueued.',
+      'Operation 8 dequeued 3, which was never enqueued.',
     ])
     expect(result.anomalies[0]!.drawing).toBe('  enqueue@0 ──▶ dequeue@4, dequeue@6')
   })

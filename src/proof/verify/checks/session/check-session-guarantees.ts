@@ -91,7 +91,7 @@ export function checkSessionGuarantees(
     unusable ??= check.unusable
     compared += check.compared
   }
-  const nothing = 'Nothing can be said of the session guarantees: no session used an object twice.'
+  const nothing = 'The session guarantees cannot be checked: no session used an object twice.'
   const result = conclude(anomalies, {
     subject: 'The sessions',
     unknown: unusable ?? (compared === 0 ? nothing : undefined),
@@ -212,7 +212,7 @@ function checkValues(check: Check, register: Register, sets: readonly (readonly 
     if (access.kind === 'read') continue
     const before = writes.get(access.id)
     if (before !== undefined) {
-      check.unusable = `Nothing can be said of the session guarantees on ${objectName(check.object)}: ${formatValue(access.value)} is written by operations ${before.operation.call} and ${access.operation.call}, and without versions each value must be written once.`
+      check.unusable = `The session guarantees cannot be checked on ${objectName(check.object)}: ${formatValue(access.value)} is written by operations ${before.operation.call} and ${access.operation.call}, and without versions each value must be written once.`
       return
     }
     writes.set(access.id, access)
@@ -280,7 +280,7 @@ function tellUnwritten(check: Check, { operation, id, value }: Access, write: Ac
     }))
   else
     check.anomalies.add('unwritten-value', () => ({
-      explanation: `${what}, which nobody wrote.`,
+      explanation: `${what}, which was never written.`,
       events: [operation.call],
     }))
 }
@@ -295,7 +295,7 @@ function checkOrder(
   const all = findCycle(nodes, order.edges)
   if (all === undefined) {
     if (order.isIncomplete)
-      check.unusable = `Nothing can be said of the session guarantees on ${objectName(check.object)}: too many of its reads find writes of their own session that are not its last, to compare them all.`
+      check.unusable = `The session guarantees cannot be checked on ${objectName(check.object)}: too many of its reads find writes of their own session that are not its last, to compare them all.`
     return
   }
   const told: (readonly SessionGuarantee[])[] = []

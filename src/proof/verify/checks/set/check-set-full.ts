@@ -237,7 +237,7 @@ function latencyOf(life: Life, changeTimeNs: number | undefined): number | undef
 }
 
 function whyUnknown(attempted: number, reads: number): string {
-  if (attempted === 0) return 'Nothing can be said of the set: nothing was added to it.'
-  if (reads === 0) return 'Nothing can be said of the set: the history has no read that returned ok.'
-  return 'Nothing can be said of the set: no read found an element, and none was known to be there.'
+  if (attempted === 0) return 'The set cannot be checked: nothing was added to it.'
+  if (reads === 0) return 'The set cannot be checked: the history has no read that returned ok.'
+  return 'The set cannot be checked: no read found an element, and none was known to be there.'
 }

@@ -100,7 +100,7 @@ function whyUnknown(
   found: number,
 ): string | undefined {
   if (read === undefined)
-    return 'Nothing can be said of the set: the history has no final read, a read that returned ok.'
-  if (attempted === 0 && found === 0) return 'Nothing can be said of the set: nothing was added to it.'
+    return 'The set cannot be checked: the history has no final read, a read that returned ok.'
+  if (attempted === 0 && found === 0) return 'The set cannot be checked: nothing was added to it.'
   return undefined
 }

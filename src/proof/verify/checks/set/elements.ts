@@ -42,8 +42,7 @@ export function elementsRead(history: RecordedHistory, read: RecordedOperation):
   if (elements !== undefined) return elements
   throw wrongShape(history, read.return!, read.answer, {
     expected: 'the elements of the set, as a list',
-    advice:
-      'A read of a set answers with all its elements. If values are [key, value] pairs, check key by key.',
+    advice: 'A read of a set returns all its elements. If values are [key, value] pairs, check key by key.',
   })
 }
 
@@ -52,7 +51,7 @@ export function whyUnexpected(
   element: AddedElement | undefined,
   returned: number,
 ): { readonly name: 'unexpected-element' | 'failed-element'; readonly because: string } | undefined {
-  if (element === undefined) return { name: 'unexpected-element', because: 'nobody ever added it' }
+  if (element === undefined) return { name: 'unexpected-element', because: 'it was never added' }
   if (element.call < returned) return undefined
   if (element.call === never && element.firstCall < returned)
     return { name: 'failed-element', because: `its add, operation ${element.firstCall}, failed` }

@@ -127,7 +127,7 @@ describe('the set', () => {
     expect(result.summary).toBe('The set is wrong: 1 lost element and 1 unexpected element.')
     expect(result.anomalies.map(({ explanation }) => explanation)).toEqual([
       'Element 1 was added by operation 0 and acknowledged at 1, but the final read, operation 4, which began after that, does not have it.',
-      'The final read, operation 4, has element 9, but nobody ever added it.',
+      'The final read, operation 4, has element 9, but it was never added.',
     ])
   })
 

@@ -62,8 +62,8 @@ export function checkUniqueIds(history: RecordedHistory, options: CheckOptions =
     }))
   return {
     ...conclude(anomalies, {
-      subject: 'The generator of ids',
-      unknown: acknowledged === 0 ? 'Nothing can be said of the ids: none was given.' : undefined,
+      subject: 'The id generator',
+      unknown: acknowledged === 0 ? 'The ids cannot be checked: none was generated.' : undefined,
       valid: `${counted(acknowledged, 'id')}, none given twice.`,
       spent: spentOn(operations.length, firstOf.size),
     }),

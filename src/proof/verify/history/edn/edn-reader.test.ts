@@ -118,7 +118,7 @@ describe('the reader of EDN', () => {
     ['{:a}', 'line 1, column 4: found "}", expected the value of the key.'],
     ['{:a 1 :a 2}', 'found the same one twice, expected each key of a map once.'],
     ['#{1 1}', 'found the same one twice, expected each element of a set once.'],
-    ['"abc', 'line 1, column 5: found the end of the text, expected a quote that ends the text.'],
+    ['"abc', 'line 1, column 5: found the end of the text, expected a quote that ends the string.'],
     ['"a\\x"', 'found "\\\\x", expected one of \\t'],
     ['"\\u12"', 'found "\\\\u", expected one of \\t'],
     ['12x', 'found "12x", expected a number.'],

@@ -33,7 +33,7 @@ for (let code = 0; code <= 32; code++) wordClass[code] = 1
 for (const character of ',;"()[]{}\\') wordClass[character.charCodeAt(0)] = 1
 for (const character of '@~^`') wordClass[character.charCodeAt(0)] = 2
 
-const cutOff = 'The text is cut off or malformed there: repair or record it again.'
+const cutOff = 'The input is truncated or malformed there: repair it, or record it again.'
 
 /**
  * Reads EDN (github.com/edn-format/edn), form by form. Keywords and symbols become strings, lists arrays, and a tagged
@@ -204,7 +204,7 @@ export class EdnReader {
   #twice(what: string): HistoryError {
     return this.#source.error(
       `${what} once`,
-      'Remove one of the two before this place. Keywords, symbols and texts of the same name are the same here.',
+      'Remove one of the two before this position. Keywords, symbols and strings with the same name count as equal.',
       'the same one twice',
     )
   }
@@ -289,7 +289,7 @@ export class EdnReader {
     if (number === undefined)
       throw source.error(
         'a number',
-        `Known are integers, doubles, ratios and the suffixes N and M, of at most ${digitsMax} digits.`,
+        `The supported numbers are integers, doubles, ratios and the suffixes N and M, of at most ${digitsMax} digits.`,
       )
     source.at += length
     return number
@@ -321,7 +321,7 @@ export class EdnReader {
       const part = text.slice(start, at)
       if (at === text.length) {
         before += part
-        if (!source.refill()) throw source.error('a quote that ends the text', cutOff)
+        if (!source.refill()) throw source.error('a quote that ends the string', cutOff)
       } else if (code === quote) {
         source.at++
         return before === '' ? part : before + part
@@ -336,7 +336,7 @@ export class EdnReader {
     if (found === undefined)
       throw source.error(
         'one of \\t \\r \\n \\b \\f \\" \\\\ \\uXXXX',
-        'A backslash in a text is written twice.',
+        'A backslash in a string must be written twice.',
         JSON.stringify(source.text.slice(source.at, source.at + 2)),
       )
     source.at += found.length

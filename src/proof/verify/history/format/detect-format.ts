@@ -25,8 +25,8 @@ export function detectFormat(source: TextSource, fileName: string | undefined): 
       : `what may be ${byContent.join(' or ')}${named === undefined ? '' : `, in a file named as ${named[0]}`}`
   throw new HistoryError({
     found,
-    expected: 'a history in a form that can be told',
-    advice: `Say which it is with --format (the option format): ${listFormats()}.`,
+    expected: 'a history in a recognizable format',
+    advice: `Name the format with --format (the option format): ${listFormats()}.`,
     ...source.placeOf(source.at),
   })
 }

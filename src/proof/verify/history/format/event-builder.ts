@@ -83,7 +83,7 @@ export class EventBuilder {
     if (type === undefined)
       throw this.#source.error(
         'an event with a type: invoke, ok, fail or info',
-        'Every event of a history says what it is.',
+        'Every event of a history needs a type.',
         'an event without one, which ends here',
       )
     const index = this.#index === -1 ? this.#lastIndex + 1 : this.#index
@@ -109,7 +109,7 @@ export class EventBuilder {
     if ((this.#fields & field) !== 0)
       throw this.#source.error(
         `${name} once in an event`,
-        'Remove one of the two before this place: which one counts cannot be told.',
+        'Remove one of the two before this position: it is ambiguous which one counts.',
         'it twice',
       )
     this.#fields |= field
@@ -143,7 +143,7 @@ export class EventBuilder {
     name: string,
     value: HistoryValue,
     expected: string,
-    advice = 'Correct the field before this place.',
+    advice = 'Correct the field before this position.',
   ): HistoryError {
     return this.#source.error(expected, advice, `${name} ${formatValue(value, { charactersMax: 40 })}`)
   }

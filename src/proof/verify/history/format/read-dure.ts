@@ -29,7 +29,7 @@ export function readDureHeader(source: TextSource): HistoryOrigin {
   if (isOrigin(origin)) return origin
   throw source.error(
     `one of ${origins.join(', ')}`,
-    'Correct the origin in the header before this place.',
+    'Correct the origin in the header before this position.',
     `the origin ${String(origin)}`,
   )
 }
@@ -40,6 +40,6 @@ export function readDureHeader(source: TextSource): HistoryOrigin {
  */
 export function readDure(source: TextSource): Generator<HistoryEvent> {
   const fail = (expected: string): Error =>
-    source.error(expected, 'Correct the value before this place.', 'something else')
+    source.error(expected, 'Correct the value before this position.', 'something else')
   return readJson(source, { decode: (value) => decodeTagged(value, fail) })
 }

@@ -3,7 +3,7 @@ import type { HistoryEvent } from '../event.ts'
 import type { TextSource } from '../text/text-source.ts'
 import { EventBuilder } from './event-builder.ts'
 
-const advice = 'A history in EDN is a vector, a list or a stream of maps, one an event.'
+const advice = 'A history in EDN is a vector, a list or a stream of maps, one per event.'
 const openMap = 123
 const closeMap = 125
 const closers = new Map([

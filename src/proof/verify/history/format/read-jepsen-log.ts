@@ -36,7 +36,7 @@ export function* readJepsenLog(chunks: Iterable<string>, place: LinePosition): G
     throw new HistoryError({
       found: `no operation in ${line} lines`,
       expected: 'lines such as jepsen.util - 0⇥:invoke⇥:read⇥nil, with tabs or blanks between the parts',
-      advice: 'Copy whole lines of the log, or say what it is with --format.',
+      advice: 'Copy whole lines of the log, or name the format with --format.',
     })
 }
 
@@ -91,7 +91,7 @@ function malformed(text: string, line: number): HistoryError {
   return new HistoryError({
     found: JSON.stringify(text.length > 80 ? `${text.slice(0, 79)}…` : text),
     expected: 'process, :invoke :ok :fail or :info, :function and value, with tabs or blanks between',
-    advice: 'The line is cut off or malformed: remove it, or record it again.',
+    advice: 'The line is truncated or malformed: remove it, or record it again.',
     line,
     column: 1,
   })

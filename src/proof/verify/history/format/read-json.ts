@@ -3,7 +3,7 @@ import { JsonReader } from '../json/json-reader.ts'
 import type { TextSource } from '../text/text-source.ts'
 import { EventBuilder } from './event-builder.ts'
 
-const advice = 'A history in JSON is an array or a stream of objects, one an event.'
+const advice = 'A history in JSON is an array or a stream of objects, one per event.'
 const openArray = 91
 const closeArray = 93
 const openObject = 123

@@ -84,7 +84,7 @@ export class NumberedSessions implements SessionsReader {
     return new HistoryError({
       found: JSON.stringify(text.length > 80 ? `${text.slice(0, 79)}…` : text),
       expected: 'r(key,value,session,transaction) or w(key,value,session,transaction), all of them numbers',
-      advice: 'The text is cut off or malformed there: repair or record it again.',
+      advice: 'The input is truncated or malformed there: repair it, or record it again.',
       line: this.line,
       column: 1,
     })

@@ -195,7 +195,7 @@ class SessionsParser implements SessionsReader {
     return new HistoryError({
       found,
       expected: expectations[this.#state]!,
-      advice: 'The text is cut off or malformed there: repair or record it again.',
+      advice: 'The input is truncated or malformed there: repair it, or record it again.',
       line: this.line,
       column: this.#column,
     })

@@ -17,5 +17,5 @@ export function jsonLine(event: HistoryEvent): string {
 function textOf(event: HistoryEvent, what: string, value: HistoryValue): string {
   const text = plainJsonText(value)
   if (text !== undefined) return text
-  throw unwritable(event, what, value, 'maps with texts as keys, no sets, and numbers that are finite')
+  throw unwritable(event, what, value, 'maps with strings as keys, no sets, and numbers that are finite')
 }

@@ -10,7 +10,7 @@ export function porcupineLine(event: HistoryEvent, position: number): string {
     throw unwritable(event, 'the function', f, 'get, put or append')
   if (typeof key !== 'string') throw unwritable(event, 'the key', key, 'a text')
   if (value !== null && typeof value !== 'string')
-    throw unwritable(event, 'the value', value, 'a text or nil')
+    throw unwritable(event, 'the value', value, 'a string or nil')
   if (error !== undefined)
     throw unwritable(event, 'the error', error, "none: Porcupine's form has no place for it")
   const text = value === null ? 'nil' : JSON.stringify(value)

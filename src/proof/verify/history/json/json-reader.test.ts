@@ -76,7 +76,7 @@ describe('the reader of JSON', () => {
     ['-', 'found "-", expected a number.'],
     ['+1', 'found "+1", expected a value.'],
     ['nul', 'found "nul", expected a value.'],
-    ['"a\nb"', 'found the end of the line, expected a quote that ends the text.'],
+    ['"a\nb"', 'found the end of the line, expected a quote that ends the string.'],
     ['"a\\x"', 'found "\\\\x", expected one of'],
   ])('refuses %j, saying where and what it expected', (text, message) => {
     expect(problemOf(text)).toContain(message)

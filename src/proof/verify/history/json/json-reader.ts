@@ -26,7 +26,7 @@ const endsNumber = new Uint8Array(128).fill(1, 0, 33)
 for (const code of [comma, closeArray, closeObject]) endsNumber[code] = 1
 
 const number = /^-?(?:0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/
-const cutOff = 'The text is cut off or malformed there: repair or record it again.'
+const cutOff = 'The input is truncated or malformed there: repair it, or record it again.'
 
 /** Reads JSON, value by value: objects become Maps, integers that a double cannot hold bigints. */
 export class JsonReader {
@@ -133,7 +133,7 @@ export class JsonReader {
   #twice(key: string): HistoryError {
     return this.#source.error(
       'each key of an object once',
-      'Remove one of the two before this place: which one counts cannot be told.',
+      'Remove one of the two before this position: it is ambiguous which one counts.',
       `the key ${JSON.stringify(key)} twice`,
     )
   }
@@ -190,15 +190,15 @@ export class JsonReader {
       }
       before += text.slice(start, at)
       if (at === text.length) {
-        if (!source.refill()) throw source.error('a quote that ends the text', cutOff)
+        if (!source.refill()) throw source.error('a quote that ends the string', cutOff)
       } else if (code === quote) {
         source.at++
         return before
       } else if (code === backslash) before += this.#escape()
       else
         throw source.error(
-          'a quote that ends the text',
-          'Line ends and tabs in a text are written \\n and \\t.',
+          'a quote that ends the string',
+          'Newlines and tabs in a string are written \\n and \\t.',
         )
     }
   }
@@ -210,7 +210,7 @@ export class JsonReader {
     if (found === undefined)
       throw source.error(
         'one of \\t \\r \\n \\b \\f \\" \\\\ \\/ \\uXXXX',
-        'A backslash in a text is written twice.',
+        'A backslash in a string must be written twice.',
         JSON.stringify(source.text.slice(source.at, source.at + 2)),
       )
     source.at += found.length

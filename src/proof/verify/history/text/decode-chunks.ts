@@ -31,7 +31,7 @@ function decode(
     const text = chunk === undefined ? '' : new TextDecoder().decode(chunk)
     const place = text.indexOf('\ufffd')
     throw new HistoryError({
-      found: 'bytes that are no UTF-8',
+      found: 'bytes that are not UTF-8',
       expected: 'text in UTF-8',
       advice: 'Histories are text: unpack compressed files, and convert other encodings, first.',
       line: linesBefore + linesIn(place === -1 ? '' : text.slice(0, place)) + 1,

@@ -75,7 +75,7 @@ class Explanation {
     const edges = withoutRuns(this.#asKnown(cycle))
     const sentences = edges.map((edge) => this.#sentence(edge))
     const names = edges.map((edge) => this.#name(edge.from))
-    const first = `No order of commits is possible: ${names.join(' → ')} → ${names[0]} would be a circle.`
+    const first = `No order of commits is possible: ${names.join(' → ')} → ${names[0]} would be a cycle.`
     const inferred = edges.filter(({ label }) => label >= 0).length
     return this.#explained([first, ...sentences], this.#draw(edges), inferred)
   }
@@ -90,7 +90,7 @@ class Explanation {
     for (let edge = this.#owed.shift(); edge !== undefined; edge = this.#owed.shift()) {
       if (this.#told.has(edge.label)) continue
       if (sentences.length >= REASONS_MAX) {
-        sentences.push('More of the kind lies behind these.')
+        sentences.push('Further dependencies of this kind are omitted.')
         break
       }
       sentences.push(`${this.#name(edge.from)} → ${this.#name(edge.to)}: ${this.#sentence(edge)}`)

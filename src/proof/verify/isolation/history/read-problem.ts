@@ -34,13 +34,13 @@ export function explainReadProblem(problem: ReadProblem, name: (transaction: num
     case 'G1a':
       return `${reader} read ${key} = ${value}, which only the aborted transaction T${problem.writers[0]} wrote.`
     case 'G1b':
-      return `${reader} read ${key} = ${value}, which ${name(problem.writers[0]!)} wrote and then wrote over before it ended.`
+      return `${reader} read ${key} = ${value}, which ${name(problem.writers[0]!)} wrote and then overwrote before it ended.`
     case 'future-read':
       return `${reader} read ${key} = ${value} before it wrote that itself.`
     case 'internal':
       return `${reader} wrote ${key} = ${problem.own}, and then read ${key} = ${value} in the same transaction.`
     case 'ambiguous-read':
-      return `${reader} read ${key} = ${value}, which ${problem.writers.map(name).join(' and ')} both wrote: which of them it saw cannot be told.`
+      return `${reader} read ${key} = ${value}, which ${problem.writers.map(name).join(' and ')} both wrote: it is ambiguous which of them it saw.`
     default:
       return unreachable(problem.name)
   }

@@ -79,7 +79,7 @@ function keyValueModel(
           output: undefined,
         }),
         append(operation, wrongShape) {
-          if (typeof operation.value !== 'string') throw wrongShape('value', 'the text to append')
+          if (typeof operation.value !== 'string') throw wrongShape('value', 'the string to append')
           return {
             input: { kind: 'append', key: keyIn(operation, wrongShape), value: operation.value },
             output: undefined,

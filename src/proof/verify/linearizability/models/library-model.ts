@@ -59,7 +59,7 @@ export function decodeWith<Input, Output>(
       throw problemAt(history, call, {
         found: `the function ${f}`,
         expected: `one of ${Object.keys(functions).join(', ')}`,
-        advice: `These are what the model ${model} knows: choose the model that fits the history.`,
+        advice: `These are the functions of the model ${model}: choose the model that fits the history.`,
       })
     }
     const answered = outcome === 'failed' && failed?.(recorded) === true
@@ -68,7 +68,7 @@ export function decodeWith<Input, Output>(
       problemAt(history, part === 'value' ? call : (returned ?? call), {
         found: `${part === 'value' ? 'a call of' : 'the answer of'} ${f} with ${formatValue(recorded[part])}`,
         expected,
-        advice: 'Choose the model that fits the history, or write down what the model asks for.',
+        advice: 'Choose the model that fits the history, or record what the model requires.',
       }),
     )
     if (decoded === undefined) continue

@@ -16,7 +16,7 @@ export function structuralKey(value: unknown): string {
     case 'symbol':
     case 'function':
       throw new TypeError(
-        `found a ${typeof value} in a state, input or output of a model: they are told apart by what they hold, so use data`,
+        `found a ${typeof value} in a state, input or output of a model: these are compared by content, so use plain data`,
       )
     default:
       return value === null ? 'null' : objectKey(value as object)

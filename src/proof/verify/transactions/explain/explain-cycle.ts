@@ -95,17 +95,17 @@ function titleOf(name: CycleAnomaly): string {
 }
 
 const titles = {
-  G0: 'Writes of transactions in a circle (G0)',
-  G1c: 'Information flows in a circle (G1c)',
+  G0: 'A cycle of writes (G0)',
+  G1c: 'Cyclic information flow (G1c)',
   'fractured-read': 'A fractured read, some of a transaction seen and some missed (a case of G-single)',
   'causality-violation': 'An effect seen without its cause (a case of G-single)',
-  'G-single-item': 'A circle with one missed write (G-single-item)',
-  'G-single': 'A circle with one missed write (G-single)',
+  'G-single-item': 'A cycle with one missed write (G-single-item)',
+  'G-single': 'A cycle with one missed write (G-single)',
   'long-fork': 'A long fork, two orders of the same writes (a case of G-nonadjacent)',
-  'G-nonadjacent-item': 'A circle with missed writes, none right after another (G-nonadjacent-item)',
-  'G-nonadjacent': 'A circle with missed writes, none right after another (G-nonadjacent)',
-  'G2-item': 'A circle with missed writes (G2-item)',
-  G2: 'A circle with missed writes, by predicate too (G2)',
+  'G-nonadjacent-item': 'A cycle with missed writes, none right after another (G-nonadjacent-item)',
+  'G-nonadjacent': 'A cycle with missed writes, none right after another (G-nonadjacent)',
+  'G2-item': 'A cycle with missed writes (G2-item)',
+  G2: 'A cycle with missed writes, by predicate too (G2)',
 } as const
 
 /** Transactions one below the other, T1 first, with their steps. */

@@ -75,7 +75,7 @@ function linkAppends(graph: GraphBuilder, observed: ListObservations, order: Key
         'dirty-update',
         [transaction, appends.transaction[aborted]!],
         () =>
-          `At key ${formatValue(order.key)} T1's append of ${next} came upon ${element}, which T2 appended and aborted.`,
+          `At key ${formatValue(order.key)} T1's append of ${next} followed ${element}, which T2 appended and aborted.`,
       )
       aborted = -1
     }

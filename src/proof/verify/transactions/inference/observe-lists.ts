@@ -282,8 +282,8 @@ class ListObserver {
           'duplicate-elements',
           append === undefined ? [reader] : [reader, transaction[append]!],
           () =>
-            `T1 read ${formatValue(elements)} at key ${formatValue(key)}: ${formatValue(element)} stands there twice, ` +
-            `${append === undefined ? 'and nobody appended it' : 'but T2 appended it once'}.`,
+            `T1 read ${formatValue(elements)} at key ${formatValue(key)}: ${formatValue(element)} appears twice, ` +
+            `${append === undefined ? 'and it was never appended' : 'but T2 appended it once'}.`,
         )
         order.elements = elements.slice(0, at)
         order.appends = order.appends.slice(0, at)
@@ -365,8 +365,8 @@ class ListObserver {
       'garbage-read',
       [reader],
       () =>
-        `T1 read ${formatValue(element)} at key ${formatValue(order.key)}, which nobody ever tried to append. ` +
-        '(Elle passes over this.)',
+        `T1 read ${formatValue(element)} at key ${formatValue(order.key)}, which no transaction tried to append. ` +
+        '(Elle does not report this.)',
     )
   }
 }
@@ -415,8 +415,7 @@ function appendedTwice(
   return new HistoryError({
     found: `a second append of ${formatValue(element)} to key ${formatValue(key)}, after that of event ${transactions[before]!.call}`,
     expected: 'every element to be appended to its key once',
-    advice:
-      'Let each client append elements that no other ever does: else nobody can tell which one was read.',
+    advice: 'Make every appended element unique, so that a read identifies its append.',
     index: transaction.call,
   })
 }

@@ -143,7 +143,8 @@ class RegisterObserver {
           this.#findings.add(
             'garbage-read',
             [transaction.index],
-            () => `T1 ${this.#reading(version)}, which nobody ever tried to write. (Elle passes over this.)`,
+            () =>
+              `T1 ${this.#reading(version)}, which no transaction tried to write. (Elle does not report this.)`,
           )
         }
       }
@@ -234,8 +235,7 @@ class RegisterObserver {
     return new HistoryError({
       found: `a write of ${formatValue(value[version])} to key ${name}, ${before}`,
       expected: 'every value to be written to its key once',
-      advice:
-        'Let each client write values that no other ever does: else nobody can tell which one was read.',
+      advice: 'Make every written value unique, so that a read identifies its write.',
       index: call,
     })
   }
