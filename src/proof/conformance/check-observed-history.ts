@@ -5,7 +5,7 @@ import { keyValueModel } from '../verify/linearizability/key-value-model.ts'
 import type { KeyValueInput, KeyValueOutput } from '../verify/linearizability/key-value-operation.ts'
 
 /**
- * Holds what the conformance cases observed against the linearizability checker; throws the witness.
+ * Checks that the operations observed by the conformance cases are linearizable. Throws the witness otherwise.
  *
  * ```ts
  * await run({ open, prefix, checkHistory: checkObservedHistory })
@@ -13,7 +13,7 @@ import type { KeyValueInput, KeyValueOutput } from '../verify/linearizability/ke
  */
 export function checkObservedHistory(observed: readonly ObservedOperation[]): void {
   const history = observed.map(toOperation)
-  // Cases about errors alone observe nothing that an order could contradict.
+  // Cases that only test errors have no successful operations to order.
   if (!history.some(({ outcome }) => outcome === 'ok')) return
   const result = checkLinearizable(history, keyValueModel)
   if (result.verdict === 'valid') return

@@ -5,28 +5,34 @@ import { type Finding, runTrial, type Trial } from './run-trial.ts'
 export interface CellRequest {
   readonly kind: KeyspaceKind
   readonly level: LevelName
-  /** How many runs a promise must pass. */
+  /** The number of runs that a guarantee must pass. */
   readonly seeds: number
 }
 
-/** What one workload showed on one kind of keyspace. */
+/** The result of one workload on one kind of keyspace. */
 export interface Cell extends Finding {
   readonly kind: string
   readonly level: LevelName
   readonly isPromised: boolean
-  /** False for a promise that was not kept, a next stronger one that was, and a cluster that failed. */
+  /** False if a guarantee was violated, if the next stronger one held, or if the cluster failed. */
   readonly isExpected: boolean
-  /** The last seed that was played. */
+  /** The last seed that was run. */
   readonly seed: number
   readonly runs: number
 }
 
-/** Runs that look for a counterexample: to a next stronger promise, and to any other that the kind does not make. */
+/**
+ * The number of runs that search for a counterexample: to a next stronger guarantee, and to any other that the kind
+ * does not offer.
+ */
 const NEXT_STRONGER_RUNS = 100
 export const UNPROMISED_RUNS = 3
 const UNDECIDED_RUNS_MAX = 10
 
-/** Plays seeds until one breaks the promise or enough have kept it. Each workload has its own seeds, so a kind meets many patterns of faults. */
+/**
+ * Runs seeds until one violates the guarantee, or enough have passed. Each workload has its own seeds, so that a kind
+ * is tested under many fault patterns.
+ */
 export async function decideCell(
   { kind, level, seeds }: CellRequest,
   play: (trial: Trial) => Promise<Finding> = runTrial,

@@ -1,17 +1,17 @@
 import type { AnyKeyspaceSettings } from '../../blocks/keyspace/create-keyspace.ts'
 import { type LevelName, levelNames } from './levels.ts'
 
-/** One way to keep a keyspace, with what it promises. */
+/** A replication mode of a keyspace, and its guarantees. */
 export interface KeyspaceKind {
-  /** Heads its column. */
+  /** The heading of its column. */
   readonly name: string
-  /** After `dure keyspace create NAME`; undefined for a keyspace that needs no command. */
+  /** The options of `dure keyspace create NAME`; undefined for a keyspace that needs no command. */
   readonly options?: string
   readonly settings?: AnyKeyspaceSettings
-  /** The rule for conflicts, where two clusters copy the keyspace to each other. */
+  /** The conflict rule, if two clusters replicate the keyspace to each other. */
   readonly link?: 'newest' | 'prefer:eu'
   readonly holds: readonly LevelName[]
-  /** The next stronger promises, which must be broken or refused. Empty where nothing stronger is offered. */
+  /** The next stronger guarantees, which must be violated or refused. Empty if there is no stronger one. */
   readonly breaks: readonly LevelName[]
 }
 

@@ -26,7 +26,10 @@ import { overTwoKeyspaces } from './two-keyspaces.ts'
 export interface Level {
   readonly means: string
   readonly workload: Workload
-  /** Takes its place where values have a type and are changed by `update`, or where two clusters have versions of their own. */
+  /**
+   * Substitute workloads for typed values, which are changed by `update`, and for linked clusters, which have separate
+   * versions.
+   */
   readonly on?: { readonly [Target in ValueType | 'link']?: Workload }
 }
 
@@ -36,7 +39,10 @@ const ofSessions = (means: string, workload: Workload): Level => ({
   on: { link: checkedByValues(workload) },
 })
 
-/** What a keyspace can promise, roughly from the weakest to the strongest, and the workload whose check tells. */
+/**
+ * The guarantees that a keyspace can offer, roughly from the weakest to the strongest, and the workload that checks
+ * each.
+ */
 export const levels = {
   agreement: {
     means: 'in the end all nodes have the same values',

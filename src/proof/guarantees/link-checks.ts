@@ -1,4 +1,4 @@
-/** Each of two linked clusters counts versions by itself, so these checks go by values. */
+/** Linked clusters assign versions independently, so these checks compare values. */
 import type { HistoryEvent, HistoryValue } from '../verify/history/event.ts'
 import { convergenceLoad } from '../workloads/leaderless/convergence.ts'
 import { checkLinked } from '../workloads/links/check-linked.ts'
@@ -21,7 +21,7 @@ export const checkedByValues = (workload: Workload): Workload => ({
   },
 })
 
-/** The load of `convergence` with the check of `links`: no key ends with a value that its cluster had replaced. */
+/** The load of `convergence` with the check of `links`: no key ends with a value that its cluster had overwritten. */
 export const durableOverLink: Workload = {
   ...convergenceLoad,
   plan(options) {

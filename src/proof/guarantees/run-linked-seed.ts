@@ -20,9 +20,9 @@ import type { Workload } from '../workloads/workload.ts'
 
 const NAMES = ['eu', 'us'] as const
 const NODES = 3
-/** While there are faults, the line is cut for the last third of each such time. */
+/** During the faults, the connection is down for the last third of each cycle. */
 const CYCLE_MS = 6_000
-/** After the faults the link gets this long before the final reads. */
+/** The time that the link gets to catch up between the faults and the final reads. */
 const CATCH_UP_MS = 20_000
 
 interface Link {
@@ -30,7 +30,10 @@ interface Link {
   readonly conflicts: string
 }
 
-/** Two simulated clusters under faults that copy a keyspace to each other. Each has half of the workload's clients. */
+/**
+ * Runs two simulated clusters under faults, which replicate a keyspace to each other. Each has half of the workload's
+ * clients.
+ */
 export async function runLinkedSeed(
   seed: number,
   options: ScenarioOptions,
@@ -87,7 +90,7 @@ function startLink(
   return sides.map(({ store }) => store)
 }
 
-/** A simulated process has room for one client. */
+/** A simulated process can host only one client. */
 function connect(world: Simulation, name: string, addresses: readonly string[]): BlockContext {
   let connected: BlockContext | undefined
   world.spawn(name).startNow((runtime) => {

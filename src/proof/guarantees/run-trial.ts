@@ -20,11 +20,12 @@ export interface Trial {
 
 export interface Finding {
   /**
-   * `broken`: the workload's check found an anomaly. `failed`: the cluster broke an invariant or did not recover, which no kind may do.
-   * `undecided`: the run had too few faults or answers, or the check gave up.
+   * `broken`: the workload's check found an anomaly. `failed`: the cluster violated an invariant or did not recover,
+   * which is a bug for every kind. `undecided`: the run had too few faults or responses, or the check exceeded its
+   * budget.
    */
   readonly outcome: 'kept' | 'broken' | 'refused' | 'failed' | 'undecided'
-  /** The name of what broke, or the message of the refusal. */
+  /** The name of the anomaly or invariant, or the message of the refusal. */
   readonly reason?: string | undefined
 }
 
@@ -35,7 +36,7 @@ interface Notes {
   refusal?: string
   verdict?: Verdict
   hasEnoughAnswers?: boolean
-  /** Making the keyspace can take up most of the time of the faults. */
+  /** Creating the keyspace can take most of the period with faults. */
   beganInTime?: boolean
 }
 
@@ -67,7 +68,10 @@ function workloadFor({ settings, link }: KeyspaceKind, { workload, on }: Level):
   return (place && on?.[place]) ?? workload
 }
 
-/** The workload in a keyspace of this kind. It notes what its check says, and ends the simulation at the first refusal. */
+/**
+ * Runs the workload in a keyspace of this kind. Records the result of its check, and ends the simulation at the first
+ * refusal.
+ */
 function noting(workload: Workload, { settings }: KeyspaceKind, notes: Notes): Workload {
   const mayBeOnOneDisk =
     (settings?.copy === 'quorum' && settings.write === 1) ||

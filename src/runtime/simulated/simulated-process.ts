@@ -141,7 +141,7 @@ export class SimulatedProcess {
   /** Starts it again with the same `main`, crashing it first if it is running. */
   restart(): void {
     assert(this.#main !== undefined, `${this.name} was started before it is restarted`)
-    assert(!this.#isRetired, `${this.name} is gone for good`)
+    assert(!this.#isRetired, `${this.name} was removed permanently, and cannot restart`)
     this.crash()
     this.start(this.#main)
   }

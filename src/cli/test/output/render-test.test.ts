@@ -34,7 +34,7 @@ valid    12 reads found a total of 100.
   test('a node that ended by itself is no pass', () => {
     const text = renderTest(finishedTest({ surprises: ['node 2 exited unexpectedly (exit code 70)'] }), plain)
     expect(text).toMatch(
-      /^unknown {2}12 reads found a total of 100\. Node 2 exited unexpectedly \(exit code 70\)\.\n/,
+      /^unknown {2}12 reads found a total of 100\. Node 2 exited unexpectedly \(exit code\s+70\)\.\n/,
     )
   })
 

@@ -89,7 +89,7 @@ export class SimulatedTestCluster implements TestCluster {
     simulated.node = undefined
   }
 
-  /** Settles once it serves, as a real node does. */
+  /** Resolves once the node serves requests, as with a real node. */
   async start(node: number): Promise<void> {
     const simulated = this.#require('start', node, (process) => !process.isRunning, 'running')
     simulated.process.restart()

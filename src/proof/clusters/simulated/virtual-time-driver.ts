@@ -1,22 +1,22 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Simulation } from '../../../runtime/simulated/simulation.ts'
 
-/** How far time goes on for calls of which nothing comes, such as a watch of keys that do not change. */
+/** The limit to which time advances for calls that make no progress, such as a watch of keys that never change. */
 const QUIET_MS_MAX = 10 * 60_000
 const SLICE_MS = 1_000
 
 /**
- * Lets virtual time go on while somebody waits for something of the simulated world, and no longer: between two awaits of a
- * test it stands still, so that a test that awaits nothing but Dure is the same at each run of its seed.
+ * Advances virtual time only while a call into the simulation is pending. Between two awaits of a test, time is frozen.
+ * So a test that awaits only Dure is deterministic for its seed.
  */
 export class VirtualTimeDriver {
   readonly #world: Simulation
-  /** How each call that is waited for is told that the world ended. */
+  /** The `reject` function of each pending call, for when the simulation ends. */
   readonly #waiting = new Set<(reason: unknown) => void>()
   #isRunning = false
   /** The end of the longest sleep. Time does not count as quiet before it. */
   #sleepsUntilMs = 0
-  /** When a call last began or ended. */
+  /** When a call last started or ended. */
   #stirredMs = 0
   #ended: { readonly reason: unknown } | undefined
 
@@ -24,7 +24,7 @@ export class VirtualTimeDriver {
     this.#world = world
   }
 
-  /** As the call, while time goes on until it settles. */
+  /** Settles like `call`, and advances time until then. */
   during<Value>(call: Promise<Value>): Promise<Value> {
     return new Promise((resolve, reject) => {
       if (this.#ended !== undefined) return reject(this.#ended.reason)
@@ -55,7 +55,7 @@ export class VirtualTimeDriver {
     return this.during(slept)
   }
 
-  /** Timers of the simulated world that let its time go on until they fire: what blocks wait by. */
+  /** Wraps simulated timers so that time advances until they fire. Blocks wait with these timers. */
   timerOf(runtime: Pick<Runtime, 'timer'>): Runtime['timer'] {
     return (delayMs, fire) => {
       let over: () => void = () => {}
@@ -73,7 +73,7 @@ export class VirtualTimeDriver {
     }
   }
 
-  /** Time stands still for good; whoever waits is told. */
+  /** Stops time permanently, and rejects all pending calls. */
   end(reason: unknown): void {
     this.#ended ??= { reason }
     for (const reject of this.#waiting) reject(this.#ended.reason)
@@ -92,7 +92,7 @@ export class VirtualTimeDriver {
     } finally {
       this.#isRunning = false
     }
-    // Something may have been asked for between the last event and here.
+    // A new call may have started since the last event.
     if (!isOver()) void this.#run()
   }
 }

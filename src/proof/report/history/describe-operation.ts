@@ -3,7 +3,10 @@ import { equalValues } from '../../verify/history/value/equal-values.ts'
 import { formatValue } from '../../verify/history/value/format-value.ts'
 import type { ReportOperation } from './report-operation.ts'
 
-/** `read 4 → 17`, `write 4 17`, `txn append 8 1 · r 9 [… 3, 4]`: short enough for a bar of a drawing. */
+/**
+ * Formats an operation briefly enough for a bar in a drawing: `read 4 → 17`, `write 4 17`, `txn append 8 1 · r 9 [… 3,
+ * 4]`.
+ */
 export function describeOperation(operation: ReportOperation, charactersMax = 36): string {
   const { f, key, value, answer, outcome } = operation
   const asked = value === null ? '' : ` ${brief(value)}`
@@ -14,13 +17,13 @@ export function describeOperation(operation: ReportOperation, charactersMax = 36
       : equalValues(answer, value)
         ? `${name}${asked}`
         : Array.isArray(value)
-          ? // Transactions and pairs are answered by themselves with what was read filled in.
+          ? // The result of a transaction or a pair repeats its request, with the values that were read filled in.
             `${name} ${brief(answer)}`
           : `${name}${asked} → ${brief(answer)}`
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax - 1)}…`
 }
 
-/** A value as the page shows it: transactions as steps, all else as checkers write it. */
+/** Formats a value for the page: a transaction as its steps, and anything else as the checkers format it. */
 export function describeValue(value: HistoryValue, charactersMax: number): string {
   if (!isTransaction(value)) return formatValue(value, { charactersMax })
   let text = ''
@@ -31,7 +34,7 @@ export function describeValue(value: HistoryValue, charactersMax: number): strin
   return text.length <= charactersMax ? text : `${text.slice(0, charactersMax - 1)}…`
 }
 
-/** What transactions are made of, in the histories of all tools. */
+/** The names of transaction steps, in the histories of all supported tools. */
 const steps: ReadonlySet<HistoryValue> = new Set(['r', 'w', 'append', 'read', 'write'])
 
 type Step = readonly [f: string, key: HistoryValue, value: HistoryValue]

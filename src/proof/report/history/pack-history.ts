@@ -16,7 +16,7 @@ import type { ReportOperation } from './report-operation.ts'
 export interface HistoryToPack {
   readonly operations: readonly ReportOperation[]
   readonly hasTimes: boolean
-  /** Times count from here. */
+  /** The origin of all times. */
   readonly startMs: number
   readonly faults: readonly FaultSpan[]
   readonly anomalies: readonly PackedAnomaly[]

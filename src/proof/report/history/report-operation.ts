@@ -1,13 +1,13 @@
 import type { HistoryEvent, HistoryValue } from '../../verify/history/event.ts'
 
-/** A call with its end, as a page shows it. */
+/** A call and its completion, as the page shows them. */
 export interface ReportOperation {
   readonly process: number | string
   readonly f: string
   readonly key: HistoryValue | undefined
-  /** What was asked. */
+  /** The argument of the call. */
   readonly value: HistoryValue
-  /** What was answered. */
+  /** The result of the call. */
   readonly answer: HistoryValue | undefined
   readonly outcome: 'ok' | 'failed' | 'unknown'
   readonly error: HistoryValue | undefined

@@ -75,7 +75,10 @@ function placesWritten(transaction: Transaction, key: string, values: readonly H
   return place < 0 ? [] : [place + 1]
 }
 
-/** Whether the first that the transaction reads of a list is what it appended itself: then that is what it installs. */
+/**
+ * Whether the transaction's first read of a list follows its own append. That read then shows the version that it
+ * installs.
+ */
 export const readsOwnFirst = ({ operations }: Pick<Transaction, 'operations'>, key: string): boolean => {
   const steps = operations.filter((operation) => String(operation.key) === key)
   return steps[0]!.kind === 'append' && steps.some(({ kind }) => kind === 'read')
@@ -102,7 +105,7 @@ export function withWrites(keys: Keys, writes: Keys): Keys {
 
 export const lengthOf = (keys: Keys, key: string): number => keys.get(key)?.length ?? 0
 
-/** What may have happened. */
+/** The transactions that may have committed. */
 export const possible = (transactions: readonly Transaction[]): Transaction[] =>
   transactions.filter(({ outcome }) => outcome !== 'failed')
 
@@ -132,7 +135,7 @@ export function subsets<Item>(items: readonly Item[]): Item[][] {
   return all
 }
 
-/** The same for the same writes in the same order. */
+/** A string that is equal for the same writes in the same order. */
 export function canonicalString(written: Keys): string {
   const keys: string[] = []
   for (const [key, list] of written) if (list.length > 0) keys.push(`${key}: ${list}`)

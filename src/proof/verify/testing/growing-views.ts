@@ -64,7 +64,7 @@ function readsGrowing(
   return search(0, [])
 }
 
-/** Each key as the last that is seen left it. */
+/** The value of each key after the last visible transaction. */
 function viewOf(
   seen: readonly Transaction[],
   committed: readonly Transaction[],

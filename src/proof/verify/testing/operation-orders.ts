@@ -59,7 +59,7 @@ function someOutcome(
   return subsets(unknown).some((aborted) => holds(all.filter((each) => !aborted.includes(each))))
 }
 
-/** What is written in the end, as text, after all orders in which the readers find what they read. */
+/** The final states, as strings, of all orders that explain the reads. */
 function outcomesOf(
   committed: readonly Transaction[],
   order: Order,
@@ -97,7 +97,7 @@ function outcomesOf(
   return outcomes
 }
 
-/** The keys after the step; undefined when it reads something else. */
+/** The keys after the step; undefined if its read does not match. */
 function take(step: MicroOperation, keys: Keys): Keys | undefined {
   const key = String(step.key)
   const values = keys.get(key) ?? []

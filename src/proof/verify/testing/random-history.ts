@@ -42,7 +42,7 @@ interface Call {
   readonly endsUnknown: boolean
 }
 
-/** What a correct store would answer to clients that call it at random: linearizable by construction. */
+/** Generates the history of random clients of a correct store, which is linearizable by construction. */
 export function randomHistory(options: RandomHistoryOptions): History<KeyValueInput, KeyValueOutput> {
   const random = seededRandom(options.seed)
   const below = (count: number): number => Math.floor(random() * count)

@@ -17,7 +17,7 @@ export interface TinyTransactionsOptions {
 
 /**
  * For tests: a few transactions whose reads are chosen at random from what some order of the writes could show, so that
- * about as many histories are fine as are not.
+ * about half of the histories are valid.
  */
 export function tinyTransactions(options: TinyTransactionsOptions): RecordedHistory {
   const { workload, keys, stepsMax, transactionsMax, lostRate } = options

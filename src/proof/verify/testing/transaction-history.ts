@@ -1,7 +1,7 @@
 import type { HistoryEvent, HistoryValue } from '../history/event.ts'
 import type { RecordedHistory } from '../history/recorded-history.ts'
 
-/** For tests: one transaction to be put down. */
+/** For tests: the description of one transaction. */
 export interface SketchedTransaction {
   readonly process?: number | string
   readonly outcome?: 'ok' | 'failed' | 'unknown'

@@ -24,7 +24,7 @@ import {
  * transactions. Each also takes additional constraints on the order of writes.
  */
 
-/** Whether some order of the transactions, done one after the other, gives what was read. */
+/** Whether some serial order of the transactions explains all reads. */
 export function hasSerialOrder(
   transactions: readonly Transaction[],
   order: Order,
@@ -41,9 +41,9 @@ export function hasSerialOrder(
 }
 
 /**
- * Whether some order of beginnings and commits gives what was read: each transaction reads what was committed at its
- * beginning. With `firstCommitterWins` none commits a key that another committed since its beginning: snapshot
- * isolation. Without it is prefix consistency.
+ * Whether some order of starts and commits explains all reads, where each transaction reads what was committed at its
+ * start. With `firstCommitterWins`, no transaction commits a key that another has committed since its start, which is
+ * snapshot isolation. Without it, this is prefix consistency.
  */
 export function hasSnapshotOrder(
   transactions: readonly Transaction[],
@@ -86,7 +86,7 @@ export function hasUpdateOrder(transactions: readonly Transaction[], accepts: Ac
   return [...serialOutcomes(updates, accepts)].some((outcome) => outcomes.every((each) => each.has(outcome)))
 }
 
-/** What the keys can hold in the end, as text, after all orders that give what was read. */
+/** The final states, as strings, of all serial orders that explain the reads. */
 function serialOutcomes(transactions: readonly Transaction[], accepts: Accepts): ReadonlySet<string> {
   const outcomes = new Set<string>()
   const search = (left: readonly Transaction[], keys: Keys): void => {
@@ -117,11 +117,11 @@ const visibilityRules = {
   Record<
     ConsistencyModel,
     {
-      /** What comes before by this commits before, and is seen. */
+      /** A transaction that precedes another in this order commits before it, and is visible to it. */
       readonly order: Order
-      /** What those that are seen have seen is seen. */
+      /** Visibility is transitive. */
       readonly closed: boolean
-      /** Earlier writes of the keys that it writes are seen. */
+      /** A transaction sees the earlier writes of the keys that it writes. */
       readonly conflicts: boolean
     }
   >
@@ -130,8 +130,9 @@ const visibilityRules = {
 export type VisibilityModel = keyof typeof visibilityRules
 
 /**
- * Whether some order of commits, and for each transaction some set of earlier ones that it sees, gives what was read: a
- * key as the last that it sees left it (Cerone, Bernardi and Gotsman 2015). Read committed lets each read see others.
+ * Whether some order of commits, with a set of visible earlier transactions for each, explains all reads. A read
+ * returns the value of the last visible writer (Cerone, Bernardi and Gotsman 2015). Under read committed, each read may
+ * have a different visible set.
  */
 export function hasVisibility(
   transactions: readonly Transaction[],

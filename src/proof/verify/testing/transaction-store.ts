@@ -36,8 +36,8 @@ interface Element {
 }
 
 /**
- * For tests: a small store of lists (or of registers, whose value is the last element) with versions. Keys hold elements
- * in the order of their commits, so that what a snapshot shows of a key is a beginning of its list.
+ * For tests: a small multi-version store of lists, or of registers, whose value is the last element. Keys hold elements
+ * in commit order, so a snapshot sees a prefix of each list.
  */
 export class TransactionStore {
   readonly isolation: StoreIsolation
@@ -45,7 +45,7 @@ export class TransactionStore {
   readonly #random: () => number
   readonly #elements = new Map<number, Element[]>()
   readonly #open = new Set<StoreTransaction>()
-  /** Under read committed: who may write a key until it ends. */
+  /** Under read committed: the transaction that holds each key's write lock until it ends. */
   readonly #locks = new Map<number, StoreTransaction>()
   /** How many commits each site has made, and how many each has seen of the other. */
   readonly #commits: [number, number] = [0, 0]
@@ -98,7 +98,7 @@ export class TransactionStore {
     return ++this.#commits[site]!
   }
 
-  /** What others that are open wrote to the key. */
+  /** The uncommitted writes of other transactions to the key. */
   openWrites(key: number, but: StoreTransaction): HistoryValue[] {
     return [...this.#open].flatMap((each) => (each === but ? [] : each.writesOf(key)))
   }

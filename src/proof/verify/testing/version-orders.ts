@@ -16,9 +16,9 @@ import {
 } from './exhaustive-search.ts'
 
 /**
- * For tests: Adya's levels as he defines them (1999, "Weak Consistency", chapters 3 and 4): a history has a version order,
- * which puts what committed transactions installed of each key one after the other, and its dependencies must have no
- * cycle of some kind. A recorded history does not say its version order: all are tried.
+ * For tests: Adya's levels, by his definitions (1999, "Weak Consistency", chapters 3 and 4). A history has a version
+ * order, which orders the committed versions of each key, and its dependency graph must have no cycle of certain kinds.
+ * A recorded history does not reveal its version order, so all are tried.
  */
 
 interface Dependency {

@@ -1,11 +1,11 @@
 import type { IsolationHistory } from '../history/isolation-history.ts'
 
 /**
- * Versions and their readers. A version is a write that is its transaction's last to the key; its number is its place in
- * `writeKey`. Versions of the initial state follow, one for each key.
+ * Versions and their readers. A version is a transaction's last write to a key, and is numbered by its index in
+ * `writeKey`. The initial versions follow, one for each key.
  */
 export class ReadSlots {
-  /** Each version that transaction t read of others, once: `slotStart[t]` up to (excluding) `slotStart[t + 1]`. */
+  /** The distinct versions that transaction t read from others: `slotStart[t]` up to (excluding) `slotStart[t + 1]`. */
   readonly slotStart: Int32Array
   readonly slotKey: Int32Array
   readonly slotWriter: Int32Array
@@ -31,7 +31,7 @@ export class ReadSlots {
       this.slotStart[reader] = slots
       for (let at = readStart[reader]!; at < readStart[reader + 1]!; at++) {
         const key = readKey[at]!
-        // A second read of a key sees the same version here: other histories are not read atomic.
+        // A repeated read of a key sees the same version, or the history would have failed the read atomic check.
         if (seenBy[key] === reader) continue
         seenBy[key] = reader
         const writer = readWriter[at]!

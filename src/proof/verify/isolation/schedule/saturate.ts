@@ -120,7 +120,10 @@ class Round {
     return !this.#input.spend(steps)
   }
 
-  /** `clocks[node * width + s]`: how many nodes of chain s come before the node. False when the budget ended before. */
+  /**
+   * `clocks[node * width + s]` is the number of nodes of chain s that precede the node. Returns false if the budget ran
+   * out.
+   */
   fillClocks(): boolean {
     const { chainStart, chainOf, predecessorStart, predecessor } = this.#graph
     const clocks = this.#clocks
@@ -157,7 +160,7 @@ class Round {
     })
   }
 
-  /** Adds what follows from this round; false when the budget ended before. */
+  /** Adds the edges that follow from this round. Returns false if the budget ran out. */
   infer(): boolean {
     const { history, slots, forbidsWriteConflicts } = this.#input
     const { writeStart, writeKey } = history.arrays

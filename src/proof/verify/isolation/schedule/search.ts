@@ -11,7 +11,7 @@ export interface SearchInput {
   readonly history: IsolationHistory
   readonly nodes: Nodes
   readonly slots: ReadSlots
-  /** What must come before what, as far as saturation found out. */
+  /** The precedence constraints that saturation has found. */
   readonly graph: ChainGraph
   /** Per node: its priority among the available choices, lowest first. */
   readonly rank: Int32Array
@@ -51,7 +51,7 @@ class Search {
   readonly #chains: number
   /** Per chain: how many nodes are placed. */
   readonly #frontier: Int32Array
-  /** Per key: who wrote the newest version, and how many of its readers are not placed. */
+  /** Per key: the writer of the newest version, and the number of its unplaced readers. */
   readonly #newest: Int32Array
   readonly #pending: Int32Array
   /** Per key: the newest version, as `ReadSlots` numbers them. */
@@ -63,14 +63,14 @@ class Search {
   readonly #rank: Int32Array
   readonly #trail: Int32Array
   #placed = 0
-  /** For each write on the trail, who wrote the newest version before, and which it was. */
+  /** For each write on the trail, the previous newest version and its writer. */
   readonly #overwritten = new IntList()
   readonly #failed: FrontierSet
   /** Per node: the last walk that visited it. */
   readonly #visited: Int32Array
   #walk = 0
   readonly #found = new IntList()
-  /** Per key: its version by the transaction that a look ahead supposes to be placed; -1 if it writes none. */
+  /** Per key: the version of the transaction that the lookahead assumes to be placed; -1 if it does not write the key. */
   readonly #supposed: Int32Array
   #best = -1
   #bestFrontier: Int32Array
@@ -131,7 +131,7 @@ class Search {
     return this.#isSpent
   }
 
-  /** Goes back to the last frame that has something left to choose, and places that; false if there is none. */
+  /** Backtracks to the last frame with an untried choice, and places that node. Returns false if there is none. */
   #chooseNext(frames: { start: number; trail: number }[], choices: IntList): boolean {
     for (let frame = frames.at(-1); frame !== undefined; frame = frames.at(-1)) {
       if (this.#placed > frame.trail) this.#keepBest()

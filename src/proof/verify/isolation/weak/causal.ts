@@ -16,11 +16,12 @@ const STEPS_BETWEEN_LOOKS = 1 << 16
 
 /**
  * Causal consistency (Biswas and Enea 2019, figure 2c; Møldrup and Pavlogiannis 2025, section 3.3): a transaction sees
- * all writes of those that happened before it, through sessions and reads. So of every key that it reads, the writers
- * that happened before it committed before the one it reads from, and of each session only the last of these counts.
+ * all writes of the transactions that happened before it, through sessions and reads. So for each key that it reads,
+ * all such writers committed before the one that it reads from. Only the last such writer of each session needs an
+ * edge.
  *
- * `clock[s]` is how many transactions of session s happened before. Clocks live from when their transaction has its
- * turn until the last has it that follows in the session or reads from it.
+ * `clock[s]` is the number of transactions of session s that happened before. A clock is kept from when its transaction
+ * is processed until its session successor and all its readers have been processed.
  */
 export function causalConstraints(
   history: IsolationHistory,
@@ -90,7 +91,7 @@ export function causalConstraints(
         const of = groupSession[group]!
         const before = clocks[base + of]!
         if (before === 0) continue
-        // What happened before the writer is before it in any case.
+        // A transaction that happened before the writer already precedes it.
         if (writerBase >= 0 && of !== writerSession && clocks[writerBase + of]! >= before) continue
         const first = sessionStart[of]!
         const place = indexBelow(

@@ -17,14 +17,14 @@ export class ClockPool {
     return this.clocks.byteLength
   }
 
-  /** A row of zeros; -1 when memory is spent. */
+  /** Allocates a row of zeros. Returns -1 if the memory budget is exhausted. */
   allocate(): number {
     const row = this.#take()
     if (row >= 0) this.clocks.fill(0, row * this.#width, (row + 1) * this.#width)
     return row
   }
 
-  /** A row that equals another; -1 when memory is spent. */
+  /** Allocates a copy of a row. Returns -1 if the memory budget is exhausted. */
   copyOf(other: number): number {
     const row = this.#take()
     if (row >= 0) this.clocks.copyWithin(row * this.#width, other * this.#width, (other + 1) * this.#width)
@@ -35,7 +35,7 @@ export class ClockPool {
     this.#free.push(row)
   }
 
-  /** Each counter of `into` becomes the greater of both. */
+  /** Sets each counter of `into` to the maximum of both rows. */
   join(into: number, other: number): void {
     const clocks = this.clocks
     let to = into * this.#width

@@ -5,7 +5,7 @@ import type { IsolationHistory } from '../history/isolation-history.ts'
 export interface StaleInitialRead {
   readonly reader: number
   readonly key: number
-  /** What it must have seen. */
+  /** The writer that it must have seen. */
   readonly overwriter: number
 }
 
@@ -15,9 +15,12 @@ export interface StaleInitialRead {
  */
 export class CommitConstraints {
   readonly edges = new InferredEdges()
-  /** The first reason for which there is no order at all: nothing commits before the initial state. */
+  /**
+   * The first stale read of the initial state. It rules out every order, because nothing commits before the initial
+   * state.
+   */
   staleInitialRead: StaleInitialRead | undefined = undefined
-  /** Operations and pairs that were looked at. */
+  /** The number of operations and pairs that were examined. */
   steps = 0
   /** The peak memory of the inference, excluding the history and the edges. */
   memoryBytes = 0

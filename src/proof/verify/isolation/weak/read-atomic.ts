@@ -4,11 +4,11 @@ import { WriteSets } from './write-sets.ts'
 
 /**
  * Read atomic (Biswas and Enea 2019, figure 2b; Møldrup and Pavlogiannis 2025, section 3.2): a transaction sees all
- * writes of those that it reads from and of those before it in its session. So what it reads of a key was written by
- * the last of these.
+ * writes of the transactions that it reads from, and of its session predecessors. So each value that it reads was
+ * written by the last of these that writes the key.
  *
- * Of its session only the last writer of the key counts; of the transactions that it reads from, each once, against
- * the smaller of what they write and what it reads.
+ * In its session, only the last writer of the key matters. Each transaction that it reads from is examined once, by
+ * iterating over the smaller of that one's write set and its own read set.
  */
 export function readAtomicConstraints(history: IsolationHistory): CommitConstraints {
   const { sessionStart, readStart, readKey, readWriter, writeStart, writeKey } = history.arrays
@@ -31,7 +31,7 @@ export function readAtomicConstraints(history: IsolationHistory): CommitConstrai
         steps++
         if (keyReader[key] === reader && keyWriter[key] === writer) continue
         if (keyReader[key] === reader) {
-          // Two values of one key, neither its own: each writer must have committed before the other.
+          // It read two values of one key from other transactions, so each writer must have committed before the other.
           notRepeatable(history, constraints, keyWriter[key]!, writer, reader, key)
         }
         keyReader[key] = reader

@@ -3,12 +3,13 @@ import { CommitConstraints } from './commit-constraints.ts'
 import { WriteSets } from './write-sets.ts'
 
 /**
- * Read committed (Biswas and Enea 2019, figure 2a; Møldrup and Pavlogiannis 2025, section 3.1): a transaction that has
- * read from `first`, and afterwards reads a key that `first` writes from another, saw the other's write come after.
+ * Read committed (Biswas and Enea 2019, figure 2a; Møldrup and Pavlogiannis 2025, section 3.1): if a transaction reads
+ * from `first`, and later reads a key that `first` writes from another transaction, then that one committed after
+ * `first`.
  *
- * Only the first read from each transaction counts, and of the later reads of a key the earliest that is not from the
- * same transaction: what is read later still is ordered through it. The keys in question are found through the smaller
- * of two sets, what was written there and what is read here, which is what makes n^(3/2) of it.
+ * Only the first read from each transaction matters. Among the later reads of a key, only the earliest from a different
+ * transaction needs an edge, because the rest are ordered transitively. The relevant keys are found by iterating over
+ * the smaller of the write set and the read set, which gives the bound O(n^(3/2)).
  */
 export function readCommittedConstraints(history: IsolationHistory): CommitConstraints {
   const { readStart, readKey, readWriter, writeStart, writeKey } = history.arrays
@@ -17,7 +18,8 @@ export function readCommittedConstraints(history: IsolationHistory): CommitConst
   const firstReader = new Int32Array(history.transactions + 1).fill(-1)
   const firstRead = new Int32Array(history.transactions + 1)
   const laterReader = new Int32Array(history.keys).fill(-1)
-  // The writers of the next read of a key, and of the next one after it that is from another.
+  // The writer of the next read of each key, and the writer of the next read after it that is from a different
+  // transaction.
   const nextWriter = new Int32Array(history.keys)
   const otherWriter = new Int32Array(history.keys)
   constraints.memoryBytes = 8 * history.transactions + 12 * history.keys + writeSets.memoryBytes

@@ -14,9 +14,9 @@ interface Read {
 }
 
 /**
- * For tests: the axioms of Biswas and Enea (2019), figure 2, for every total order of commits there is. Transaction 0 is
- * the initial state. Undefined when a read is of a value that no transaction left behind, or contradicts its own
- * transaction: then no level holds.
+ * For tests: evaluates the axioms of Biswas and Enea (2019), figure 2, on every total order of commits. Transaction 0
+ * is the initial state. Returns undefined if a read has a value that no transaction installed, or contradicts its own
+ * transaction. No level holds then.
  */
 export function bruteForceIsolation(sketch: Sketch): ReadonlySet<IsolationLevel> | undefined {
   const transactions = plainTransactions(sketch)
@@ -46,7 +46,10 @@ function keepsSessionsAndReads(transactions: readonly Plain[], commits: Commits)
   return true
 }
 
-/** The axiom's scheme: what is visible to a reader and writes the key committed before the writer that was read. */
+/**
+ * The axiom schema: a transaction that is visible to a reader and writes the key committed before the writer that was
+ * read.
+ */
 function keeps(level: IsolationLevel, transactions: readonly Plain[], commits: Commits): boolean {
   for (let reader = 1; reader < transactions.length; reader++) {
     const { reads } = transactions[reader]!
@@ -97,7 +100,7 @@ const axioms: Record<IsolationLevel, Axiom> = {
   serializable: (_transactions, commits, other, reader) => commits(other, reader),
 }
 
-/** By the order of a session, or by a read; the initial state is before all. */
+/** Whether `one` precedes `other` by session order or by a read. The initial state precedes everything. */
 function before(transactions: readonly Plain[], one: number, other: number): boolean {
   if (one === 0) return other !== 0
   const { session, reads } = transactions[other]!

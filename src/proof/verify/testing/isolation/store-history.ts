@@ -23,7 +23,7 @@ export interface StoreHistoryOptions {
   readonly writeRate: number
 }
 
-/** Takes in a history as it is made. A read of null is of the initial state. */
+/** Receives a history as it is generated. A read of null saw the initial state. */
 export interface StoreHistorySink {
   session(name: number): void
   transaction(event: number): void

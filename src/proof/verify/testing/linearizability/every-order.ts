@@ -2,11 +2,14 @@ import type { Operation } from '../../history/operation.ts'
 import { type Model, refused } from '../../linearizability/model.ts'
 
 export interface TriedOperation<Input, Output> extends Operation<Input, Output> {
-  /** It need not happen; if it does, by `return`, where that is known. */
+  /** The operation need not take effect. If it does, it does so by `return`, where that is known. */
   readonly isFree: boolean
 }
 
-/** For tests: whether there is an order, by trying every choice of free operations in every order that time allows. */
+/**
+ * For tests: whether a linearization exists. Tries every subset of the free operations in every order that real time
+ * allows.
+ */
 export function hasOrder<State, Input, Output>(
   operations: readonly TriedOperation<Input, Output>[],
   model: Model<State, Input, Output>,

@@ -1,11 +1,11 @@
 import type { History, Operation } from '../../history/operation.ts'
 import { seededRandom } from '../random-history.ts'
 
-/** For tests: an object that answers as it should, and calls of it. */
+/** For tests: a correct object, and a generator of calls to it. */
 export interface Simulated<State, Input, Output> {
   readonly initial: State
   randomInput(below: (count: number) => number, process: number): Input
-  /** What a correct object does and answers. */
+  /** The next state and the result of a correct object. */
   apply(state: State, input: Input): { readonly state: State; readonly output: Output }
 }
 

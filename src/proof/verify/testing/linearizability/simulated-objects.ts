@@ -111,7 +111,7 @@ const multiRegister: Simulated<Registers, MultiRegisterInput, readonly (HistoryV
   },
 }
 
-/** A read of both sees each as it was at another time. */
+/** A read of both registers sees them at different times. */
 const tornRegisters: Simulated<
   readonly [Registers, Registers],
   MultiRegisterInput,
