@@ -9,7 +9,7 @@ export interface EngineRun {
   readonly results: readonly CaseResult[]
 }
 
-/** `docs/engines.md`: what each engine promises, and every case on every engine. Says no times, so it changes with facts only. */
+/** `docs/engines.md`: the guarantees and results of each engine. It has no timings, so it changes only when results do. */
 export function renderEnginesPage(runs: readonly EngineRun[]): string {
   return `${[
     '# Engine conformance',
@@ -26,7 +26,7 @@ export function renderEnginesPage(runs: readonly EngineRun[]): string {
     '## Test environments',
     '',
     ...table(
-      ['engine', 'what ran', 'cases'],
+      ['engine', 'environment', 'cases'],
       runs.map((run) => [run.engine, run.description, summary(run.results)]),
     ),
     '',
@@ -92,14 +92,14 @@ function notes(runs: readonly EngineRun[]): string[] {
           `- ${engine}, "${escaped(name)}": ${verdict}, ${escaped(reason ?? '')}`,
       ),
   )
-  return lines.length === 0 ? [] : ['## What was left out or failed', '', ...lines]
+  return lines.length === 0 ? [] : ['## Skipped and failed cases', '', ...lines]
 }
 
 function summary(results: readonly CaseResult[]): string {
   const count = (verdict: CaseResult['verdict']): number =>
     results.filter((result) => result.verdict === verdict).length
   const parts = [`${count('ok')} ok`]
-  if (count('skipped') > 0) parts.push(`${count('skipped')} left out`)
+  if (count('skipped') > 0) parts.push(`${count('skipped')} skipped`)
   if (count('failed') > 0) parts.push(`**${count('failed')} failed**`)
   return parts.join(', ')
 }

@@ -1,12 +1,14 @@
 import { PassThrough, Writable } from 'node:stream'
 import { beforeEach, expect, test } from 'vitest'
 import { utf8 } from '../../foundation/bytes.ts'
+import { cases as allCases } from '../../ports/key-value/conformance/cases.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { exitCodes } from '../exit-code.ts'
 import { runCommandLine } from '../program.ts'
+import { formerCaseNames } from './former-case-names.ts'
 
 let model: ReferenceModel
 let connect: () => KeyValueStore
@@ -54,7 +56,7 @@ class ForgetsIfVersion extends ReferenceStore {
 test('what passes is listed below the guarantee that it shows, and nothing is left behind', async () => {
   const { code, out, messages } = await run('--only', 'ifVersion')
   expect(out).toContain(
-    'put, delete: ifVersion\n  ok       a put with ifVersion happens at that version only\n',
+    'put, delete: ifVersion\n  ok       a put with ifVersion applies only at that version\n',
   )
   expect(messages).toMatch(/passed {2}(\d+) of \1 cases passed\n$/)
   expect(code).toBe(exitCodes.fine)
@@ -65,16 +67,23 @@ test('what passes is listed below the guarantee that it shows, and nothing is le
 
 test('an engine that breaks a promise is exit code 1, with what was found', async () => {
   connect = () => new ForgetsIfVersion(model)
-  const { code, out, messages } = await run('--only', 'a put with ifVersion happens')
+  const { code, out, messages } = await run('--only', 'a put with ifVersion applies')
   expect(out).toMatch(
-    /failed {3}a put with ifVersion happens at that version only\n {11}expected an error comparison-failed/,
+    /failed {3}a put with ifVersion applies only at that version\n {11}expected an error comparison-failed/,
   )
   expect(messages).toContain('failed  0 of 1 cases passed, 1 failed')
   expect(code).toBe(exitCodes.no)
 })
 
+test('--only also matches the wording of earlier releases', async () => {
+  const { out } = await run('--only', 'a put with ifVersion happens')
+  expect(out).toContain('ok       a put with ifVersion applies only at that version')
+  const current = allCases.flatMap(({ name, guarantee }) => [name, guarantee])
+  expect(current).toEqual(expect.arrayContaining(Object.keys(formerCaseNames)))
+})
+
 test('JSON has each case with its verdict', async () => {
-  const { out } = await run('--json', '--only', 'through a disturbance')
+  const { out } = await run('--json', '--only', 'despite a fault')
   const { guarantees, counts, cases } = JSON.parse(out)
   expect(guarantees).toMatchObject({ engine: 'reference', watch: true })
   expect(counts).toEqual({ ok: 0, skipped: cases.length, failed: 0 })

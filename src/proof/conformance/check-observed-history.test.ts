@@ -6,7 +6,7 @@ import { ReferenceModel } from '../../ports/key-value/reference/reference-model.
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { checkObservedHistory } from './check-observed-history.ts'
 
-const observing = cases.find(({ name }) => name === 'what concurrent clients see could come from one copy')!
+const observing = cases.find(({ name }) => name === 'the history of concurrent clients is linearizable')!
 
 const runOver = (open: (model: ReferenceModel) => KeyValueStore): Promise<void> => {
   const clock = new ManualClock()

@@ -18,7 +18,7 @@ export async function embeddedGround(): Promise<Ground> {
   return {
     engine: 'embedded',
     guarantees: shared.open().guarantees,
-    description: 'one process, in a directory of its own; its disk stands still for two seconds',
+    description: 'one process with its own directory; fault: the disk stalls for two seconds',
     run: (options) =>
       runCases(
         cases,

@@ -18,7 +18,7 @@ export async function etcdGround(program: string): Promise<Ground> {
   return {
     engine: 'etcd',
     guarantees: first.guarantees,
-    description: `etcd ${versionOf(program)}, three members on this machine; their leader is killed and comes back`,
+    description: `etcd ${versionOf(program)}, three members on one machine; fault: the leader is killed and restarted`,
     run: (options) =>
       runCases(
         cases,

@@ -13,7 +13,7 @@ export async function referenceGround(): Promise<Ground> {
   return {
     engine: 'reference',
     guarantees: new ReferenceStore(model).guarantees,
-    description: 'the model in memory that says what the port means',
+    description: 'the in-memory model that specifies the interface',
     run: (options) =>
       runCases(
         cases,

@@ -17,7 +17,7 @@ export async function remoteGround(): Promise<Ground> {
   return {
     engine: 'remote',
     guarantees: remoteGuarantees,
-    description: 'three processes on this machine; their leader is killed and comes back',
+    description: 'three processes on one machine; fault: the leader is killed and restarted',
     run: (options) =>
       runCases(
         cases,

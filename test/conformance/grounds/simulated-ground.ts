@@ -61,7 +61,7 @@ export async function simulatedGround(): Promise<Ground> {
   return {
     engine: 'simulated',
     guarantees: remoteGuarantees,
-    description: 'three nodes in one thread, on virtual time; their leader crashes and comes back',
+    description: 'three nodes in one thread, on virtual time; fault: the leader crashes and restarts',
     async run(options) {
       let ended: { readonly results?: readonly CaseResult[]; readonly error?: unknown } | undefined
       runAll(options).then(

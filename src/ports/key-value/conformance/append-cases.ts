@@ -14,8 +14,7 @@ import {
 } from './conformance-case.ts'
 
 const one = utf8('1')
-const guarantee =
-  'append: the store gives the numbers at the commit, in its order, each once and without a hole'
+const guarantee = 'append: the store assigns numbers in commit order, without duplicates or gaps'
 const invalid = { code: 'invalid', outcome: 'failed' } as const
 
 const append = (key: Uint8Array, value = one, count?: number): Append => ({
@@ -34,7 +33,7 @@ const appendTo = async (store: KeyValueStore, key: Uint8Array, count?: number, t
 
 export const appendCases: readonly ConformanceCase[] = [
   {
-    name: 'what is appended stands under the last of its numbers, and a range from any number finds it',
+    name: 'an appended value is stored under the last of its numbers, and a range from any number finds it',
     guarantee,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -86,7 +85,7 @@ export const appendCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a deleted row, the last one too, does not set the numbers back',
+    name: 'deleting a row, even the last one, does not reset the numbering',
     guarantee,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -101,7 +100,7 @@ export const appendCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a commit that does not happen takes no numbers',
+    name: 'a failed commit consumes no numbers',
     guarantee,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -120,8 +119,8 @@ export const appendCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a commit appends only while nothing was appended since it looked',
-    guarantee: 'commit: a range that is compared holds exactly the rows that were read',
+    name: 'a conditional append applies only if nothing was appended since the read',
+    guarantee: 'commit: a compared range contains exactly the rows that were read',
     run: (context) =>
       withStore(context, async (store, key) => {
         const log = key('log/')
@@ -133,7 +132,7 @@ export const appendCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'clients that append at once get every number once, and a reader learns of no row below one that it has read',
+    name: 'concurrent appends get each number once, and no row appears below one that a reader has read',
     guarantee,
     run: async (context) => {
       const clients = 4
@@ -182,8 +181,8 @@ export const appendCases: readonly ConformanceCase[] = [
     },
   },
   {
-    name: 'a repeated append happens once and has the same number',
-    guarantee: 'applied once however often it is retried',
+    name: 'a retried append applies once and returns the same number',
+    guarantee: 'applied once, even if retried',
     needs: ['idempotentRetries'],
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -202,8 +201,8 @@ export const appendCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch sees what is appended as puts, in order',
-    guarantee: 'watch: every change, in the order of its commit, once',
+    name: 'a watch sees appends as puts, in order',
+    guarantee: 'watch: every change exactly once, in commit order',
     needs: ['watch'],
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -221,8 +220,8 @@ export const appendCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'an appended row goes with its lease or after its time, and its number is not given again',
-    guarantee: 'lease: keys written with it are gone when its holder is',
+    name: 'an appended row expires with its lease or time to live, and its number is not reused',
+    guarantee: 'lease: its keys are deleted when it ends',
     needs: ['leases'],
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -249,7 +248,7 @@ export const appendCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'an append beyond the limits is refused, saying the limit',
+    name: 'an append beyond the limits is refused, stating the limit',
     guarantee: 'limits are stated and enforced',
     run: (context) =>
       withStore(context, async (store, key) => {

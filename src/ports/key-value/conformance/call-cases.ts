@@ -11,12 +11,12 @@ import {
 } from './conformance-case.ts'
 
 const one = utf8('1')
-const abortable = 'all take an AbortSignal; an aborted write is unknown once it left'
+const abortable = 'every call takes an AbortSignal; a write aborted after it was sent has an unknown outcome'
 const closing = 'close: calls in progress end, later ones are refused'
 
 export const callCases: readonly ConformanceCase[] = [
   {
-    name: 'a call whose signal fired before it does nothing',
+    name: 'a call with an already aborted signal does nothing',
     guarantee: abortable,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -31,7 +31,7 @@ export const callCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a write whose signal fires on its way ends, and its outcome is true',
+    name: 'a write aborted in flight settles and reports a true outcome',
     guarantee: abortable,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -55,7 +55,7 @@ export const callCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a range whose signal fires between its rows ends',
+    name: 'a range aborted between rows ends',
     guarantee: abortable,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -106,7 +106,7 @@ export const callCases: readonly ConformanceCase[] = [
     },
   },
   {
-    name: 'a call in progress at the close ends, and its outcome is true',
+    name: 'a call in flight during close settles and reports a true outcome',
     guarantee: closing,
     run: async (context) => {
       const store = await context.open()

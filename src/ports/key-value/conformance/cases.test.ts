@@ -292,7 +292,7 @@ const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, st
   [
     'applies a resent claim again',
     ClaimsTwice,
-    'a claim is applied at most once and reports a true outcome, through a disturbance',
+    'a claim is applied at most once and reports a true outcome, despite a fault',
   ],
   [
     'truncates values too much',
@@ -300,45 +300,41 @@ const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, st
     'a range with valueBytesMax returns every key and version, and at least that many bytes of each value',
   ],
   ['reads an old value', StaleReads, 'ifVersion absent means that the key must not exist'],
-  ['forgets ifVersion', ForgetsIfVersion, 'a put with ifVersion happens at that version only'],
+  ['forgets ifVersion', ForgetsIfVersion, 'a put with ifVersion applies only at that version'],
   ['forgets ifVersion', ForgetsIfVersion, 'concurrent increments by compare-and-set lose nothing'],
   [
     'only counts the rows of a compared range',
     CountsRowsOnly,
-    'a commit on a range in which a row was written again with the same value changes nothing',
+    'a commit on a range in which a row was rewritten with the same value changes nothing',
   ],
   [
     'applies half of a refused commit',
     HalfCommits,
-    'a commit of which one comparison fails changes nothing and answers with the versions found',
+    'a commit with a failed comparison changes nothing and returns the current versions',
   ],
   [
     'applies a retry again',
     ForgetsIdempotency,
-    'a retry with the same idempotency key happens once and has the same answer',
+    'a retry with the same idempotency key applies once and returns the same result',
   ],
   [
     'reads each page from a new snapshot',
     MixesPages,
-    'the pages of a range are of one snapshot while writes go on',
+    'the pages of a range come from one snapshot during concurrent writes',
   ],
-  [
-    'sorts keys as text',
-    SortsAsText,
-    'a range gives rows in the order of their bytes, with values and versions',
-  ],
+  ['sorts keys as text', SortsAsText, 'a range returns rows in byte order, with values and versions'],
   [
     'gives the same version twice',
     SameVersions,
-    'versions of a key grow with every write, over a delete too',
+    'versions of a key increase with every write, even across a delete',
   ],
   [
     'says that there was a key',
     ExistedAlways,
-    'a deleted key is absent, and delete says whether there was one',
+    'a deleted key is absent, and delete reports whether it existed',
   ],
   ['answers after its close', ServesWhenClosed, 'a closed store refuses every call, and may be closed again'],
-  ['does not look at signals', IgnoresSignals, 'a call whose signal fired before it does nothing'],
+  ['does not look at signals', IgnoresSignals, 'a call with an already aborted signal does nothing'],
   [
     'loses deletions',
     LosesDeletions,
@@ -347,36 +343,36 @@ const faulty: readonly [string, new (model: ReferenceModel) => KeyValueStore, st
   [
     'delivers changes twice',
     RepeatsChanges,
-    'watchers see the same changes in the same order while clients write, also when they keep going away',
+    'watchers see the same changes in the same order while clients write, even if they keep reconnecting',
   ],
   [
     'watches from now whatever the cursor',
     WatchesFromNow,
     'a watch from a cursor sees everything after it and nothing before',
   ],
-  ['gives old cursors', CursorsBehind, 'a cursor lies after what another client was told'],
+  ['gives old cursors', CursorsBehind, 'a cursor follows the writes acknowledged to another client'],
   ['watches all keys', WatchesAllKeys, 'a watch sees the keys of its range and no others'],
   [
     'forgets times to live',
     ForgetsTimeToLive,
-    'a value with a time to live goes after it and not before, and its key is as new',
+    'a value expires after its time to live, not before, and its key is then absent',
   ],
   [
     'expires values early',
     ExpiresEarly,
-    'a value with a time to live goes after it and not before, and its key is as new',
+    'a value expires after its time to live, not before, and its key is then absent',
   ],
   ['keeps no lease alive', NeverKeepsAlive, 'a lease that is held outlives its time to live'],
   [
     'leaves the keys of a lease behind',
     LeavesKeysBehind,
-    'the keys of a lease are there while it is held and gone when it was released',
+    'the keys of a lease exist while it is held, and are deleted on release',
   ],
-  ['gives the same token twice', SameTokens, 'fencing tokens grow with every grant, over clients'],
+  ['gives the same token twice', SameTokens, 'fencing tokens increase with every grant, across clients'],
   [
     'keeps renewing the leases of a crashed client',
     KeepsForTheDead,
-    'the keys of a holder that died go after the time to live, not before',
+    'the keys of a dead holder expire after the time to live, not before',
   ],
 ]
 
@@ -424,8 +420,8 @@ describe('a run of the cases', () => {
     const results = await runCases(cases, context)
     expect(results.filter(({ verdict }) => verdict === 'failed')).toEqual([])
     const skipped = results.filter(({ verdict }) => verdict === 'skipped').map(({ name }) => name)
-    expect(skipped).toContain('a cursor that is none is refused')
-    expect(skipped).toContain('fencing tokens grow with every grant, over clients')
+    expect(skipped).toContain('an invalid cursor is refused')
+    expect(skipped).toContain('fencing tokens increase with every grant, across clients')
     expect(skipped).not.toContain('concurrent increments by compare-and-set lose nothing')
   })
 })

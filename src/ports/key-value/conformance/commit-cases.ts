@@ -5,12 +5,12 @@ import { type ConformanceCase, expectEqual, expectError, withStore } from './con
 
 const one = utf8('1')
 const two = utf8('2')
-const atomic = 'commit: all comparisons hold and all operations happen, at one moment, or none'
+const atomic = 'commit: if all comparisons hold, all operations apply atomically; otherwise none does'
 const invalid = { code: 'invalid', outcome: 'failed' } as const
 
 export const commitCases: readonly ConformanceCase[] = [
   {
-    name: 'a commit writes all its keys at one version and says which existed',
+    name: 'a commit writes all its keys at one version and reports which existed',
     guarantee: atomic,
     needs: ['severalKeys'],
     run: (context) =>
@@ -34,7 +34,7 @@ export const commitCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a commit of which one comparison fails changes nothing and answers with the versions found',
+    name: 'a commit with a failed comparison changes nothing and returns the current versions',
     guarantee: atomic,
     needs: ['severalKeys'],
     run: (context) =>
@@ -56,7 +56,7 @@ export const commitCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a commit of which all comparisons hold happens, also on keys it does not write',
+    name: 'a commit applies if all comparisons hold, including those on keys it does not write',
     guarantee: atomic,
     needs: ['severalKeys'],
     run: (context) =>
@@ -78,7 +78,7 @@ export const commitCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a commit without operations compares only',
+    name: 'a commit without operations only compares',
     guarantee: atomic,
     needs: ['strongReads'],
     run: (context) =>
@@ -114,7 +114,7 @@ export const commitCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'the largest commit happens, a larger one is refused, saying the limit',
+    name: 'the largest commit succeeds, and a larger one is refused, stating the limit',
     guarantee: 'limits are stated and enforced',
     needs: ['severalKeys'],
     run: (context) =>
@@ -144,8 +144,8 @@ export const commitCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a retried commit happens once and has the same answer',
-    guarantee: 'applied once however often it is retried',
+    name: 'a retried commit applies once and returns the same result',
+    guarantee: 'applied once, even if retried',
     needs: ['idempotentRetries'],
     run: (context) =>
       withStore(context, async (store, key) => {

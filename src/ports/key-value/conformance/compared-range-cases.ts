@@ -12,7 +12,7 @@ import {
 } from './conformance-case.ts'
 
 const one = utf8('1')
-const guarantee = 'commit: a range that is compared holds exactly the rows that were read'
+const guarantee = 'commit: a compared range contains exactly the rows that were read'
 
 type Key = (name: string) => Uint8Array
 
@@ -48,7 +48,7 @@ const breaks = (what: string, happens: (store: KeyValueStore, key: Key) => Promi
 
 export const comparedRangeCases: readonly ConformanceCase[] = [
   {
-    name: 'a commit on a range that is as it was read happens, whatever lies beside it',
+    name: 'a commit on an unchanged range applies, despite changes outside the range',
     guarantee,
     run: async (context) => {
       const beside = async (store: KeyValueStore, key: Key) => {
@@ -58,16 +58,16 @@ export const comparedRangeCases: readonly ConformanceCase[] = [
       expectEqual(await commitAfter(context, beside), true, 'committed')
     },
   },
-  breaks('a row came', (store, key) => store.put(key('in/d'), one)),
-  breaks('a row was written again with the same value', (store, key) => store.put(key('in/b'), one)),
-  breaks('the newest row went', (store, key) => store.delete(key('in/c'))),
-  breaks('an old row went', (store, key) => store.delete(key('in/a'))),
-  breaks('one row went and another came', async (store, key) => {
+  breaks('a row was inserted', (store, key) => store.put(key('in/d'), one)),
+  breaks('a row was rewritten with the same value', (store, key) => store.put(key('in/b'), one)),
+  breaks('the newest row was deleted', (store, key) => store.delete(key('in/c'))),
+  breaks('an old row was deleted', (store, key) => store.delete(key('in/a'))),
+  breaks('one row was deleted and another inserted', async (store, key) => {
     await store.delete(key('in/a'))
     await store.put(key('in/d'), one)
   }),
   {
-    name: 'a commit on an empty range happens only while it is empty',
+    name: 'a commit on an empty range applies only while it is empty',
     guarantee,
     run: async (context) => {
       const nothing = (key: Key) => prefixRange(key('none/'))

@@ -28,7 +28,7 @@ export const concurrencyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'concurrent transfers by commit keep the sum',
+    name: 'concurrent transfers by commit preserve the total',
     guarantee: 'commit: linearizable',
     needs: ['severalKeys'],
     run: (context) =>
@@ -48,7 +48,7 @@ export const concurrencyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'of concurrent creations of one key one succeeds',
+    name: 'exactly one concurrent creation of a key succeeds',
     guarantee: 'put: ifVersion absent',
     needs: ['strongReads'],
     run: (context) =>
@@ -65,7 +65,7 @@ export const concurrencyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'what concurrent clients see could come from one copy',
+    name: 'the history of concurrent clients is linearizable',
     guarantee: 'get, put, delete: linearizable',
     needs: ['strongReads'],
     run: (context) =>

@@ -20,8 +20,8 @@ const TTL_MS = 5_000
 /** Guarantees that must also hold under faults. Each case keeps running while the context injects one. */
 export const faultCases: readonly ConformanceCase[] = [
   {
-    name: 'a commit that is retried until it is answered happens once, through a disturbance',
-    guarantee: 'commit: applied once however often it is retried',
+    name: 'a commit that is retried until it gets a response applies once, despite a fault',
+    guarantee: 'commit: applied once, even if retried',
     needs: ['faults', 'idempotentRetries'],
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -42,7 +42,7 @@ export const faultCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a claim is applied at most once and reports a true outcome, through a disturbance',
+    name: 'a claim is applied at most once and reports a true outcome, despite a fault',
     guarantee: 'claim: applied at most once, even if its response is lost',
     needs: ['faults', 'idempotentRetries', 'severalKeys'],
     run: (context) =>
@@ -78,8 +78,8 @@ export const faultCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch sees every change once and in order, through a disturbance',
-    guarantee: 'watch: every change, in the order of its commit, once',
+    name: 'a watch sees every change once and in order, despite a fault',
+    guarantee: 'watch: every change exactly once, in commit order',
     needs: ['faults', 'watch', 'idempotentRetries'],
     run: (context) =>
       withStore(context, (store) =>
@@ -104,7 +104,7 @@ export const faultCases: readonly ConformanceCase[] = [
       ),
   },
   {
-    name: 'a lease that is held outlives a disturbance, and so do its keys',
+    name: 'a held lease and its keys survive a fault',
     guarantee: 'lease: never expires while keep-alives get through',
     needs: ['faults', 'leases'],
     run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
@@ -121,8 +121,8 @@ export const faultCases: readonly ConformanceCase[] = [
     ),
   },
   {
-    name: 'a value with a time to live goes through a disturbance, and not before its time',
-    guarantee: 'put: gone after ttlMs, at the earliest',
+    name: 'a value with a time to live expires despite a fault, and not early',
+    guarantee: 'put: expires after ttlMs, never earlier',
     needs: ['faults', 'leases'],
     run: (context) =>
       withStore(context, async (store, key) => {

@@ -4,11 +4,11 @@ import { limits } from '../limits.ts'
 import { absent } from '../version.ts'
 import { type ConformanceCase, expectEqual, expectError, expectTrue, withStore } from './conformance-case.ts'
 
-const guarantee = 'getMany: linearizable, all keys at one moment'
+const guarantee = 'getMany: linearizable, all keys from one snapshot'
 
 export const getManyCases: readonly ConformanceCase[] = [
   {
-    name: 'several keys are read in the order in which they were asked for, absent and repeated ones too',
+    name: 'results are in request order, including absent and repeated keys',
     guarantee,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -24,7 +24,7 @@ export const getManyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'several keys that are always written together are never read apart',
+    name: 'keys that are always written together are always read consistently',
     guarantee,
     run: (context) =>
       withStore(context, async (writer, key) => {
@@ -61,7 +61,7 @@ export const getManyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'several large values are read as one, whatever a message holds',
+    name: 'large values are read atomically, even if they exceed one message',
     guarantee,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -79,7 +79,7 @@ export const getManyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'more keys at once than a commit may compare are refused, saying the limit',
+    name: 'reads of more keys than a commit may compare are refused, stating the limit',
     guarantee: 'limits are stated and enforced',
     run: (context) =>
       withStore(context, async (store, key) => {

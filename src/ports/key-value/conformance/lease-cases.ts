@@ -15,7 +15,7 @@ import { describeChanges, eventually, retryWithLongerTtl, Watcher, within } from
 
 const one = utf8('1')
 const two = utf8('2')
-const bound = 'lease: its keys are gone when its holder is'
+const bound = 'lease: its keys are deleted when it ends'
 const kept = 'lease: never expires while keep-alives get through'
 const signals = 'lease: its signal aborts when it is lost or released'
 const lost = { code: 'lease-lost', outcome: 'failed' } as const
@@ -30,7 +30,7 @@ const HELD_MS = 3_000
 
 export const leaseCases: readonly ConformanceCase[] = [
   {
-    name: 'the keys of a lease are there while it is held and gone when it was released',
+    name: 'the keys of a lease exist while it is held, and are deleted on release',
     guarantee: bound,
     needs,
     run: (context) =>
@@ -49,8 +49,8 @@ export const leaseCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'fencing tokens grow with every grant, over clients',
-    guarantee: 'lease: a token grows with every grant',
+    name: 'fencing tokens increase with every grant, across clients',
+    guarantee: 'lease: the fencing token increases with every grant',
     needs,
     run: (context) =>
       withStore(context, (store) =>
@@ -104,7 +104,7 @@ export const leaseCases: readonly ConformanceCase[] = [
     ),
   },
   {
-    name: 'a released lease says so by its signal, may be released again, and takes no more keys',
+    name: 'a released lease aborts its signal, may be released again, and accepts no more keys',
     guarantee: signals,
     needs,
     run: (context) =>
@@ -146,7 +146,7 @@ export const leaseCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'closing a store gives up its leases',
+    name: 'closing a store releases its leases',
     guarantee: bound,
     needs,
     run: (context) =>
@@ -163,7 +163,7 @@ export const leaseCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'the keys of a holder that died go after the time to live, not before',
+    name: 'the keys of a dead holder expire after the time to live, not before',
     guarantee: bound,
     needs: ['leases', 'abandon'],
     run: (context) =>
@@ -189,7 +189,7 @@ export const leaseCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'the signal of a holder that is cut off fires before its keys go',
+    name: 'the signal of a disconnected holder fires before its keys expire',
     guarantee: signals,
     needs: ['leases', 'abandon'],
     run: (context) =>
@@ -209,7 +209,7 @@ export const leaseCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a key that is written again belongs to what it was written with last',
+    name: 'a rewritten key follows the lease or time to live of its last write',
     guarantee: bound,
     needs,
     run: (context) =>
@@ -253,8 +253,8 @@ export const leaseCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch sees the keys of a lease go, as deletions',
-    guarantee: 'watch: every change, in the order of its commit, once',
+    name: 'a watch sees the keys of an ended lease as deletions',
+    guarantee: 'watch: every change exactly once, in commit order',
     needs: ['leases', 'watch'],
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -274,8 +274,8 @@ export const leaseCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a lease of another store, or with a time to live beside it, is refused',
-    guarantee: 'put: one of ttlMs and lease at most, a lease of the same store',
+    name: 'a lease from another store, or combined with a time to live, is refused',
+    guarantee: 'put: ttlMs and lease are exclusive, and the lease must be from the same store',
     needs,
     run: (context) =>
       withStore(context, (store) =>

@@ -12,7 +12,7 @@ import {
 } from './conformance-case.ts'
 
 const ordered = 'range: rows with from <= key < to, in order'
-const snapshot = 'range: all pages are of one snapshot'
+const snapshot = 'range: all pages come from one snapshot'
 
 export const rangeCases: readonly ConformanceCase[] = [
   {
@@ -41,7 +41,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a range gives rows in the order of their bytes, with values and versions',
+    name: 'a range returns rows in byte order, with values and versions',
     guarantee: ordered,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -72,7 +72,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a range includes its beginning and not its end',
+    name: 'a range includes its start and excludes its end',
     guarantee: ordered,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -86,7 +86,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a range without an end goes to the last key',
+    name: 'a range without an end extends to the last key',
     guarantee: ordered,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -96,7 +96,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a prefix gives the keys that begin with it and no others',
+    name: 'a prefix selects the keys that begin with it and no others',
     guarantee: ordered,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -121,7 +121,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a limit ends a range, whatever the size of its pages',
+    name: 'a limit ends a range, regardless of the page size',
     guarantee: ordered,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -136,7 +136,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'the pages of a range are of one snapshot while writes go on',
+    name: 'the pages of a range come from one snapshot during concurrent writes',
     guarantee: snapshot,
     needs: ['severalKeys'],
     run: (context) =>
@@ -187,7 +187,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a range begins with what was written before it',
+    name: 'a range includes all writes that completed before it started',
     guarantee: 'range: the snapshot is linearizable',
     run: (context) =>
       withStore(context, (store, key) =>
@@ -201,7 +201,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       ),
   },
   {
-    name: 'a range may be left before its end',
+    name: 'iteration over a range can stop early',
     guarantee: ordered,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -214,7 +214,7 @@ export const rangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a range with a limit or page size of nothing is refused',
+    name: 'a range with a limit or page size of zero is refused',
     guarantee: 'limits are stated and enforced',
     run: (context) =>
       withStore(context, async (store, key) => {

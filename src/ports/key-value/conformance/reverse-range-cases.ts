@@ -14,7 +14,7 @@ const guarantee = 'range: backwards, the same rows from the last to the first'
 
 export const reverseRangeCases: readonly ConformanceCase[] = [
   {
-    name: 'a range is read backwards within its bounds, as far as its limit',
+    name: 'a reverse range respects its bounds and its limit',
     guarantee,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -43,8 +43,8 @@ export const reverseRangeCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a range that is read backwards in pages is of one snapshot, whatever is written meanwhile',
-    guarantee: 'range: all pages are of one snapshot',
+    name: 'the pages of a reverse range come from one snapshot during concurrent writes',
+    guarantee: 'range: all pages come from one snapshot',
     needs: ['severalKeys'],
     run: (context) =>
       withStore(context, async (store, key) => {

@@ -8,7 +8,7 @@ const two = utf8('2')
 const linearizable = 'get, put, delete: linearizable'
 const conditional = 'put, delete: ifVersion'
 const limited = 'limits are stated and enforced'
-const idempotent = 'applied once however often it is retried'
+const idempotent = 'applied once, even if retried'
 
 export const singleKeyCases: readonly ConformanceCase[] = [
   {
@@ -24,7 +24,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a read returns the last value and the version of its write, in any client',
+    name: 'a read returns the last value and its version, in any client',
     guarantee: linearizable,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -36,7 +36,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'versions of a key grow with every write, over a delete too',
+    name: 'versions of a key increase with every write, even across a delete',
     guarantee: 'a Version is ordered for one key',
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -53,7 +53,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a deleted key is absent, and delete says whether there was one',
+    name: 'a deleted key is absent, and delete reports whether it existed',
     guarantee: linearizable,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -65,7 +65,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'an empty value is a value',
+    name: 'an empty value is stored like any other',
     guarantee: linearizable,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -95,7 +95,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'what a caller does with its bytes afterwards changes nothing that is stored',
+    name: 'mutating a buffer after the call does not change stored data',
     guarantee: linearizable,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -109,7 +109,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a put with ifVersion happens at that version only',
+    name: 'a put with ifVersion applies only at that version',
     guarantee: conditional,
     needs: ['strongReads'],
     run: (context) =>
@@ -141,7 +141,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a delete with ifVersion happens at that version only',
+    name: 'a delete with ifVersion applies only at that version',
     guarantee: conditional,
     needs: ['strongReads'],
     run: (context) =>
@@ -174,7 +174,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a key or value over its limit is refused, saying the limit',
+    name: 'a key or value over its limit is refused, stating the limit',
     guarantee: limited,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -192,7 +192,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a timeout that is no time is refused',
+    name: 'an invalid timeout is refused',
     guarantee: limited,
     run: (context) =>
       withStore(context, async (store, key) => {
@@ -205,7 +205,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a retry with the same idempotency key happens once and has the same answer',
+    name: 'a retry with the same idempotency key applies once and returns the same result',
     guarantee: idempotent,
     needs: ['idempotentRetries'],
     run: (context) =>
@@ -224,7 +224,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a retry of a comparison that failed fails again, though it would hold now',
+    name: 'a retry of a failed comparison fails again, even if it would now succeed',
     guarantee: idempotent,
     needs: ['idempotentRetries'],
     run: (context) =>
@@ -239,7 +239,7 @@ export const singleKeyCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'an idempotency key that comes with another request is refused',
+    name: 'an idempotency key reused for a different request is refused',
     guarantee: idempotent,
     needs: ['idempotentRetries'],
     run: (context) =>

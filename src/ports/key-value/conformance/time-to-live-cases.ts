@@ -15,7 +15,7 @@ import { describeChanges, eventually, expectLived, retryWithLongerTtl, Watcher, 
 
 const one = utf8('1')
 const two = utf8('2')
-const expires = 'put: gone after ttlMs, at the earliest'
+const expires = 'put: expires after ttlMs, never earlier'
 const needs = ['leases'] as const
 
 /** A multiple of one second, because an engine may round to whole seconds. */
@@ -23,7 +23,7 @@ const TTL_MS = 2_000
 
 export const timeToLiveCases: readonly ConformanceCase[] = [
   {
-    name: 'a value with a time to live goes after it and not before, and its key is as new',
+    name: 'a value expires after its time to live, not before, and its key is then absent',
     guarantee: expires,
     needs,
     run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
@@ -46,7 +46,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     ),
   },
   {
-    name: 'a value stays for good once it is put without a time to live',
+    name: 'a put without a time to live makes the value permanent',
     guarantee: expires,
     needs,
     run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
@@ -65,7 +65,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     ),
   },
   {
-    name: 'a put with a time to live begins it anew, and ends one that was for good',
+    name: 'a put with a time to live restarts the timer, and makes a permanent value expire',
     guarantee: expires,
     needs,
     run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
@@ -87,7 +87,7 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     ),
   },
   {
-    name: 'a commit puts values with a time to live, and compares with what has gone',
+    name: 'a commit puts values with a time to live, and compares expired keys as absent',
     guarantee: expires,
     needs,
     run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
@@ -119,8 +119,8 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     ),
   },
   {
-    name: 'a watch sees a value go by itself, as a deletion',
-    guarantee: 'watch: every change, in the order of its commit, once',
+    name: 'a watch sees an expired value as a deletion',
+    guarantee: 'watch: every change exactly once, in commit order',
     needs: ['leases', 'watch'],
     run: retryWithLongerTtl(TTL_MS, (context, ttlMs) =>
       withStore(context, async (store, key) => {
@@ -136,8 +136,8 @@ export const timeToLiveCases: readonly ConformanceCase[] = [
     ),
   },
   {
-    name: 'a time to live is part of the request that an idempotency key names',
-    guarantee: 'put: applied once however often it is retried',
+    name: 'a time to live is part of the request that an idempotency key identifies',
+    guarantee: 'put: applied once, even if retried',
     needs: ['leases', 'idempotentRetries'],
     run: (context) =>
       withStore(context, async (store, key) => {

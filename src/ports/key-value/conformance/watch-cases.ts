@@ -17,8 +17,8 @@ import { describeChanges, Watcher } from './waiting.ts'
 
 const one = utf8('1')
 const two = utf8('2')
-const complete = 'watch: every change, in the order of its commit, once'
-const placed = 'cursor: everything that finished before the call began lies before it'
+const complete = 'watch: every change exactly once, in commit order'
+const placed = 'cursor: it follows every write that completed before the call'
 const needs = ['watch'] as const
 
 export const watchCases: readonly ConformanceCase[] = [
@@ -67,7 +67,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch that is left in the middle has its cursor there, whatever has come since',
+    name: 'a watch that is left early keeps its cursor there, despite later changes',
     guarantee: complete,
     needs,
     run: (context) =>
@@ -92,7 +92,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'the changes of a commit come in the order of its operations, and a watch goes on between them',
+    name: 'the changes of a commit arrive in operation order, and a watch can resume between them',
     guarantee: complete,
     needs,
     run: (context) =>
@@ -124,7 +124,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'what changes nothing is no change',
+    name: 'an operation without effect produces no change',
     guarantee: complete,
     needs,
     run: (context) =>
@@ -146,7 +146,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a put of the value that is there already is a change',
+    name: 'a put of the current value produces a change',
     guarantee: complete,
     needs,
     run: (context) =>
@@ -184,7 +184,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch without an end sees the keys after its beginning',
+    name: 'a watch without an end sees the keys after its start',
     guarantee: 'watch: the keys with from <= key < to',
     needs,
     run: (context) =>
@@ -201,7 +201,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch goes on in another client, from a cursor that was kept as text',
+    name: 'a watch resumes in another client from a cursor stored as a string',
     guarantee: complete,
     needs,
     run: async (context) => {
@@ -219,7 +219,7 @@ export const watchCases: readonly ConformanceCase[] = [
     },
   },
   {
-    name: 'the cursor of a watch is after what was handed over',
+    name: 'the cursor of a watch is after the last delivered change',
     guarantee: complete,
     needs,
     run: (context) =>
@@ -234,7 +234,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'watchers see the same changes in the same order while clients write, also when they keep going away',
+    name: 'watchers see the same changes in the same order while clients write, even if they keep reconnecting',
     guarantee: complete,
     needs,
     run: (context) =>
@@ -300,7 +300,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a cursor lies after what another client was told',
+    name: 'a cursor follows the writes acknowledged to another client',
     guarantee: placed,
     needs,
     run: (context) =>
@@ -317,7 +317,7 @@ export const watchCases: readonly ConformanceCase[] = [
       ),
   },
   {
-    name: 'a watcher that is slow gets everything',
+    name: 'a slow watcher receives every change',
     guarantee: complete,
     needs,
     run: (context) =>
@@ -334,7 +334,7 @@ export const watchCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'many watches of one client each see their own',
+    name: 'many watches of one client each see their own changes',
     guarantee: complete,
     needs,
     run: (context) =>

@@ -8,12 +8,12 @@ import { describeChanges, Watcher, within } from './waiting.ts'
 
 const one = utf8('1')
 const ends = 'watch: ends by leaving the loop, by close(), with its signal, with its store'
-const refuses = 'watch: what is malformed is refused'
+const refuses = 'watch: malformed arguments are refused'
 const needs = ['watch'] as const
 
 export const watchEndCases: readonly ConformanceCase[] = [
   {
-    name: 'a watch that is closed ends its loop, also one that waits',
+    name: 'closing a watch ends its loop, even while it waits',
     guarantee: ends,
     needs,
     run: (context) =>
@@ -27,7 +27,7 @@ export const watchEndCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch whose loop was left is over, and the store goes on',
+    name: 'leaving the loop ends the watch, and the store stays usable',
     guarantee: ends,
     needs,
     run: (context) =>
@@ -75,7 +75,7 @@ export const watchEndCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'a watch whose signal fired before it sees nothing',
+    name: 'a watch with an already aborted signal sees nothing',
     guarantee: ends,
     needs,
     run: (context) =>
@@ -102,7 +102,7 @@ export const watchEndCases: readonly ConformanceCase[] = [
     },
   },
   {
-    name: 'a cursor that is none is refused',
+    name: 'an invalid cursor is refused',
     guarantee: refuses,
     needs,
     run: (context) =>
@@ -117,7 +117,7 @@ export const watchEndCases: readonly ConformanceCase[] = [
       }),
   },
   {
-    name: 'the bounds of a watch are checked as those of a range',
+    name: 'the bounds of a watch are validated like those of a range',
     guarantee: refuses,
     needs,
     run: (context) =>
