@@ -63,7 +63,7 @@ function describe(error: unknown): string {
   return `${error.stack ?? error.message}${cause}`
 }
 
-/** Figures mean little without it. */
+/** Describes the machine, without which the figures mean little. */
 function machine(): object {
   const processors = cpus()
   return {

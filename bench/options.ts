@@ -1,59 +1,59 @@
 import { parseArgs } from 'node:util'
 import { type Settings, WORKER_ROWS } from './benchmarks/benchmark.ts'
 
-export const HELP = `npm run bench                              writes and strong reads, etcd and Dure in turn
+export const HELP = `npm run bench                              writes and strong reads, alternating etcd and Dure
 npm run bench -- --quick                   the same in a minute, one round each
 npm run bench -- speed --in-flight 256 --operations put --rounds 5
 npm run bench -- failover restart --only dure
 npm run bench -- all --full --output figures.json
 
 Benchmarks
-  speed         writes and linearizable reads at 1, 64, 256 and 1,000 in flight (what runs unless others are named)
-  tls           writes and reads over TLS, beside those without
-  dashboard     the page of a full cluster in Chromium: its start, and what ten tabs cost the nodes
-  watch         1,000 watchers of the same keys: changes delivered, and how late
+  speed         writes and linearizable reads at 1, 64, 256 and 1,000 in flight (the default)
+  tls           writes and reads with and without TLS
+  dashboard     the dashboard of a full cluster in Chromium: load time, and the CPU cost of ten tabs
+  watch         1,000 watchers of the same keys: delivery rate and latency
   leases        10,000 leases kept alive
-  coordination  locks beside etcd's and Redis', transactions beside plain commits
-  queue         jobs added and worked on, beside BullMQ on Redis
-  workers       backlogs drained by 1 to 12 worker processes, beside pg-boss, graphile-worker and BullMQ
-  sagas         sagas of three steps on three nodes, beside DBOS on PostgreSQL
-  policies      deadline, bulkhead, retries and breaker around a function, beside cockatiel
-  spans         processor time of a span, and the memory of a node that collects 2,000 a second
-  traces        orders of the shop with spans and without
-  postgres      jobs, locks and sagas on PostgreSQL, beside graphile-worker, pg-boss, advisory locks and DBOS
+  coordination  locks against etcd and Redis; transactions against plain commits
+  queue         jobs enqueued and processed, against BullMQ on Redis
+  workers       backlogs drained by 1 to 12 worker processes, against pg-boss, graphile-worker and BullMQ
+  sagas         sagas of three steps on three nodes, against DBOS on PostgreSQL
+  policies      deadline, bulkhead, retries and breaker around a function, against cockatiel
+  spans         CPU time of a span, and the memory of a node that collects 2,000 a second
+  traces        the example shop's order rate, with and without tracing
+  postgres      jobs, locks and sagas on PostgreSQL, against graphile-worker, pg-boss, advisory locks and DBOS
   postgres-soak on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)
-  events        events published at fixed rates and handled by a group, beside Kafka
-  kafka         the Kafka engine beside its bare client
-  decide        decisions of an event store beside plain commits
+  events        events published at fixed rates and handled by a group, against Kafka
+  kafka         the Kafka engine against its raw client
+  decide        decisions of an event store against plain commits
   partitions    writes in 64 partitions, transfers between two, and the pause of a split
-  cassandra     keyspaces without a leader beside Cassandra, at W 1/R 1 and W 2/R 2
+  cassandra     leaderless keyspaces against Cassandra, at W 1/R 1 and W 2/R 2
   failover      from kill -9 of the leader to the next acknowledged write, 20 times
   stall         elections during saturation while disks stall for 500 ms
   restart       from kill -9 of a node with a million keys to its first strong read
   simulator     virtual seconds per second of a simulated cluster under all faults
-  placement     which node has an id: look-ups, even loads and moves, beside two packages of npm
-  databases     pools of dure.databases beside bare ones of pg: reads, writes, searches over shards
-  databases-mariadb  the same on MariaDB, beside mysql2
-  two-databases one transaction over PostgreSQL and MariaDB, beside two commits by hand
-  start-up      the size of the package, its import beside pg-boss, and dure --help
-  verify        the checkers of histories, beside Porcupine where Go is installed
+  placement     consistent hashing: lookups, balance and moves, against two npm packages
+  databases     pools of dure.databases against plain pg pools: reads, writes, searches over shards
+  databases-mariadb  the same on MariaDB, against mysql2
+  two-databases one transaction over PostgreSQL and MariaDB, against two separate commits
+  start-up      the package size, its import time against pg-boss, and dure --help
+  verify        the history checkers, against Porcupine where Go is installed
   all           every one of them
 
 Options
-  --only etcd|dure         measure one of the two alone
+  --only etcd|dure         measure only this store
   --in-flight 1,64         calls in flight, for speed
   --operations put,get     kinds of call, for speed
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
   --rounds N               rounds of each (speed, watch, leases, coordination, queue, workers, postgres, events, verify), kills (failover), seeds (simulator)
   --seconds N              length of a round (speed, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
-  --quick, --full          short runs for a first look; the lengths of the written goals
+  --quick, --full          short runs to check the setup; the full lengths that the goals specify
   --directory PATH         where data directories go (the system's temporary directory)
   --json                   JSON on stdout instead of tables
   --output FILE            JSON in a file as well
 `
 
-/** The command line of the harness, read and checked. */
+/** The parsed and validated command line of the harness. */
 export interface Options {
   readonly help: boolean
   readonly benchmarks: readonly string[]

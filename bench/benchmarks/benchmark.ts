@@ -2,11 +2,11 @@
 export const WORKER_ROWS = ['postgres', 'scaling', 'slow-jobs', 'cluster', 'backlog', 'keys'] as const
 export type WorkerRow = (typeof WORKER_ROWS)[number]
 
-/** What every benchmark is given. */
+/** The settings passed to every benchmark. */
 export interface Settings {
-  /** Data directories go below it; it is removed at the end. */
+  /** The parent of all data directories. It is removed at the end. */
   readonly directory: string
-  /** The full lengths of the written goals, or short ones for a first look. */
+  /** The run length: `full` as the goals specify, or shorter for a first look. */
   readonly mode: 'full' | 'normal' | 'quick'
   readonly contenders: readonly ('etcd' | 'dure')[]
   readonly inFlight: readonly number[]
@@ -15,23 +15,23 @@ export interface Settings {
   readonly rounds: number | undefined
   readonly seconds: number | undefined
   readonly etcdConnections: number
-  /** Progress, for people: one line at a time. */
+  /** Prints one line of progress. */
   readonly progress: (line: string) => void
 }
 
-/** What a benchmark found. */
+/** The results of a benchmark. */
 export interface Report {
   readonly benchmark: string
   /** Plain data, for `--json`. */
   readonly data: unknown
-  /** The same for people: Markdown. */
+  /** The same results as Markdown. */
   readonly text: string
 }
 
-/** One benchmark; rejects with a `CannotRun` when something that it needs is missing. */
+/** One benchmark. It rejects with `CannotRun` if a prerequisite is missing. */
 export type Benchmark = (settings: Settings) => Promise<Report>
 
-/** Says what is missing and how to get it; the other benchmarks still run. */
+/** Names a missing prerequisite and how to install it. The other benchmarks still run. */
 export class CannotRun extends Error {
   override readonly name = 'CannotRun'
 }

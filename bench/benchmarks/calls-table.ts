@@ -1,7 +1,7 @@
 import type { RateResult } from '../load/load.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
 
-/** Calls of one kind, so many at a time, on one store. */
+/** The result of one kind of call, at one concurrency, on one store. */
 export interface MeasuredCalls {
   readonly name: string
   readonly inFlight: number

@@ -17,7 +17,7 @@ const calls = {
   get: (keyspace: Keyspace<string>) => keyspace.get(anyKey(), PATIENTLY),
 }
 
-/** Keyspaces without a leader beside Cassandra: three nodes and three copies each. */
+/** Compares leaderless keyspaces with Cassandra, each with three nodes and three replicas. */
 export async function cassandra(settings: Settings): Promise<Report> {
   const jars = findCassandra()
   if (jars === undefined)

@@ -35,7 +35,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
 /** In the order in which `all` runs them. */
 export const benchmarkNames: readonly string[] = [...LOADERS.keys()]
 
-/** Loads one benchmark, and with it only what that one needs. */
+/** Loads one benchmark and only its dependencies. */
 export async function loadBenchmark(name: string): Promise<Benchmark> {
   const load = LOADERS.get(name)
   if (load === undefined) throw new RangeError(`there is no benchmark '${name}'`)

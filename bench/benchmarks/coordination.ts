@@ -10,12 +10,12 @@ import { formatCalls } from './calls-table.ts'
 import { type Case, type MeasuredCase, measureSubjects, type Subject } from './measure-subjects.ts'
 
 const WAITERS = 16
-/** The speed of a machine changes within seconds, so there are many short turns. */
+/** A machine's speed varies within seconds, so the benchmark uses many short rounds. */
 const ROUNDS = { quick: 3, normal: 15, full: 45 } as const
 const TURN_SECONDS = 0.5
-/** Beside etcd's locks, by the calls in flight. */
+/** The target ratio to etcd's lock rate, by calls in flight. */
 const LOCK_GOALS: Readonly<Record<number, number>> = { 1: 1.6, 64: 3 }
-/** Beside plain commits. */
+/** The target ratio to plain commits. */
 const TRANSACT_GOAL = 0.7
 const NO_REDIS =
   'redis-server was not found: install it with `apt-get update && apt-get install -y redis-server`. Its locks are left out.'
@@ -23,14 +23,14 @@ const NO_REDIS =
 const CASES: readonly (Case | readonly Case[])[] = [
   { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false, warmUpCalls: 15_000 },
   { name: 'lock and unlock', work: 'lock', inFlight: 64, isContended: false },
-  { name: 'one lock that all want', work: 'lock', inFlight: WAITERS, isContended: true },
+  { name: 'one contended lock', work: 'lock', inFlight: WAITERS, isContended: true },
   ...[1, 64].map((inFlight): Case[] => [
     { name: 'commit of two keys', work: 'commit', inFlight, isContended: false },
     { name: 'transact, two reads and writes', work: 'transact', inFlight, isContended: false },
   ]),
 ]
 
-/** Locks of Dure, etcd and Redis, and transactions beside plain commits; all stores run, one at a time is under load. */
+/** Compares the locks of Dure, etcd and Redis, and transactions with plain commits. Only one store is under load at a time. */
 export async function coordination(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const subjects = await startAll(settings, cleanup)
@@ -58,12 +58,9 @@ async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Prom
   }
   if (settings.contenders.includes('dure')) {
     const directory = join(settings.directory, 'one-directory')
-    await add({ name: 'dure, one directory', pids: [] }, { store: 'directory', directory }, [
-      'commit',
-      'transact',
-    ])
+    await add({ name: 'dure, embedded', pids: [] }, { store: 'directory', directory }, ['commit', 'transact'])
   }
-  // `--only` names one of the others.
+  // With `--only`, Redis is left out.
   if (settings.contenders.length > 1) {
     const program = findRedis()
     if (program === undefined) settings.progress(NO_REDIS)
@@ -76,7 +73,7 @@ async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Prom
   return subjects
 }
 
-/** Dure's locks beside etcd's, transactions beside the plain commits of the same store. */
+/** The ratios of Dure's locks to etcd's, and of transactions to plain commits on the same store. */
 function ratios(found: readonly MeasuredCase[]): string[] {
   return found.flatMap(({ name, work, inFlight, store, ratesByRound }) => {
     const beside = (

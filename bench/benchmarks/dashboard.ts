@@ -19,22 +19,22 @@ import { CannotRun, type Report, type Settings } from './benchmark.ts'
 const [NODES, KEYS, QUEUES, TABS] = [5, 171_000, 1_000, 10]
 const BATCH = 100
 const WITHIN_MS = 120_000
-/** Periods with the tabs of each page. */
+/** The number of measured periods for each page. */
 const ROUNDS = { quick: 1, normal: 3, full: 20 } as const
 /** In one period, the tabs read each list twice, or once on a node. */
 const SECONDS = 5
 const STARTS = 5
-/** The log moves all the time, so the page reads as often as it ever does. */
+/** The log changes constantly, so the page refreshes at its maximum rate. */
 const WRITE_INTERVAL_MS = 500
-/** From showing tabs until one of them asks for all; from hiding them until the streams of the nodes have ended. */
+/** The time from showing the tabs until one requests the full state, and from hiding them until the nodes' streams end. */
 const SETTLING_MS = { shown: 1_500, hidden: UNWATCHED_MS + 1_200 } as const
 const PROGRAM = join(import.meta.dirname, '../../src/cli/main.ts')
 
-/** The page of a full cluster in Chromium: how soon it is there, and what open tabs cost the nodes. */
+/** Measures the dashboard of a full cluster in Chromium: its load time, and the CPU cost of open tabs on the nodes. */
 export async function dashboard(settings: Settings): Promise<Report> {
   const { directory, progress, rounds = ROUNDS[settings.mode], seconds = SECONDS } = settings
-  if (chromiumProgram === undefined) throw new CannotRun('install Chromium, or name it in CHROMIUM')
-  if (!threadsCpuTimeMs(process.pid)) throw new CannotRun('it reads processor times from /proc/PID/task')
+  if (chromiumProgram === undefined) throw new CannotRun('install Chromium, or set CHROMIUM to its path')
+  if (!threadsCpuTimeMs(process.pid)) throw new CannotRun('it reads CPU times from /proc/PID/task')
   await using cluster = await startCluster(directory)
   await using dure = await open({ connect: cluster.peers })
   progress(`writing ${formatNumber(KEYS)} keys and ${formatNumber(QUEUES)} queues`)
@@ -65,10 +65,10 @@ export async function dashboard(settings: Settings): Promise<Report> {
   }
   const lacking = () => pages.filter(({ server }) => addedCost(meter.calmPeriods(), server).length < rounds)
   await measure()
-  // A period that was left out is made up for.
+  // Repeats periods that were excluded.
   for (let round = 0; lacking().length > 0; round++) {
     if (round === 3 * rounds)
-      throw new CannotRun('the nodes compared their copies in most periods: lower --seconds')
+      throw new CannotRun('the nodes compared their replicas in most periods: lower --seconds')
     for (const page of round % 2 === 0 ? lacking() : lacking().toReversed()) await measure(page)
     await measure()
   }
@@ -80,7 +80,7 @@ export async function dashboard(settings: Settings): Promise<Report> {
 interface Start {
   /** From the navigation until the first text is painted. */
   readonly paintedMs: number
-  /** Until the nodes, the lanes and the first keys are there. */
+  /** Until the nodes, the timeline lanes and the first keys are shown. */
   readonly wholeMs: number
 }
 
@@ -150,7 +150,7 @@ function keepWriting(dure: Dure): AsyncDisposable {
   }
 }
 
-/** In a new profile: nothing is cached. */
+/** Loads the page in a new browser profile, with an empty cache. */
 async function start(browser: Browser, url: string): Promise<Start> {
   await using page = await browser.newPage()
   await page.goto(url, { waitUntil: 'commit' })
@@ -193,7 +193,7 @@ function tableOf(results: readonly Result[]): string {
     'first text, ms (slowest)',
     'whole page, ms (slowest)',
     `${TABS} tabs add: all nodes together`,
-    'the node that pays most',
+    'the busiest node',
     'in each period',
   ]
   return formatTable(

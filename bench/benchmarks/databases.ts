@@ -20,7 +20,7 @@ import type { Report, Settings } from './benchmark.ts'
 
 const PAIRS = { full: 1_000, normal: 250, quick: 30 } as const
 const TURN_MS = 10
-/** Node compiles a function fully after some thousand calls. */
+/** Node fully optimizes a function only after a few thousand calls. */
 const WARM_UP_MS = { full: 5_000, normal: 2_000, quick: 200 } as const
 const IN_FLIGHT = [10, 1]
 const NEWEST = 'select * from line order by id desc limit 20'
@@ -29,9 +29,9 @@ const MERGED = { orderBy: 'id desc', limit: 20 }
 
 /** What a visitor does after each write. */
 const VISITS = [
-  { what: 'one read, at once', pauseMs: 0, reads: 1 },
+  { what: 'one read, immediately', pauseMs: 0, reads: 1 },
   { what: 'one read, 20 ms later', pauseMs: 20, reads: 1 },
-  { what: 'ten reads, at once', pauseMs: 0, reads: 10 },
+  { what: 'ten reads, immediately', pauseMs: 0, reads: 10 },
 ] as const
 const CROWDS = [
   { visitors: 1, writesEach: 50 },
@@ -54,7 +54,7 @@ interface Visited extends Readonly<Record<'all' | keyof SqlPools['replica'], num
   readonly visitors: number
 }
 
-/** Pools of `dure.databases` beside bare ones of the driver, on the same servers. */
+/** Compares the pools of `dure.databases` with the driver's plain pools, on the same servers. */
 export const databases = (settings: Settings) => measure('databases', postgresPools, settings)
 export const databasesOnMariadb = (settings: Settings) => measure('databases-mariadb', mariadbPools, settings)
 
@@ -113,7 +113,7 @@ async function measure(benchmark: string, open: OpenPools, settings: Settings): 
 }
 
 function comparisonsOf({ bare, routed, search, pipelinedSearch }: SqlPools): readonly Comparison[] {
-  // The shards share this machine, so each is measured while all are asked. The last answer is that of the slowest.
+  // The shards share this machine, so the baseline queries all of them concurrently and waits for the slowest.
   const slowest = (text: string, values?: number[]) =>
     Promise.all(bare.shards.map((query) => query(text, values)))
   const merged = () => search(NEWEST, undefined, MERGED)
@@ -131,9 +131,12 @@ function comparisonsOf({ bare, routed, search, pipelinedSearch }: SqlPools): rea
       goal: 1.5,
     },
     ...(pipelined ? [pipelined] : []),
-    { what: 'three shards, beside one that is asked alone', sides: [() => bare.shards[0]!(NEWEST), merged] },
     {
-      what: 'write, then read; the bare read may be stale',
+      what: 'three shards, against a query on one shard alone',
+      sides: [() => bare.shards[0]!(NEWEST), merged],
+    },
+    {
+      what: 'write, then read; the plain read may be stale',
       sides: [
         (i) => write(bare.primary, i).then(() => read(bare.replica, i)),
         (i) => write(routed, i).then(() => read(routed, i)),
@@ -168,7 +171,7 @@ const formatCompared = (found: readonly Compared[]): string =>
 
 const formatVisited = (found: readonly Visited[]): string =>
   formatTable(
-    columnsOf('after each write', 'visitors', 'no question', 'no extra round trip', 'the replica answers'),
+    columnsOf('after each write', 'visitors', 'no question', 'no extra round trip', 'served by the replica'),
     found.map(({ what, visitors, all, reads, asked, waited }) => [
       what,
       String(visitors),

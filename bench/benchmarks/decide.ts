@@ -4,7 +4,7 @@ import { DureContender } from '../contenders/dure/dure-contender.ts'
 import type { Report, Settings } from './benchmark.ts'
 import { type Pairing, sideBySide } from './side-by-side.ts'
 
-/** Decisions of an event store beside the plain commits that transactions are compared with. */
+/** Compares event-store decisions with plain commits, the same baseline as for transactions. */
 export async function decide(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const cluster = new DureContender({ directory: join(settings.directory, 'decide-nodes') })
@@ -14,7 +14,7 @@ export async function decide(settings: Settings): Promise<Report> {
   await using embedded = await open({ directory: join(settings.directory, 'decide-directory') })
   const pairings = [
     ...pairingsOn('three nodes', remote, cluster.pids),
-    ...pairingsOn('one directory', embedded, []),
+    ...pairingsOn('embedded', embedded, []),
   ]
   return await sideBySide({ benchmark: 'decide', pairings, goal: 0.7, firstLoadMs: 1_000 }, settings)
 }

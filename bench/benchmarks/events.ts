@@ -11,7 +11,7 @@ import { LENGTHS, medians } from './rates.ts'
 const WARM_UP_MS = 2_000
 const RATES = [1_000, 20_000]
 const NO_KAFKA =
-  'Kafka was not found: unpack a release of Kafka 4, set KAFKA_HOME to its directory, and have a Java 17 or newer in the PATH. It is left out.'
+  'Kafka was not found, so it is left out: unpack a Kafka 4 release, set KAFKA_HOME to its directory, and put Java 17 or later in the PATH.'
 
 interface Measured {
   readonly rate: number
@@ -19,7 +19,7 @@ interface Measured {
   readonly result: RateResult
 }
 
-/** Events of Dure, in one directory and on three nodes, beside those of one Kafka broker; one at a time is under load. */
+/** Compares Dure's events, embedded and on three nodes, with one Kafka broker. Only one is under load at a time. */
 export async function events(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const generators = await startAll(settings, cleanup)
@@ -51,7 +51,7 @@ async function startAll(
     generators.set(name, cleanup.use(await LoadGenerator.startEvents({ name, pids }, target)))
   }
   const directory = join(settings.directory, 'one-directory')
-  await add('dure, one directory', [], { store: 'dure', options: { directory } })
+  await add('dure, embedded', [], { store: 'dure', options: { directory } })
   const cluster = new DureContender({ directory: join(settings.directory, 'dure') })
   cleanup.defer(() => cluster.stop())
   await cluster.start()
@@ -59,7 +59,7 @@ async function startAll(
     store: 'dure',
     options: { connect: cluster.target.addresses },
   })
-  // `--only` names one of the others.
+  // With `--only`, Kafka is left out.
   const kafka = settings.contenders.length > 1 ? findKafka() : undefined
   if (kafka !== undefined) {
     const server = await KafkaServer.start(kafka, join(settings.directory, 'kafka'))

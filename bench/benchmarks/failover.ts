@@ -15,14 +15,14 @@ interface Failover {
   readonly medianMs: number
   readonly fastestMs: number
   readonly slowestMs: number
-  /** In order. */
+  /** The duration of each failover, in order. */
   readonly eachMs: readonly number[]
 }
 
 /**
- * `kill -9` of the leader, then a write by a client that retries: the time from the kill to its acknowledgement. The
- * write begins right after the kill, so nobody but a new leader can acknowledge it. The node is started again and has
- * caught up before the next kill.
+ * Measures the time from `kill -9` of the leader until a retrying client's write is acknowledged. The write starts
+ * right after the kill, so only a new leader can acknowledge it. The node restarts and catches up before the next
+ * kill.
  */
 export async function failover(settings: Settings): Promise<Report> {
   const found: Failover[] = []
@@ -48,7 +48,8 @@ async function killLeaders(contender: Contender, kills: number, settings: Settin
     await client.put(keyOf(kill + 1), VALUE, ACKNOWLEDGED_TIMEOUT_MS)
     const tookMs = performance.now() - killedMs
     const after = await contender.leader()
-    if (after.term <= before.term) throw new Error(`the leader was killed and term ${before.term} went on`)
+    if (after.term <= before.term)
+      throw new Error(`the leader was killed, but the term is still ${before.term}`)
     eachMs.push(tookMs)
     settings.progress(`${contender.name}, kill ${kill + 1} of ${kills}: ${formatNumber(tookMs)} ms`)
     await contender.restart(before.node)

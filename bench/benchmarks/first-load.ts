@@ -1,11 +1,11 @@
 import type { Work } from '../contenders/coordinator.ts'
 import type { LoadGenerator } from '../load/load-generator.ts'
 
-/** A program is compiled while it runs, and what is measured first would pay for it. */
+/** Without a warm-up, the first measurement would pay for JIT compilation. */
 const FIRST_LOAD_MS = 10_000
 const IN_FLIGHT = 64
 
-/** Puts load on a store before anything is measured: so much in all, whatever it does. */
+/** Warms up a store before any measurement. The total duration is the same for any kind of load. */
 export async function firstLoad(generator: LoadGenerator, works: readonly Work[]): Promise<void> {
   const load = {
     inFlight: IN_FLIGHT,

@@ -23,7 +23,7 @@ interface Client {
   read(topic: string, count: number): Promise<void>
 }
 
-/** The Kafka engine beside the client that it stands on. Both write and read the same CloudEvents. */
+/** Compares the Kafka engine with its underlying client. Both write and read the same CloudEvents. */
 export async function kafka(settings: Settings): Promise<Report> {
   const found = findKafka()
   if (found === undefined)
@@ -49,7 +49,7 @@ export async function kafka(settings: Settings): Promise<Report> {
     ],
   })
   const pairings = [
-    // The broker decides this rate. While it still gets faster, the side that runs second would win each round.
+    // The broker limits this rate. While it is still warming up, the side that runs second would win each round.
     pairing('publish 1 event', (client) => client.publish('written', 1), true),
     pairing(`publish ${BATCH} events`, (client) => client.publish('written', BATCH)),
     pairing(`read ${READ} events`, (client) => client.read('read', READ)),

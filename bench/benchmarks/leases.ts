@@ -4,7 +4,7 @@ import { measureRates } from './rates.ts'
 const LEASES = 10_000
 const WARM_UP_MS = 1_000
 
-/** Ten thousand leases, kept alive one call each, over and over. Dure's are durable, etcd's live in its leader's memory. */
+/** Renews 10,000 leases in a loop, one per call. Dure's renewals are durable; etcd's are kept in its leader's memory. */
 export const leases = (settings: Settings): Promise<Report> =>
   measureRates(
     {

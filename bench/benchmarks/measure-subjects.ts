@@ -18,13 +18,16 @@ export interface Subject {
 
 export interface Case extends Pick<CoordinationLoad, 'work' | 'inFlight' | 'isContended'> {
   readonly name: string
-  /** Calls that each store makes first. V8 compiles a function after thousands of calls, and with one in flight each turn calls it once. */
+  /** Warm-up calls for each store. V8 optimizes a function after thousands of calls, which takes long with one in flight. */
   readonly warmUpCalls?: number
 }
 
 export type MeasuredCase = Case & MeasuredCalls & { readonly ratesByRound: readonly number[] }
 
-/** Each case on each store that can do it, in turn, for several rounds. The cases of an inner list take turns as well. */
+/**
+ * Runs each case on each store that supports it, alternating, for several rounds. The cases of an inner list also
+ * alternate.
+ */
 export async function measureSubjects(
   subjects: readonly Subject[],
   cases: readonly (Case | readonly Case[])[],

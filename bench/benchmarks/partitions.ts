@@ -13,20 +13,23 @@ import type { Report, Settings } from './benchmark.ts'
 const PARTITIONS = 64
 const KEYS = 100_000
 const IDLE_MS = 2_000
-/** Always measured: with so many in flight the machine is the limit of both sides, and not the number of callers. */
+/** Always measured: at this concurrency, both sides are limited by the machine instead of by the number of callers. */
 const FULL_LOAD = 4_000
 
 interface Figure {
   readonly what: string
   readonly value: number
-  /** The same without partitions. */
+  /** The baseline without partitions. */
   readonly beside: number
 }
 
 type Put = (key: Uint8Array, value: Uint8Array) => Promise<unknown>
 type Nodes = { readonly dure: Dure; readonly pids: readonly number[] }
 
-/** What partitions cost, on three nodes: writes, transactions between two, doing nothing, and the pause of a split. */
+/**
+ * Measures the cost of partitions on three nodes: writes, cross-partition transactions, idle CPU, and the pause of a
+ * split.
+ */
 export async function partitions(settings: Settings): Promise<Report> {
   const figures = [
     ...(await onNewNodes(settings, 'writes', writes)),
@@ -66,7 +69,7 @@ async function onNewNodes(
   }
 }
 
-/** The one group has nodes of its own. They share the machine with the others, so its turn begins when the partitions rest. */
+/** The single group has its own nodes on the same machine, so its round starts once the partitions are idle. */
 function writes(many: Nodes, settings: Settings): Promise<Figure[]> {
   return onNewNodes(settings, 'one-group', async (one) => {
     await many.dure.createKeyspace('keys', { split: 'ring', partitions: PARTITIONS })
@@ -77,10 +80,10 @@ function writes(many: Nodes, settings: Settings): Promise<Figure[]> {
       const what = `writes/s in ${PARTITIONS} partitions, ${formatNumber(inFlight)} in flight`
       figures.push({ what, ...(await inTurns(puts, inFlight, settings, IDLE_MS)) })
     }
-    // Partitions begin to rest, and the last flushes end.
+    // Waits until the partitions are idle and the last flushes have finished.
     await pause(2 * IDLE_MS)
     const [value, beside] = await Promise.all([idleMsPerSecond(many), idleMsPerSecond(one)])
-    return [...figures, { what: 'processor ms/s of all nodes, idle afterwards', value, beside }]
+    return [...figures, { what: 'CPU ms/s of all nodes, idle afterwards', value, beside }]
   })
 }
 
@@ -121,7 +124,7 @@ async function splits({ dure }: Nodes, { mode }: Settings): Promise<Figure[]> {
     const load = { keys, inFlight: 16, measureMs: 1_000 }
     const beside = (await run(put, load)).maximumMs
     const partition = (await readLayout(dure.store)).lastId
-    // The loop leaves out calls that are under way at its end, and those may be the longest.
+    // The closed loop omits calls that are in flight at its end, and those may be the longest.
     let value = 0
     const timed: Put = async (...row) => {
       const beganMs = performance.now()
@@ -130,7 +133,7 @@ async function splits({ dure }: Nodes, { mode }: Settings): Promise<Figure[]> {
     }
     const isPlanned = async () => (await readLayout(dure.store)).stored.get(name)!.planned !== undefined
     await Promise.all([run(timed, load), dure.splitKeyspace(name, { partition })])
-    // The load goes on during each look, and for two rounds after the successors have taken over.
+    // The load continues during each poll, and for two rounds after the new partitions have taken over.
     for (let left = 2; left > 0; ) if (!(await Promise.all([isPlanned(), run(timed, load)]))[0]) left--
     figures.push({ what: `longest write in ms while ${formatNumber(keys)} keys are split`, value, beside })
   }
@@ -142,11 +145,11 @@ function putInto({ store }: Dure, keyspace: string): Put {
   return (key, value) => store.put(concatBytes([prefix, key]), value, { timeoutMs: 30_000 })
 }
 
-/** Programs are compiled while they run. */
+/** Warms up the JIT compiler. */
 const warmUp = (put: Put, inFlight: number, { mode }: Settings) =>
   run(put, { inFlight, measureMs: mode === 'quick' ? 2_000 : 15_000 })
 
-/** The rates of two loads that take short turns, because the speed of a machine changes within seconds. */
+/** Measures the rates of two loads in short alternating rounds, because a machine's speed varies within seconds. */
 async function inTurns(
   puts: readonly [Put, Put],
   inFlight: number,

@@ -5,22 +5,22 @@ import type { Report, Settings } from './benchmark.ts'
 const ROUNDS = { full: 41, normal: 21, quick: 5 } as const
 const NODES = [10, 30]
 const IDS = 100_000
-/** Dure's look-ups over those of the other. */
+/** The target ratio of Dure's lookup rate to each competitor's. */
 const GOALS: Readonly<Record<string, number>> = { hashring: 10, 'consistent-hash': 1.5 }
 
 interface Measured {
   readonly ring: string
   readonly nodes: number
-  /** Of the best round: whatever else runs on the machine only ever slows one down. */
+  /** The rate of the best round, because other load on the machine can only slow a round down. */
   readonly lookupsPerSecond: number
-  /** The fullest and the emptiest node, over the mean. */
+  /** The load of the fullest and the emptiest node, relative to the mean. */
   readonly mostOverMean: number
   readonly leastOverMean: number
-  /** The ids that moved when a node joined, over its fair share. */
+  /** The ids that moved when a node joined, relative to its fair share. */
   readonly movedOverShare: number
 }
 
-/** Rings of nodes beside each other: look-ups, how even the load is, and what moves when a node joins. */
+/** Compares consistent-hashing rings: lookup rate, load balance, and how many ids move when a node joins. */
 export async function placement(settings: Settings): Promise<Report> {
   const rounds = settings.rounds ?? ROUNDS[settings.mode]
   const ids = Array.from({ length: IDS }, (_, i) => Buffer.from(`user-${i}`).toString('latin1'))
@@ -36,7 +36,7 @@ function measure(count: number, ids: readonly string[], rounds: number): Measure
     lookUp: contender.make(nodes),
     rates: [] as number[],
   }))
-  // One after the other in each round, so that a busy moment of the machine meets all.
+  // Every round runs all rings, so that a busy period affects all of them.
   for (let round = 0; round < rounds; round++) {
     for (const { lookUp, rates } of contenders) rates.push(lookupsPerSecond(lookUp, ids))
   }
@@ -49,7 +49,7 @@ function measure(count: number, ids: readonly string[], rounds: number): Measure
   }))
 }
 
-/** Of processor time: others may compute beside it. */
+/** Uses CPU time, so that other processes do not distort the result. */
 function lookupsPerSecond(lookUp: (id: string) => string, ids: readonly string[]): number {
   const began = process.cpuUsage()
   let letters = 0

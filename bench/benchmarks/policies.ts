@@ -32,7 +32,7 @@ export async function policies(settings: Settings): Promise<Report> {
   }
 }
 
-/** By default its signal also fires after a success. That of `guard` does not. */
+/** By default, cockatiel also aborts its signal after a success. `guard` does not. */
 function cockatiel({ abortOnReturn }: { readonly abortOnReturn: boolean }) {
   const breaker = new SamplingBreaker({ threshold: 0.5, duration: 10_000 })
   return wrap(

@@ -13,11 +13,11 @@ const NO_REDIS =
 const JOB_CASES: readonly Case[] = [
   { name: 'add a job', work: 'add', inFlight: 1, isContended: false },
   { name: 'add a job', work: 'add', inFlight: 50, isContended: false },
-  { name: 'add a job, until it is begun', work: 'job', inFlight: 1, isContended: false },
-  { name: 'add a job, until it is begun', work: 'job', inFlight: 50, isContended: false },
+  { name: 'add a job and wait for its start', work: 'job', inFlight: 1, isContended: false },
+  { name: 'add a job and wait for its start', work: 'job', inFlight: 50, isContended: false },
 ]
 
-/** Jobs of Dure, in one directory and on three nodes, beside those of BullMQ; one at a time is under load. */
+/** Compares Dure's jobs, embedded and on three nodes, with BullMQ. Only one is under load at a time. */
 export async function queue(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const subjects = await startAll(settings, cleanup)
@@ -32,13 +32,13 @@ async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Prom
     subjects.push({ name, does: ['add', 'job'], generator })
   }
   const directory = join(settings.directory, 'one-directory')
-  await add('dure, one directory', [], { store: 'dure-jobs', options: { directory } })
+  await add('dure, embedded', [], { store: 'dure-jobs', options: { directory } })
   const cluster = new DureContender({ directory: join(settings.directory, 'dure') })
   cleanup.defer(() => cluster.stop())
   await cluster.start()
   const options = { connect: cluster.target.addresses }
   await add('dure, three nodes', cluster.pids, { store: 'dure-jobs', options })
-  // `--only` names one of the others.
+  // With `--only`, BullMQ is left out.
   const program = settings.contenders.length > 1 ? findRedis() : undefined
   if (program !== undefined) {
     const server = await RedisServer.start(program, join(settings.directory, 'redis'), 'everysec')

@@ -14,12 +14,12 @@ export const LENGTHS = {
   quick: { rounds: 1, seconds: 2 },
 } as const
 
-/** What is put in place once, and then loaded in several ways. */
+/** A benchmark that is set up once, and then measured under several loads. */
 export interface RateBenchmark {
   readonly name: string
   /** What is counted, in the plural. */
   readonly counted: string
-  /** So many things are put in place by `prepare`; their memory is looked at. */
+  /** The number of objects that `prepare` creates. Their memory use is measured. */
   readonly things: { readonly name: string; readonly count: number }
   readonly prepare: (generator: LoadGenerator) => Promise<void>
   readonly loads: readonly {
@@ -34,7 +34,7 @@ interface Measured {
   readonly result: RateResult
 }
 
-/** The contenders in turn, round after round; medians count, so that what slows the machine for a while slows both. */
+/** Alternates the contenders and takes medians, so that a temporary slowdown of the machine affects both. */
 export async function measureRates(benchmark: RateBenchmark, settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const generators = new Map<Contender, LoadGenerator>()
@@ -50,7 +50,7 @@ export async function measureRates(benchmark: RateBenchmark, settings: Settings)
     const after = residentBytes(contender.pids)
     if (before !== undefined && after !== undefined)
       bytesEach.set(contender.name, (after - before) / things.count)
-    settings.progress(`${contender.name}: ${formatNumber(things.count)} ${things.name}s are in place`)
+    settings.progress(`${contender.name}: ${formatNumber(things.count)} ${things.name}s are ready`)
   }
 
   const length = LENGTHS[settings.mode]
@@ -126,7 +126,7 @@ function format(
     return [`${name}: Dure/etcd ${rate} × the ${counted}, ${formatNumber(dure.p99Ms / etcd.p99Ms)} × the p99`]
   })
   const memory = [...bytesEach].map(
-    ([name, bytes]) => `${name}: ${formatNumber(bytes / 1_024)} KiB of all servers for each ${things.name}`,
+    ([name, bytes]) => `${name}: ${formatNumber(bytes / 1_024)} KiB of server memory per ${things.name}`,
   )
   return [table, ...ratios, ...memory].join('\n\n')
 }

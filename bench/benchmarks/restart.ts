@@ -11,7 +11,7 @@ const KEYS = { full: 1_000_000, normal: 1_000_000, quick: 50_000 } as const
 const IN_FLIGHT = 1_000
 const FILL_TIMEOUT_MS = 300_000
 const LOG_TIMEOUT_MS = 60_000
-/** The log grows to its threshold and is cut there: this share of the largest size seen counts as "at the threshold". */
+/** The log is compacted at a size threshold. This fraction of the largest observed size counts as reaching it. */
 const THRESHOLD_SHARE = 0.9
 const TOP_UP_MS = 200
 const SAMPLE_INTERVAL_MS = 100
@@ -21,15 +21,15 @@ interface Restart {
   readonly contender: string
   readonly keys: number
   readonly fillSeconds: number
-  /** Of the killed node, when it died; undefined when it does not tell. */
+  /** The killed node's log size at the kill, or undefined if the store does not report it. */
   readonly logBytes: number | undefined
   readonly killToStrongReadMs: number
   readonly killToCaughtUpMs: number
 }
 
 /**
- * One node holds a million keys and a log as long as it ever gets; `kill -9`, start, and the time from the kill to the
- * first linearizable read that this very node answers, and to having applied what the leader had committed.
+ * Kills and restarts a node that has a million keys and a log of maximum length. Measures the time from `kill -9`
+ * until that node serves a linearizable read, and until it has applied everything that the leader had committed.
  */
 export async function restart(settings: Settings): Promise<Report> {
   const found: Restart[] = []
@@ -59,7 +59,7 @@ async function fillAndKill(contender: Contender, keys: number, settings: Setting
   return { contender: contender.name, keys, fillSeconds, logBytes, killToStrongReadMs, killToCaughtUpMs }
 }
 
-/** Writes all keys, then goes on writing until the log of the node is nearly as long as it was at its longest. */
+/** Writes all keys, and keeps writing until the node's log is close to its largest size. */
 async function fillToThreshold(
   contender: Contender,
   node: number,
@@ -91,7 +91,7 @@ async function fillToThreshold(
   return { fillSeconds: filled.measuredMs / 1_000, logBytes }
 }
 
-/** Looks at the size of a node's log now and then; `stop` answers with the largest seen. */
+/** Samples the size of a node's log. `stop` returns the largest sample. */
 function watchLog(contender: Contender, node: number): { stop(): Promise<number> } {
   let isRunning = true
   let largest = 0

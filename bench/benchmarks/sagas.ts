@@ -12,7 +12,7 @@ export const SAGA_CASES: readonly Case[] = [
   { name: 'a saga of three steps', work: 'saga', inFlight: 64, isContended: false },
 ]
 
-/** Sagas on three nodes of Dure beside workflows of DBOS on one PostgreSQL. Both sync every write. */
+/** Compares sagas on three Dure nodes with DBOS workflows on one PostgreSQL server. Both sync every write. */
 export async function sagas(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const subject = async (name: string, pids: readonly number[], to: CoordinatorTarget): Promise<Subject> => {

@@ -12,7 +12,7 @@ const WARM_UP_WINDOW_MS = 10_000
 export interface Side {
   readonly store: string
   readonly pids: readonly number[]
-  /** Java compiles for minutes: such a side is loaded until its rate stops rising. */
+  /** JIT compilation on the JVM takes minutes, so such a side is warmed up until its rate stops rising. */
   readonly warmsUpSlowly?: boolean
   readonly call: (caller: number) => Promise<unknown>
 }
@@ -33,7 +33,7 @@ interface Comparison {
   readonly firstLoadMs: number
 }
 
-/** Measures two ways to do the same, in turn, with callers in this process. */
+/** Measures two implementations of one operation alternately, with callers in this process. */
 export async function sideBySide(
   { benchmark, pairings, goal, firstLoadMs }: Comparison,
   settings: Settings,

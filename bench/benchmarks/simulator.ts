@@ -5,7 +5,7 @@ import { formatNumber, formatTable } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
 
 const SEEDS = { full: 500, normal: 100, quick: 10 } as const
-/** Fewer seeds when they take longer than this together. */
+/** The time limit for all seeds together. Fewer seeds run if it is reached. */
 const SECONDS = { full: 300, normal: 60, quick: 10 } as const
 /** Run before the clock starts, so that the compiler has seen the code. */
 const WARM_UP_SEEDS = 3
@@ -18,19 +18,19 @@ interface Simulator {
   readonly seconds: number
   /** CPU time; less than `seconds` when the machine was busy with something else. */
   readonly cpuSeconds: number
-  /** Virtual seconds that pass in a second; the goal is 100, the stretch 500. */
+  /** Virtual seconds per real second. The goal is 100, and the stretch goal 500. */
   readonly timesRealTime: number
-  /** The same of the seed in the middle. */
+  /** The same for the median seed. */
   readonly medianTimesRealTime: number
   readonly eventsPerSecond: number
   readonly operations: number
-  /** Seeds that did not end as `valid`: a benchmark that finds a bug says so. */
+  /** Seeds that were not `valid`, so that a bug found by the benchmark is reported. */
   readonly notValid: readonly { readonly seed: number; readonly failure: string }[]
 }
 
 /**
- * Whole seeds of the standing check, one after the other in one thread: five nodes, 100 operations for each virtual
- * second, all faults and all invariants on, the history checked at the end.
+ * Runs complete seeds of the standard scenario sequentially in one thread: five nodes, 100 operations per virtual
+ * second, all faults and invariants enabled, and a final history check.
  */
 export async function simulator(settings: Settings): Promise<Report> {
   for (let seed = 1; seed <= WARM_UP_SEEDS; seed++) runSeed(seed)

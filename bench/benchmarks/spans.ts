@@ -17,7 +17,7 @@ const SPANS_OF_TRACE = 4
 const SECONDS = { full: 600, normal: 120, quick: 60 } as const
 const FORM = messageSpan('publish', 'orders')
 
-/** What a span costs the program that makes it, and the node that holds it. */
+/** Measures the cost of a span for the program that creates it, and for the node that stores it. */
 export async function spans(settings: Settings): Promise<Report> {
   const costsUs = await costs(settings.rounds)
   const seconds = settings.seconds ?? SECONDS[settings.mode]
@@ -41,9 +41,9 @@ async function costs(rounds: number | undefined) {
   const options = { kind: SpanKind.PRODUCER, attributes: FORM.attributes! }
   const work = async () => {}
   const calls = {
-    'of a block, tracing off': () => inSpan({ isTraced: false }, FORM, work),
-    'of a block, tracing on': () => inSpan({ isTraced: true }, FORM, work),
-    'by hand, with startActiveSpan': () =>
+    'by Dure, tracing off': () => inSpan({ isTraced: false }, FORM, work),
+    'by Dure, tracing on': () => inSpan({ isTraced: true }, FORM, work),
+    'directly, with startActiveSpan': () =>
       tracer.startActiveSpan(FORM.name, options, async (span) => {
         await work()
         span.end()
@@ -58,7 +58,10 @@ async function costs(rounds: number | undefined) {
   }
 }
 
-/** The heap that stays after a full garbage collection. The spans come without pauses, as the collector has no timers. */
+/**
+ * Measures the heap retained after a full garbage collection. Spans are sent without pauses, as the collector has no
+ * timers.
+ */
 function mostHeldMb(collector: TraceCollector, seconds: number): number {
   setFlagsFromString('--expose-gc')
   const collectGarbage = runInNewContext('gc') as () => void
@@ -75,7 +78,7 @@ function mostHeldMb(collector: TraceCollector, seconds: number): number {
   return mostMb
 }
 
-/** A fifth of the traces fail, so that the room for errors fills as well. */
+/** A fifth of the traces fail, so that the buffer for errors fills too. */
 function requestOfSecond(): string {
   const attribute = ([key, value]: [string, unknown]) => ({ key, value: { stringValue: value } })
   const ids = randomBytes(16 * SPANS_A_SECOND)

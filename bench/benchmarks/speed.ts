@@ -12,7 +12,7 @@ const FILL_IN_FLIGHT = 256
 const FILL_TIMEOUT_MS = 120_000
 /** Before each round. */
 const WARM_UP_MS = 1_000
-/** Once, before the first: a program that is compiled while it runs needs some seconds of that. */
+/** JIT warm-up, once before the first round. */
 const FIRST_WARM_UP_MS = 10_000
 const OPERATIONS_MAX = 2_000_000
 const LENGTHS = {
@@ -22,8 +22,8 @@ const LENGTHS = {
 } as const
 
 /**
- * Writes and linearizable reads against etcd and Dure, both running, loaded in turn: etcd, dure, etcd, dure … for each
- * number of calls in flight. What slows the machine down for a while then slows both; medians over the rounds count.
+ * Measures writes and linearizable reads on etcd and Dure. Both keep running, and the load alternates between them at
+ * each concurrency, so that a temporary slowdown of the machine affects both. Results are medians over the rounds.
  */
 export async function speed(settings: Settings): Promise<Report> {
   const contenders = new Map(availableContenders(settings).map((contender) => [contender.name, contender]))
@@ -31,7 +31,7 @@ export async function speed(settings: Settings): Promise<Report> {
   return { benchmark: 'speed', data: comparisons, text: formatComparison(comparisons) }
 }
 
-/** The same for any clusters, by what they are called in the results. */
+/** The same for any set of clusters, keyed by their names in the results. */
 export async function compareSpeed(
   contenders: ReadonlyMap<string, Contender>,
   settings: Settings,
@@ -57,7 +57,7 @@ export async function compareSpeed(
   return comparisons
 }
 
-/** Reads find what was written: every key exists before the first round. */
+/** Writes every key before the first round, so that all reads find a value. */
 async function fill(name: string, generator: LoadGenerator, settings: Settings): Promise<void> {
   const load: Load = {
     operation: 'fill',

@@ -16,14 +16,14 @@ const STALL_EVERY_MS = 2_000
 interface Stall {
   readonly seconds: number
   readonly stalls: number
-  /** Terms that began during the load: 0 is the goal. */
+  /** The number of new terms during the load. The goal is 0. */
   readonly elections: number
   readonly load: LoadResult
 }
 
 /**
- * Saturation while the disk of one node after the other, the leader's among them, takes 500 ms for a sync. A slow disk
- * is no reason for an election. Dure alone: the stall is a fault of the node's own disk, which etcd does not have.
+ * Saturates the cluster while each node's disk in turn, including the leader's, takes 500 ms per sync. A slow disk
+ * must not cause an election. Only Dure is measured, because etcd has no such fault injection.
  */
 export async function stall(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
@@ -57,11 +57,11 @@ async function requireStalls(contender: DureContender, node: number): Promise<vo
   if (await contender.stallDisk(node, 0)) return
   throw new CannotRun(
     'asked a node to stall its disk with POST /v1/faults {"disk_stall_ms":0} and it refused: this benchmark needs a ' +
-      'server that knows `disk_stall_ms`, the time by which each sync of its disk is held back',
+      'server that supports `disk_stall_ms`, the delay of each disk sync',
   )
 }
 
-/** One stall every two seconds, at each node in turn; answers with their number. */
+/** Injects one stall every two seconds, on each node in turn, and returns the number of stalls. */
 async function stallInTurn(contender: DureContender, forMs: number): Promise<number> {
   const deadline = performance.now() + forMs
   let stalls = 0

@@ -10,7 +10,7 @@ const PLAIN = 'without TLS'
 const SEALED = 'with TLS'
 const NAMES = { put: 'write', get: 'strong read' } as const
 
-/** The calls of `speed` on two clusters of Dure, one of which encrypts everything: between its nodes, and to its clients. */
+/** Runs the calls of `speed` on two Dure clusters, one of which uses TLS between nodes and to clients. */
 export async function tls(settings: Settings): Promise<Report> {
   const certificates = join(settings.directory, 'certificates')
   createCertificates({ directory: certificates, nodes: 3, hosts: [], days: 1 })

@@ -11,7 +11,7 @@ const CUSTOMERS = 50
 const ORDERS = 100
 const IN_FLIGHT = 32
 
-/** Two shops whose nodes collect their spans, and one without spans: orders that were placed, and paid or refused. */
+/** Compares the rate of completed (paid or declined) orders in two shops with tracing and one without. */
 export async function traces(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
   const shops = new Map<string, Shop>()
@@ -28,14 +28,14 @@ export async function traces(settings: Settings): Promise<Report> {
     const [user, order, payment] = await Promise.all(['user', 'order', 'payment'].map(start))
     const shop = new Shop(user!, order!, payment!)
     await shop.open()
-    // Code that is compiled while it runs is slow at first.
+    // Warms up the JIT compiler.
     for (let round = 0; round < 5; round++) await shop.sell()
     shops.set(name, shop)
   }
   const rates = new Map([...shops.keys()].map((name) => [name, [] as number[]]))
   const rounds = settings.rounds ?? ROUNDS[settings.mode]
   for (let round = 0; round < rounds; round++) {
-    // Each shop has each place in the order equally often.
+    // Rotates the order, so that each shop runs in each position equally often.
     const first = round % shops.size
     const inTurn = [...shops, ...shops].slice(first, first + shops.size)
     for (const [name, shop] of inTurn) rates.get(name)!.push(await shop.sell())
@@ -66,7 +66,7 @@ class Shop {
     this.#payment = payment
   }
 
-  /** Each customer has a wallet then. */
+  /** Resolves once every customer has a wallet. */
   async open(): Promise<void> {
     for (let customer = 0; customer < CUSTOMERS; customer++) {
       await this.#user.ask('PUT', `/customers/c-${customer}`)
@@ -79,7 +79,7 @@ class Shop {
     }
   }
 
-  /** Answers how many orders a second were settled. */
+  /** Returns the number of orders completed per second. */
   async sell(): Promise<number> {
     const beganMs = performance.now()
     const first = this.#placed

@@ -22,7 +22,7 @@ interface Measured {
   readonly medianMs: number
 }
 
-/** One transaction over a PostgreSQL and a MariaDB, beside two that are committed by hand, one after the other. */
+/** Compares one transaction over PostgreSQL and MariaDB with two separate, sequential commits. */
 export async function twoDatabases(settings: Settings): Promise<Report> {
   await using shopServer = await testPostgres()
   await using bankServer = await testMariadb()
@@ -36,8 +36,8 @@ export async function twoDatabases(settings: Settings): Promise<Report> {
   const both = cleanup.use(dure.databases({ shop: postgres(shopUrl), bank: mariadb(bankUrl) }))
 
   const contenders: Readonly<Record<string, Transaction>> = {
-    'two commits by hand': (id) => byHand(shop, bank, id),
-    'one transaction of Dure': (id) =>
+    'two separate commits': (id) => byHand(shop, bank, id),
+    'one Dure transaction': (id) =>
       both.transact(async ({ shop, bank }) => {
         await shop.query('insert into orders values ($1)', [id])
         await bank.query('insert into payments values (?)', [id])
@@ -54,7 +54,7 @@ export async function twoDatabases(settings: Settings): Promise<Report> {
         if (round > 0) tookMs.get(what)!.push(median(times))
       }
     }
-    // The best round: whatever else runs on the machine only ever slows one down.
+    // Takes the best round, because other load on the machine can only slow a round down.
     for (const [what, times] of tookMs) found.push({ what, atOnce, medianMs: Math.min(...times) })
   }
   return { benchmark: 'two-databases', data: found, text: format(found) }
@@ -90,7 +90,7 @@ function format(found: readonly Measured[]): string {
     const byHand = found.find((each) => each.atOnce === atOnce)!
     return [what, String(atOnce), medianMs.toFixed(2), `${formatNumber(medianMs / byHand.medianMs)} ×`]
   })
-  const columns = ['', 'at once', 'median ms', 'as long as by hand'].map((title, i) => ({
+  const columns = ['', 'at once', 'median ms', 'relative time'].map((title, i) => ({
     title,
     align: i === 0 ? ('left' as const) : ('right' as const),
   }))

@@ -16,15 +16,15 @@ const PROGRAM = fileURLToPath(new URL('../histories/check-files.ts', import.meta
 const TRANSACTIONS = { full: 100_000, normal: 100_000, quick: 10_000 } as const
 const OPERATIONS = { full: 1_000_000, normal: 1_000_000, quick: 100_000 } as const
 const ROUNDS = { full: 9, normal: 5, quick: 1 } as const
-/** Of histories that take seconds. */
+/** The maximum number of rounds for histories that take seconds to check. */
 const ROUNDS_LONG_MAX = 3
 const SEED = 1
 const MIB = 2 ** 20
 
-/** Histories of one kind, the question asked of them, and how fast the answer ought to come. */
+/** Histories of one kind, the model to check them against, and the target time. */
 interface Case extends Omit<FilesToCheck, 'rounds'> {
   readonly name: string
-  /** For all files of the case together, read and checked, by the median; undefined when it is there for Porcupine alone. */
+  /** The target median for reading and checking all files. Undefined if the case exists only for comparison with Porcupine. */
   readonly goalMs: number | undefined
   readonly isLong?: boolean
   /** Which of Porcupine's models it is. */
@@ -37,7 +37,7 @@ interface Measured {
   readonly verdicts: string
   readonly events: number
   readonly goalMs: number | undefined
-  /** All files together: the first round of a fresh process, and the medians. */
+  /** Times for all files together: the first round of a new process, and the medians. */
   readonly firstMs: number
   readonly checkMs: number
   readonly totalMs: number
@@ -49,8 +49,8 @@ interface Measured {
 }
 
 /**
- * The checkers on recorded histories and on generated ones, each case in a process of its own; and where Go is installed,
- * Porcupine on the same files in the same run.
+ * Runs the checkers on recorded and generated histories, each case in its own process. If Go is installed, it also
+ * runs Porcupine on the same files.
  */
 export async function verify(settings: Settings): Promise<Report> {
   const { directory, mode, progress } = settings
@@ -89,14 +89,14 @@ async function buildPorcupine(
   return undefined
 }
 
-/** What other tools recorded, where it is on hand. */
+/** Histories recorded by other tools, if they are available. */
 function recorded(progress: (line: string) => void): Case[] {
   const root = join(
     process.env.DURE_EXTERNAL_DATA ?? fileURLToPath(new URL('../../../shared/data', import.meta.url)),
     'histories',
   )
   if (!existsSync(root)) {
-    progress(`no recorded histories at ${root}: set DURE_EXTERNAL_DATA. Measuring generated ones alone.`)
+    progress(`no recorded histories at ${root}: set DURE_EXTERNAL_DATA. Measuring only generated ones.`)
     return []
   }
   const filesOf = (folder: string, suffix: string): string[] =>
@@ -131,7 +131,7 @@ function recorded(progress: (line: string) => void): Case[] {
   ]
 }
 
-/** Always the same ones: they depend on the seed alone. */
+/** Generates histories deterministically from the seed. */
 async function generated(directory: string, mode: Settings['mode']): Promise<Case[]> {
   const files = {
     'list-append.jsonl': listAppendLines(TRANSACTIONS[mode], SEED),
@@ -163,7 +163,7 @@ async function generated(directory: string, mode: Settings['mode']): Promise<Cas
     },
     ...[10, 1_000].map(
       (keys): Case => ({
-        name: `texts under ${formatNumber(keys)} keys`,
+        name: `strings under ${formatNumber(keys)} keys`,
         files: [join(directory, `keys-${keys}.edn`)],
         model: 'key-value',
         goalMs: undefined,
@@ -217,7 +217,7 @@ const timesOf = (files: readonly (CheckedFile | PorcupineFile)[]) => ({
 const sum = <Item>(items: readonly Item[], figure: (item: Item) => number): number =>
   items.reduce((total, item) => total + figure(item), 0)
 
-/** Two checkers that disagree are worth more than any figure. */
+/** Reports verdicts on which the two checkers disagree, which matters more than any timing. */
 function compareVerdicts(
   ours: readonly CheckedFile[],
   theirs: readonly PorcupineFile[],
@@ -236,8 +236,8 @@ function format(found: readonly Measured[]): string {
       { title: 'events', align: 'right' },
       { title: 'verdicts', align: 'left' },
       { title: 'first ms', align: 'right' },
-      { title: 'again ms', align: 'right' },
-      { title: 'check alone ms', align: 'right' },
+      { title: 'warm ms', align: 'right' },
+      { title: 'check only ms', align: 'right' },
       { title: 'goal ms', align: 'right' },
       { title: 'peak MiB', align: 'right' },
       { title: 'checker MiB', align: 'right' },
@@ -255,17 +255,17 @@ function format(found: readonly Measured[]): string {
     ]),
   )
   const compared = found.filter(({ porcupine }) => porcupine !== undefined)
-  if (compared.length === 0) return `${times}\n\nPorcupine was not measured: it takes Go.`
+  if (compared.length === 0) return `${times}\n\nPorcupine was not measured: it requires Go.`
   const ratio = (ours: number, theirs: number): string => `${formatNumber(ours / theirs)} ×`
   return `${times}\n\n${formatTable(
     [
       { title: 'histories', align: 'left' },
       { title: 'Porcupine first ms', align: 'right' },
-      { title: 'again ms', align: 'right' },
-      { title: 'check alone ms', align: 'right' },
+      { title: 'warm ms', align: 'right' },
+      { title: 'check only ms', align: 'right' },
       { title: 'Dure first', align: 'right' },
-      { title: 'again', align: 'right' },
-      { title: 'check alone', align: 'right' },
+      { title: 'warm', align: 'right' },
+      { title: 'check only', align: 'right' },
     ],
     compared.map(({ name, firstMs, totalMs, checkMs, porcupine }) => [
       name,

@@ -3,12 +3,12 @@ import { measureRates, type RateBenchmark } from './rates.ts'
 
 const WATCHERS = 1_000
 const WARM_UP_MS = 2_000
-/** Puts that not all watchers have seen yet, at most. */
+/** The maximum number of puts that some watcher has not yet seen. */
 const UNDER_WAY = 16
 
-/** As fast as it goes, and at a rate that all can follow, where the delay tells something. */
+/** One load at the maximum rate, and one at a rate low enough for latency to be meaningful. */
 const loads: RateBenchmark['loads'] = [
-  { name: 'as fast as they follow', putEveryMs: 0 },
+  { name: 'maximum rate', putEveryMs: 0 },
   { name: 'a put every 100 ms', putEveryMs: 100 },
 ].map(({ name, putEveryMs }) => ({
   name,
@@ -23,7 +23,7 @@ const loads: RateBenchmark['loads'] = [
     }),
 }))
 
-/** A thousand watchers of one prefix in one client, and a writer beside them: every put is handed over a thousand times. */
+/** Runs 1,000 watchers of one prefix and one writer in a single client, so every put is delivered 1,000 times. */
 export const watch = (settings: Settings): Promise<Report> =>
   measureRates(
     {

@@ -6,7 +6,7 @@ import { EtcdContender, findEtcd } from './etcd/etcd-contender.ts'
 
 const NO_ETCD = 'etcd was not found: install it with `apt-get update && apt-get install -y etcd-server`'
 
-/** The contenders that were asked for and are here; a missing one is named, and the other is measured alone. */
+/** Returns the requested contenders that are installed. A missing one is reported and skipped. */
 export function availableContenders(settings: Settings): Contender[] {
   const contenders: Contender[] = []
   const missing: string[] = []

@@ -1,12 +1,12 @@
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import type { Coordinator } from './coordinator.ts'
 
-/** What a job carries. */
+/** The payload of a job. */
 export interface JobData {
   readonly id: string
 }
 
-/** Jobs of one queue that nobody works on, and of one whose worker is in this process and says `begin` for each. */
+/** Jobs on a queue without workers, and on a queue whose worker runs in this process and calls `begin` for each job. */
 export class BegunJobs {
   readonly #waiting = new Map<string, () => void>()
   #count = 0

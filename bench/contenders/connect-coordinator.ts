@@ -2,7 +2,7 @@ import { postgres } from '../../src/engines/postgres/postgres.ts'
 import { unreachable } from '../../src/foundation/assert.ts'
 import type { Coordinator, CoordinatorTarget } from './coordinator.ts'
 
-/** Jobs that a worker has at a time. */
+/** The concurrency of a worker. */
 const JOBS_AT_A_TIME = 50
 
 export async function connectCoordinator(to: CoordinatorTarget): Promise<Coordinator> {

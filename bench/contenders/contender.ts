@@ -16,31 +16,31 @@ export interface Contender {
   readonly pids: readonly number[]
   /** Starts the nodes; returns once they have a leader. */
   start(): Promise<void>
-  /** The number of the node that leads and its term; waits until there is one. */
+  /** Waits for a leader, and returns its node number and term. */
   leader(): Promise<Leader>
   /** `kill -9`; returns at once, without waiting for anything. */
   kill(node: number): void
   /** Starts a node that was killed, on its old directory. */
   restart(node: number): Promise<void>
-  /** Returns once the node has applied all that the leader has committed by now. */
+  /** Resolves once the node has applied everything that the leader has committed so far. */
   caughtUp(node: number): Promise<void>
-  /** One linearizable read of this very node: true when the key exists. Rejects when the node does not answer. */
+  /** Does one linearizable read on this node, and returns whether the key exists. Rejects if the node does not respond. */
   readFrom(node: number, key: Uint8Array): Promise<boolean>
-  /** Bytes of the node's write-ahead log, where it tells. */
+  /** The size of the node's write-ahead log, if the store reports it. */
   logBytes(node: number): Promise<number | undefined>
-  /** A client that outlives the node it is connected to. */
+  /** Connects a client that survives the failure of its node. */
   connectRetrying(): Promise<RetryingClient>
   stop(): Promise<void>
 }
 
-/** Tries until a write is acknowledged, at whichever node. */
+/** Retries a write on any node until it is acknowledged. */
 export interface RetryingClient {
   put(key: Uint8Array, value: Uint8Array, timeoutMs: number): Promise<void>
   close(): Promise<void>
 }
 
 export interface Leader {
-  /** From 0. */
+  /** Zero-based. */
   readonly node: number
   readonly term: number
 }
@@ -50,9 +50,9 @@ export interface Target {
   readonly name: Contender['name']
   /** `host:port` for clients, by node. */
   readonly addresses: readonly string[]
-  /** Connections that a client opens, where it can choose. */
+  /** The number of connections to open, if the client supports a choice. */
   readonly connections: number
-  /** A directory with those of clients; without it nothing is encrypted. */
+  /** The directory with the client certificates. Without it, connections are not encrypted. */
   readonly certificates?: string | undefined
 }
 
@@ -63,15 +63,15 @@ export interface ContenderClient {
   /** A linearizable read: true when the key exists. */
   get(key: Uint8Array): Promise<boolean>
   /**
-   * So many watchers, each of all keys with this prefix. Resolves once all are in place; then `changed` gets the value of
-   * every change once for each of them.
+   * Starts the given number of watchers on this prefix, and resolves once all are ready. `changed` then receives the
+   * value of every change, once per watcher.
    */
   watch(prefix: Uint8Array, watchers: number, changed: (value: Uint8Array) => void): Promise<void>
   grantLease(ttlMs: number): Promise<LeaseHandle>
-  /** Resolves when the lease's time begins anew; rejects when there is none. */
+  /** Resolves once the lease is renewed. Rejects if it does not exist. */
   keepAlive(lease: LeaseHandle): Promise<void>
   close(): Promise<void>
 }
 
-/** What a contender calls a lease. */
+/** A contender's identifier for a lease. */
 export type LeaseHandle = number | string

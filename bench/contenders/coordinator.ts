@@ -2,14 +2,14 @@ import type { OpenOptions } from '../../src/app/open.ts'
 import type { Target } from './contender.ts'
 
 /**
- * One lock taken and given back; two keys written at once; the same two keys read and written in a transaction; a job added; a job added, and
- * begun by a worker; a saga of three steps that do nothing, until it has ended.
+ * The measured operations: acquire and release a lock; write two keys atomically; read and write those keys in a
+ * transaction; add a job; add a job and wait until a worker starts it; run a saga of three empty steps to its end.
  */
 export type Work = 'lock' | 'commit' | 'transact' | 'add' | 'job' | 'saga'
 
-/** A client that does such work. */
+/** A client that performs these operations. */
 export interface Coordinator {
-  /** Each call is on a lock, or on two keys, of this name. What a store does not have is left out. */
+  /** Each call uses the lock, or the two keys, with the given name. Operations that a store lacks are omitted. */
   readonly calls: { readonly [work in Work]?: (name: string) => Promise<unknown> }
   close(): Promise<void>
 }
@@ -25,5 +25,5 @@ export type CoordinatorTarget =
   | { readonly store: 'dure-sagas'; readonly options: OpenOptions }
   | { readonly store: PostgresStore; readonly url: string }
 
-/** What runs on a PostgreSQL: the blocks of Dure, and what others use for the same. */
+/** The contenders on PostgreSQL: Dure's blocks and their alternatives. */
 export type PostgresStore = 'dure-postgres-locks' | 'dure-postgres-sagas' | 'advisory-locks' | 'dbos'

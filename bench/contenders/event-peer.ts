@@ -1,15 +1,15 @@
 import type { OpenOptions } from '../../src/app/open.ts'
 
-/** What is published: when it was to be, its key, and as many characters as it takes. */
+/** A published event: its scheduled time, its key, and padding up to the required size. */
 export interface BenchEvent {
   readonly at: number
   readonly key: string
   readonly filler: string
 }
 
-/** A client that publishes events, and has a member of a group that handles them. */
+/** A client that publishes events, and handles them as a member of a consumer group. */
 export interface EventPeer {
-  /** Resolves when all of them are kept. */
+  /** Resolves once all events are stored. */
   publish(events: readonly BenchEvent[]): Promise<unknown>
   close(): Promise<void>
 }

@@ -6,7 +6,7 @@ const DEATH_SIGNAL = ['/usr/bin/setpriv', '/bin/setpriv'].find(
   (path) => process.platform === 'linux' && existsSync(path),
 )
 
-/** One server: started, ended by its process id, its output kept in a file. */
+/** A server process. It is stopped by its process id, and its output is kept in a file. */
 export class ServerProcess {
   readonly #child: ChildProcess
   readonly #logPath: string
@@ -44,7 +44,7 @@ export class ServerProcess {
     return this.#child.pid !== undefined && this.#child.exitCode === null && this.#child.signalCode === null
   }
 
-  /** The end of what it wrote, for error messages. */
+  /** The tail of its output, for error messages. */
   get lastOutput(): string {
     return readFileSync(this.#logPath, 'utf8').slice(-2_000).trim()
   }
@@ -59,7 +59,7 @@ export class ServerProcess {
     if (this.isRunning) this.#child.kill('SIGKILL')
   }
 
-  /** Asks it to end, and ends it when it has not within `timeoutMs`. */
+  /** Asks the process to exit, and kills it after `timeoutMs`. */
   async stop(timeoutMs: number): Promise<void> {
     if (this.isRunning) this.#child.kill('SIGTERM')
     const timer = setTimeout(() => this.kill(), timeoutMs)

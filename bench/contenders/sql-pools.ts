@@ -10,7 +10,7 @@ import type { MergeOptions } from '../../src/sql/shards/shard-options.ts'
 
 export const ROWS = 10_000
 const SHARDS = ['a', 'b', 'c']
-/** However busy the machine is, the replica answers. */
+/** Long enough that the replica serves the read even on a busy machine. */
 const WAIT_MS = 1_000
 
 /** Sends a statement. Its parameter, if it has one, is written `$1`. */
@@ -25,7 +25,7 @@ export interface SqlPools {
   readonly search: Search
   /** With the option `pipelining` of mysql2. */
   readonly pipelinedSearch?: Search
-  /** What Dure has counted of the replica. */
+  /** Dure's counters for the replica. */
   readonly replica: { readonly reads: number; readonly asked: number; readonly waited: number }
 }
 

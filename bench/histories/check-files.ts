@@ -6,7 +6,7 @@ import type { CheckResult, Verdict } from '../../src/proof/verify/verdict/verdic
 import { readChunks } from '../../src/runtime/node/read-chunks.ts'
 import { median } from '../measurement/median.ts'
 
-/** What a process of its own reads and checks: a fresh one, so that the first round is what a person waits for. */
+/** The files to read and check in a new process, so that the first round measures what a user waits for. */
 export interface FilesToCheck {
   readonly files: readonly string[]
   readonly model: string
@@ -19,19 +19,19 @@ export interface CheckedFile {
   readonly file: string
   readonly verdict: Verdict
   readonly events: number
-  /** Of the first round, when nothing is compiled yet; reading included. */
+  /** The time of the first round, before JIT compilation and including file reading. */
   readonly firstMs: number
   /** Medians over the rounds: the check alone, and with the reading. */
   readonly checkMs: number
   readonly totalMs: number
   readonly steps: number
-  /** What the checker says that it held. */
+  /** The memory use that the checker reports. */
   readonly memoryBytes: number
 }
 
 export interface CheckedFiles {
   readonly files: readonly CheckedFile[]
-  /** The most that the whole process ever had in memory, Node itself included. */
+  /** The peak memory of the whole process, including Node itself. */
   readonly peakResidentBytes: number
 }
 

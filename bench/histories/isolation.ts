@@ -5,8 +5,8 @@ const STEPS = 10
 const KEYS = 1_000
 
 /**
- * Sessions of transactions on a serializable store, in AWDIT's text: 50 sessions, ten steps for each transaction, half of
- * them reads, a thousand keys. No value is written twice.
+ * Generates sessions of transactions on a serializable store, in AWDIT's text format: 50 sessions, ten operations per
+ * transaction, half of them reads, on 1,000 keys. No value is written twice.
  */
 export function* isolationLines(operations: number, seed: number): Generator<string> {
   const draw = new Draw(seed)
@@ -17,7 +17,7 @@ export function* isolationLines(operations: number, seed: number): Generator<str
     store.set(key, ++value)
     return `w ${key} ${value}`
   }
-  // All keys are written first, so that no read finds nothing.
+  // All keys are written first, so that every read finds a value.
   sessions[0]!.push(Array.from({ length: KEYS }, (_, key) => write(key)).join('\n'))
   for (let done = KEYS; done < operations; done += STEPS) {
     const steps: string[] = []

@@ -1,8 +1,8 @@
 import { Draw } from '../load/keys.ts'
 
-/** Clients, each with one transaction under way. */
+/** The number of clients, each with one transaction in flight. */
 const PROCESSES = 20
-/** Keys in use at a time, and how many elements one gets before a new key takes its place: Jepsen's figures. */
+/** The number of active keys, and the appends to a key before a new one replaces it. These are Jepsen's values. */
 const KEYS = 10
 const ELEMENTS_MAX = 32
 const STEPS_MAX = 4
@@ -10,8 +10,9 @@ const STEPS_MAX = 4
 type Step = readonly ['append', number, number] | readonly ['r', number, readonly number[] | null]
 
 /**
- * Transactions of a store that is serializable, as JSON lines: 20 clients, one to four steps each, half of them reads of
- * whole lists. Each takes effect at one moment between its call and its return, one in fifty is of unknown outcome.
+ * Generates a serializable history as JSON lines: 20 clients, and one to four operations per transaction, half of them
+ * reads of whole lists. Each transaction takes effect atomically between its invocation and its completion. One in
+ * fifty has an unknown outcome.
  */
 export function* listAppendLines(transactions: number, seed: number): Generator<string> {
   const draw = new Draw(seed)
@@ -56,10 +57,10 @@ export function* listAppendLines(transactions: number, seed: number): Generator<
     open[slot] = undefined
     running--
     const isLost = draw.below(50) === 0
-    // Half of those whose answer was lost happened all the same.
+    // Half of the transactions whose response was lost still took effect.
     const answered = isLost && draw.below(2) === 0 ? steps : steps.map(happen)
     yield line(index++, processes[slot]!, isLost ? 'info' : 'ok', isLost ? steps : answered)
-    // Jepsen's way: who does not know how a call ended goes on under a new number.
+    // As in Jepsen, a client continues under a new process number after an unknown outcome.
     if (isLost) processes[slot]! += PROCESSES
   }
 }

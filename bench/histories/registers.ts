@@ -1,12 +1,13 @@
 import { Draw } from '../load/keys.ts'
 
-/** Clients that share a key, each with one call under way. */
+/** The number of clients that share a key, each with one call in flight. */
 const PROCESSES = 8
 const VALUES = 5
 
 /**
- * Texts under many keys, in Porcupine's key-value form: put, append and get, each at one moment between its call and its
- * return. Eight clients share a key, and one call in four hundred never returns, which is what makes a history hard.
+ * Generates put, append and get calls on strings under many keys, in Porcupine's key-value format. Each takes effect
+ * atomically between its invocation and its completion. Eight clients share a key, and one call in 400 never returns,
+ * which makes the history hard to check.
  */
 export function* keyValueLines(keys: number, operationsPerKey: number, seed: number): Generator<string> {
   const draw = new Draw(seed)
@@ -35,7 +36,7 @@ export function* keyValueLines(keys: number, operationsPerKey: number, seed: num
     } else if (call.answer === undefined) {
       call.answer = texts[key]!
       if (call.f === 'put') texts[key] = call.value
-      // Short again before it grows without bound.
+      // Resets the string, so that it does not grow without bound.
       if (call.f === 'append') texts[key] = texts[key]! + call.value
     } else {
       open[slot] = undefined

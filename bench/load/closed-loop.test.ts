@@ -7,13 +7,13 @@ import type { Load } from './load.ts'
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
-/** Answers in the next turn of the event loop and keeps count. */
+/** Responds in the next event-loop iteration, and counts the calls. */
 class FakeClient implements Pick<ContenderClient, 'put' | 'get' | 'close'> {
   readonly written = new Map<string, number>()
   underWay = 0
   mostUnderWay = 0
   calls = 0
-  /** Every so many calls are refused; 0 for none. */
+  /** Every nth call is rejected; 0 for none. */
   readonly #refuseEvery: number
   readonly #onAnswer: (call: number) => void
 
@@ -71,7 +71,7 @@ test('a load ends by count, with never more calls under way than asked for', asy
   expect(result.operationsPerSecond).toBeCloseTo((1_000 * result.operations) / result.measuredMs)
 })
 
-/** Each answer takes as long as `stepMs` says, on a clock of the test's own. */
+/** Each response takes `stepMs` on the test's clock. */
 function clientOnClock(stepMs: (call: number) => number): FakeClient {
   vi.useFakeTimers({ toFake: ['performance'] })
   onTestFinished(() => void vi.useRealTimers())
@@ -84,7 +84,7 @@ test('a load ends by time, and the warm-up is not counted', async () => {
     process.pid,
   ])
   expect([result.measuredMs, result.operations]).toEqual([50, 50])
-  // 49 in the warm-up, the one that ends the measured time, and those that were under way with it.
+  // 49 in the warm-up, the one that ends the measured time, and those in flight at that moment.
   expect(client.calls).toBe(49 + 50 + 8)
 })
 

@@ -5,17 +5,17 @@ import { Histogram } from '../measurement/histogram.ts'
 import { Draw, drawValues, keyOf } from './keys.ts'
 import type { Load, LoadResult } from './load.ts'
 
-/** As much of a client as this load calls. */
+/** The part of a client that this load uses. */
 type KeyValueClient = Pick<ContenderClient, 'put' | 'get'>
 
 const VALUES = 1_024
-/** After an error a caller waits this long, so that a refused connection is not asked a million times. */
+/** The delay after an error, so that a refused connection does not cause a busy loop. */
 const ERROR_PAUSE_MS = 10
 
 /**
- * Runs a load to its end. Only calls acknowledged in the measured time are counted; they may have begun in the warm-up,
- * just as those under way at the end are left out. The measured time begins with the first acknowledgement after the
- * warm-up, so that it has its full length when the process stood still before.
+ * Runs a load to completion. It counts only calls acknowledged in the measured time: calls that started in the warm-up
+ * are included, and calls still in flight at the end are not. The measured time starts with the first acknowledgement
+ * after the warm-up, so an earlier stall of the process does not shorten it.
  */
 export async function runClosedLoop(
   client: KeyValueClient,
@@ -47,7 +47,7 @@ class ClosedLoop {
     this.#client = client
     this.#load = load
     this.#serverPids = serverPids
-    // Random keys are made beforehand; a filling loop names each once and may have millions.
+    // Random keys are generated in advance. A fill uses each key once and may have millions, so its keys are not.
     this.#keys =
       load.operation === 'fill' ? [] : Array.from({ length: load.keys }, (_, number) => keyOf(number))
     this.#values = drawValues(VALUES, load.seed)
@@ -128,7 +128,7 @@ class ClosedLoop {
   async #failed(error: unknown): Promise<void> {
     this.#errors++
     this.#firstError ??= error instanceof Error ? error.message : String(error)
-    // A loop in which nothing is ever acknowledged ends by time all the same.
+    // Ends the loop on time even if no call is ever acknowledged.
     const nowMs = performance.now()
     if (nowMs >= this.#measureToMs) this.#end ??= this.#read(nowMs)
     else await pause(ERROR_PAUSE_MS)
@@ -140,7 +140,7 @@ class ClosedLoop {
   }
 }
 
-/** Clocks read at one moment. */
+/** A simultaneous reading of the clocks. */
 interface Reading {
   readonly nowMs: number
   readonly clientMs: number

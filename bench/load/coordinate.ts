@@ -2,7 +2,7 @@ import type { Coordinator } from '../contenders/coordinator.ts'
 import type { CoordinationLoad, RateResult } from './load.ts'
 import { measureCalls } from './measure-calls.ts'
 
-/** Locks or transactions, over and over: each caller on a name of its own, or all on one. */
+/** Runs locks or transactions in a loop, with one name per caller or one name for all. */
 export function coordinate(
   coordinators: readonly Coordinator[],
   load: CoordinationLoad,
@@ -12,7 +12,7 @@ export function coordinate(
   return measureCalls(
     (caller) => {
       const call = coordinators[isContended ? caller : 0]?.calls[work]
-      if (call === undefined) throw new Error(`nobody is connected who can ${work}`)
+      if (call === undefined) throw new Error(`no connected client supports ${work}`)
       return call(isContended ? 'wanted-by-all' : `wanted-by-${caller}`)
     },
     load,

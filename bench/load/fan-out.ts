@@ -8,13 +8,10 @@ import { ProcessorTime } from './processor-time.ts'
 
 const PREFIX = utf8('watched/')
 const KEYS = 1_000
-/** Then the watchers have lost something, or the store is gone. */
+/** After this long without a change, the watchers have missed one or the store is down. */
 const SILENCE_MS_MAX = 15_000
 
-/**
- * Watchers in place, and loads that they follow. The time of a put travels in its value, so the delay of each change is
- * measured by one clock.
- */
+/** Runs loads against a set of watchers. Each value carries the time of its put, so latency is measured on one clock. */
 export class FanOut {
   readonly #client: ContenderClient
   readonly #watchers: number
@@ -34,7 +31,7 @@ export class FanOut {
   async run(load: FanOutLoad, serverPids: readonly number[]): Promise<RateResult> {
     const delays = new Histogram()
     const warmUntilMs = performance.now() + load.warmUpMs
-    /** From the first put after the warm-up on. */
+    /** The measurement starts with the first put after the warm-up. */
     let [measureFromMs, measureToMs] = [Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY]
     let processors: ProcessorTime | undefined
     let seen = 0
@@ -48,12 +45,13 @@ export class FanOut {
       seen++
       goOn?.()
     }
-    /** Until at most so many changes are still to come. */
+    /** Waits until at most `left` changes are undelivered. */
     const caughtUp = async (left: number): Promise<void> => {
       while (put * this.#watchers - seen > left) {
         const { promise, resolve, reject } = Promise.withResolvers<void>()
         const silence = setTimeout(
-          () => reject(new Error(`${put} puts, and watchers saw ${seen} changes: nothing comes any more`)),
+          () =>
+            reject(new Error(`${put} puts, and watchers saw ${seen} changes: no more changes are arriving`)),
           SILENCE_MS_MAX,
         )
         goOn = resolve

@@ -1,6 +1,6 @@
 /**
- * The load generator: a process of its own, so that neither the servers nor the harness take its event loop. Started by
- * `LoadGenerator`; takes orders over the channel to its parent and ends when that closes.
+ * The load generator. It runs in its own process, so that it shares no event loop with the servers or the harness.
+ * `LoadGenerator` starts it and sends it commands over IPC. It exits when that channel closes.
  */
 import { unreachable } from '../../src/foundation/assert.ts'
 import { connect } from '../contenders/connect.ts'
@@ -52,7 +52,7 @@ async function obey(order: Order): Promise<Answer> {
       fanOut = await FanOut.start(connected(), order.watchers)
       return { kind: 'prepared' }
     case 'fan-out':
-      if (fanOut === undefined) throw new Error('a load was ordered before its watchers')
+      if (fanOut === undefined) throw new Error('a load was requested before its watchers were started')
       return { kind: 'measured', result: await fanOut.run(order.load, order.serverPids) }
     case 'grant-leases':
       leases = await grantLeases(connected(), order.leases)
@@ -72,7 +72,7 @@ async function obey(order: Order): Promise<Answer> {
       events = await connectEvents(order.target, (event) => publishing?.handled(event))
       return { kind: 'connected' }
     case 'publish':
-      if (events === undefined) throw new Error('events were ordered before a connection')
+      if (events === undefined) throw new Error('events were requested before a connection was opened')
       publishing = new PublishAtRate(order.load)
       return { kind: 'measured', result: await publishing.run(events, order.serverPids) }
     case 'connect-jobs':
@@ -92,11 +92,11 @@ async function obey(order: Order): Promise<Answer> {
 }
 
 function connected(): ContenderClient {
-  if (client === undefined) throw new Error('a load was ordered before a connection')
+  if (client === undefined) throw new Error('a load was requested before a connection was opened')
   return client
 }
 
 function connectedWorker(): CountingWorker {
-  if (worker === undefined) throw new Error('a worker was ordered before a connection')
+  if (worker === undefined) throw new Error('a worker was requested before a connection was opened')
   return worker
 }

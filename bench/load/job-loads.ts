@@ -27,7 +27,7 @@ export class JobLoads {
     this.#url = url
   }
 
-  /** Jobs per second, each added by a call of its own. */
+  /** Returns the jobs added per second, with one call per job. */
   async add(load: CallLoad): Promise<number> {
     const queue = await this.#newQueue('throughput')
     return (await measureCalls(() => this.#queues.add(queue, JOB), load, [])).perSecond
@@ -61,7 +61,7 @@ export class JobLoads {
     return { addedPerSecond, drainedPerSecond: (1_000 * count) / (endMs - firstMs) }
   }
 
-  /** Application transactions, and beside them one job at a time added to another queue. */
+  /** Runs application transactions while adding one job at a time to another queue. */
   async transactions(load: CallLoad, workMs: number) {
     const [queue, other] = [await this.#newQueue('throughput'), await this.#newQueue('throughput')]
     await using cleanup = new AsyncDisposableStack()

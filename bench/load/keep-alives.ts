@@ -2,7 +2,7 @@ import type { ContenderClient, LeaseHandle } from '../contenders/contender.ts'
 import type { KeepAliveLoad, RateResult } from './load.ts'
 import { measureCalls } from './measure-calls.ts'
 
-/** Longer than any run: what is measured is the keeping, not who was too late. */
+/** Longer than any run, so that no lease expires while the renewal rate is measured. */
 const TTL_MS = 300_000
 const GRANTS_IN_FLIGHT = 64
 
@@ -16,7 +16,7 @@ export async function grantLeases(client: ContenderClient, count: number): Promi
   return leases
 }
 
-/** Each caller keeps the next lease alive when its last one was. */
+/** Each caller renews the next lease once its previous renewal is acknowledged. */
 export function keepAlive(
   client: ContenderClient,
   leases: readonly LeaseHandle[],

@@ -3,7 +3,7 @@ import { utf8 } from '../../src/foundation/bytes.ts'
 const KEY_BYTES = 16
 const VALUE_BYTES = 256
 
-/** Key number `number`: 16 bytes of text, so that it can be named in a URL as well. */
+/** The key with this index: 16 printable bytes, so that it can also be used in a URL. */
 export const keyOf = (number: number): Uint8Array =>
   utf8(`key-${String(number).padStart(KEY_BYTES - 4, '0')}`)
 
@@ -25,7 +25,7 @@ export class Draw {
   }
 }
 
-/** Values that do not compress and differ from each other, made beforehand. */
+/** Distinct, incompressible values, generated in advance. */
 export function drawValues(count: number, seed: number): Uint8Array[] {
   const draw = new Draw(seed)
   return Array.from({ length: count }, () => Uint8Array.from({ length: VALUE_BYTES }, () => draw.below(256)))

@@ -18,13 +18,13 @@ import type {
 } from './load.ts'
 
 const PROGRAM = fileURLToPath(new URL('./generator-process.ts', import.meta.url))
-/** Beyond the time that a load takes by itself; then the generator hangs and is ended. */
+/** The grace period beyond a load's own duration. After it, the generator is considered hung and is killed. */
 const GRACE_MS = 60_000
 
-/** What the load is put on. */
+/** The system under load. */
 interface Loaded {
   readonly name: string
-  /** Of its servers, while they run. */
+  /** The process ids of its running servers. */
   readonly pids: readonly number[]
 }
 
@@ -53,7 +53,7 @@ export class LoadGenerator implements AsyncDisposable {
     return generator
   }
 
-  /** For `coordinate` alone, with so many clients. */
+  /** Starts a generator for `coordinate` only, with the given number of clients. */
   static async startCoordinating(
     loaded: Loaded,
     target: CoordinatorTarget,
@@ -64,7 +64,7 @@ export class LoadGenerator implements AsyncDisposable {
     return generator
   }
 
-  /** For `publish` alone. */
+  /** Starts a generator for `publish` only. */
   static async startEvents(loaded: Loaded, target: EventTarget): Promise<LoadGenerator> {
     const generator = new LoadGenerator(loaded)
     await generator.#order({ kind: 'connect-events', target }, GRACE_MS)
@@ -89,7 +89,7 @@ export class LoadGenerator implements AsyncDisposable {
     return answer.result
   }
 
-  /** Puts watchers in place, for `fanOut`. */
+  /** Starts the watchers for `fanOut`. */
   async watch(watchers: number): Promise<void> {
     await this.#order({ kind: 'watch', watchers }, GRACE_MS)
   }
@@ -98,7 +98,7 @@ export class LoadGenerator implements AsyncDisposable {
     return this.#measure({ kind: 'fan-out', load, serverPids: this.#contender.pids })
   }
 
-  /** For `keepAlive`. */
+  /** Grants the leases for `keepAlive`. */
   async grantLeases(leases: number): Promise<void> {
     await this.#order({ kind: 'grant-leases', leases }, GRACE_MS)
   }
@@ -162,12 +162,12 @@ export class LoadGenerator implements AsyncDisposable {
         )
       const onExit = (code: number | null, signal: string | null) =>
         settle(() =>
-          reject(new Error(`the load generator of ${this.#contender.name} ended: ${signal ?? code}`)),
+          reject(new Error(`the load generator of ${this.#contender.name} exited: ${signal ?? code}`)),
         )
       const timer = setTimeout(() => {
         settle(() =>
           reject(
-            new Error(`the load generator of ${this.#contender.name} gave no answer in ${timeoutMs} ms`),
+            new Error(`the load generator of ${this.#contender.name} did not respond within ${timeoutMs} ms`),
           ),
         )
         this.#child.kill('SIGKILL')

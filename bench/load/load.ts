@@ -4,12 +4,12 @@ import type { EventTarget } from '../contenders/event-peer.ts'
 import type { JobTarget, Tuning } from '../contenders/job-queues.ts'
 import type { JobProgress } from './counting-worker.ts'
 
-/** One closed loop: `inFlight` callers, each with one call under way at any time, and an end in count and time. */
+/** A closed loop of `inFlight` callers, each with one call in flight, bounded by count and by time. */
 export interface Load {
   /** `fill` puts every key once, in order; the others draw keys at random. */
   readonly operation: 'put' | 'get' | 'fill'
   readonly inFlight: number
-  /** Not counted: connections, compilers and caches get warm. */
+  /** Unmeasured time for warming up connections, the JIT compiler and caches. */
   readonly warmUpMs: number
   readonly measureMs: number
   /** Ends early after this many counted calls. */
@@ -19,7 +19,7 @@ export interface Load {
   readonly seed: number
 }
 
-/** What came of a load. */
+/** The result of a load. */
 export interface LoadResult {
   /** Calls acknowledged within the measured time. */
   readonly operations: number
@@ -30,20 +30,20 @@ export interface LoadResult {
   readonly maximumMs: number
   /** CPU time of the load generator's process and of all servers, per counted call. */
   readonly clientCpuMicrosecondsPerOperation: number
-  /** Undefined where the system does not tell. */
+  /** Undefined if the operating system does not report it. */
   readonly serverCpuMicrosecondsPerOperation: number | undefined
   /** CPU time over elapsed time: 1 is one core. */
   readonly clientCores: number
   readonly serverCores: number | undefined
-  /** Calls that ended with an error, in the warm-up too; the loop went on. */
+  /** Failed calls, including those in the warm-up. The loop continues after an error. */
   readonly errors: number
   readonly firstError: string | undefined
 }
 
-/** Many watchers of one prefix, and a writer who puts keys below it. */
+/** Many watchers of one prefix, and a writer that puts keys under it. */
 export interface FanOutLoad {
   readonly watchers: number
-  /** Puts that not all watchers have seen yet, at most: so nobody is left behind. */
+  /** The maximum number of puts that some watcher has not yet seen, which keeps watchers from falling behind. */
   readonly underWay: number
   /** Pauses between puts; 0 for as fast as the watchers follow. */
   readonly putEveryMs: number
@@ -52,19 +52,19 @@ export interface FanOutLoad {
   readonly seed: number
 }
 
-/** What a load of one kind came to. */
+/** The result of a rate measurement. */
 export interface RateResult {
-  /** What was counted within the measured time: changes that watchers were handed, keep-alives that were answered. */
+  /** The changes delivered or keep-alives acknowledged within the measured time. */
   readonly count: number
   readonly perSecond: number
-  /** From the call of a put to a watcher's being handed its change; from a keep-alive's call to its answer. */
+  /** Latency from a put to the delivery of its change, or from a keep-alive to its response. */
   readonly p50Ms: number
   readonly p99Ms: number
   readonly clientCores: number
   readonly serverCores: number | undefined
 }
 
-/** Calls that are made over and over, so many at a time. */
+/** Calls repeated in a closed loop at a fixed concurrency. */
 export interface CallLoad {
   readonly inFlight: number
   readonly warmUpMs: number
@@ -79,7 +79,10 @@ export interface KeepAliveLoad extends CallLoad {
 /** Locks, or transactions. */
 export interface CoordinationLoad extends CallLoad {
   readonly work: Work
-  /** All callers want the same name, each by a client of its own; else one client calls on as many names as there are callers. */
+  /**
+   * If true, each caller has its own client and all contend for one name. Otherwise they share a client and use
+   * distinct names.
+   */
   readonly isContended: boolean
 }
 

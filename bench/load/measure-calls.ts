@@ -2,7 +2,7 @@ import { Histogram } from '../measurement/histogram.ts'
 import type { CallLoad, RateResult } from './load.ts'
 import { ProcessorTime } from './processor-time.ts'
 
-/** A closed loop: each caller, counted from 0, calls again when its last call was answered. Rejects when a call does. */
+/** A closed loop: each caller, numbered from 0, makes its next call when the previous one returns. Rejects if a call fails. */
 export async function measureCalls(
   call: (caller: number) => Promise<unknown>,
   load: CallLoad,

@@ -1,6 +1,6 @@
 import { cpuTimeMs } from '../measurement/cpu-time.ts'
 
-/** CPU time of this process and of all servers since it was made, as cores: 1 is one core in use all the time. */
+/** Measures the CPU use of this process and all servers since construction, in cores: 1 is one fully used core. */
 export class ProcessorTime {
   readonly #pids: readonly number[]
   readonly #beganMs = performance.now()

@@ -7,12 +7,12 @@ import { ProcessorTime } from './processor-time.ts'
 
 const KEYS = 1_000
 const EVENT_BYTES = 200
-/** Events that are not acknowledged. What is due waits until there are fewer. */
+/** The maximum number of unacknowledged events. Due events wait while it is reached. */
 const OPEN_MAX = 5_000
 
 /**
- * Publishes at a fixed rate and waits until every event was handled. How long an event took is counted from when it was due, so that one that has to wait for
- * its turn counts as late.
+ * Publishes at a fixed rate and waits until every event is handled. Latency is measured from an event's scheduled
+ * time, so it includes queueing delay.
  */
 export class PublishAtRate {
   readonly #load: EventLoad
@@ -29,9 +29,9 @@ export class PublishAtRate {
     this.#all = this.#measureFrom + Math.round((load.perSecond * load.measureMs) / 1_000)
   }
 
-  /** To be called for each event that the group is given. */
+  /** Call this for each event delivered to the consumer group. */
   handled({ at }: BenchEvent): void {
-    // One of an earlier load may come again.
+    // An event from an earlier load may be redelivered.
     if (at < this.#startMs) return
     if (++this.#handled > this.#measureFrom) this.#waits.record(performance.now() - at)
     if (this.#handled === this.#all) this.#ended.resolve()

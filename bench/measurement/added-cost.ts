@@ -5,13 +5,13 @@ import { threadsCpuTimeMs } from './cpu-time.ts'
 import { median } from './median.ts'
 
 const SLICE_MS = 125
-/** A reading of the leader is noted when it ends. Its garbage is collected a little later. */
+/** The leader's read of the blocks is recorded when it ends, but its garbage is collected a little later. */
 const READING_MS = { before: 300, after: 100 } as const
 
 export interface Period {
-  /** What the nodes had to do besides; undefined for the periods that the others are compared with. */
+  /** The additional load on the nodes, or undefined for a baseline period. */
   readonly load: string | undefined
-  /** Of a core, for each node. */
+  /** Each node's CPU use, as a percentage of one core. */
   readonly percents: readonly number[]
 }
 
@@ -28,7 +28,7 @@ export interface Measured {
   readonly after: Pick<NodeStatus, 'compared_index' | 'last_index'>
 }
 
-/** Measures the processor time of nodes in short periods, to find a cost that is far smaller than their own chores. */
+/** Measures the nodes' CPU time in short periods, to isolate a cost that is far smaller than their background work. */
 export class NodeMeter {
   readonly #nodes: readonly { readonly pid: number; readonly http: string }[]
   readonly #measured: Measured[] = []
@@ -42,7 +42,7 @@ export class NodeMeter {
     const before = await this.#ask<NodeStatus>(0, '/status')
     const sample = () => ({ atMs: Date.now(), usedMs: this.#nodes.map(({ pid }) => threadsCpuTimeMs(pid)!) })
     const slices: Slice[] = []
-    // The node has some work left when its answer is here.
+    // The node still has some work to do after it responds.
     await delay(SLICE_MS)
     let last = sample()
     const beganMs = last.atMs
@@ -71,8 +71,9 @@ export class NodeMeter {
 }
 
 /**
- * Leaves out what nodes do under any load: the periods in which they compared their copies, and the moments in which the leader read the
- * blocks for its timeline. Both are found by what the nodes report, never by how much time they took.
+ * Excludes background work that occurs under any load: periods in which the nodes compared their replicas, and moments
+ * in which the leader read the blocks for its timeline. Both are identified from the nodes' reports, never from their
+ * CPU time.
  */
 export function withoutChores(measured: readonly Measured[], readingsAtMs: readonly number[]): Period[] {
   const comparisons = measured.map(({ after }) => after.compared_index)
@@ -88,7 +89,7 @@ export function withoutChores(measured: readonly Measured[], readingsAtMs: reado
   })
 }
 
-/** What each node took in each period of a load, beyond its median without load. Empty while either kind of period is missing. */
+/** Each node's CPU use in each period of a load, minus its baseline median. Empty if either kind of period is missing. */
 export function addedCost(periods: readonly Period[], load: string): number[][] {
   const idle = periods.filter((period) => period.load === undefined)
   if (idle.length === 0) return []

@@ -2,11 +2,14 @@ import { setImmediate } from 'node:timers/promises'
 import { median } from './median.ts'
 
 const CALLS = 20_000
-/** The event loop has a turn after so many, for what the calls have left to do. */
+/** Yields to the event loop after this many calls, so that their deferred work runs. */
 const CALLS_AT_ONCE = 250
 const WARM_ROUNDS = 2
 
-/** Microseconds of processor time for one awaited call of each function, garbage collection included. They take turns; the median round counts. */
+/**
+ * Returns the CPU microseconds per awaited call of each function, including garbage collection. The functions
+ * alternate, and the median round is used.
+ */
 export async function costOfCalls(
   calls: Readonly<Record<string, () => unknown>>,
   rounds = 9,

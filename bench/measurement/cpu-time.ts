@@ -4,8 +4,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 const TICK_MS = 10
 
 /**
- * CPU time, user and system, that these processes have used so far, in milliseconds. Undefined where the system does
- * not tell (no `/proc`) or when one of them is gone.
+ * The user and system CPU time of these processes so far, in milliseconds. Undefined without `/proc`, or if one of
+ * them has exited.
  */
 export function cpuTimeMs(pids: readonly number[]): number | undefined {
   let ticks = 0
@@ -18,8 +18,8 @@ export function cpuTimeMs(pids: readonly number[]): number | undefined {
 }
 
 /**
- * CPU time of the threads that a process has now, in milliseconds and as exactly as the scheduler counts it. It suits short periods of
- * a process whose threads stay. Undefined where the system does not tell.
+ * The CPU time of a process's current threads, in milliseconds at the scheduler's resolution. It suits short periods
+ * in which no thread exits. Undefined if the operating system does not report it.
  */
 export function threadsCpuTimeMs(pid: number): number | undefined {
   try {

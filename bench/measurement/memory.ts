@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 
-/** Bytes of memory that these processes hold (resident set); undefined where the system does not tell. */
+/** The resident memory of these processes in bytes, or undefined if the operating system does not report it. */
 export function residentBytes(pids: readonly number[]): number | undefined {
   let bytes = 0
   for (const pid of pids) {

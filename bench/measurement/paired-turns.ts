@@ -9,7 +9,7 @@ export interface Turns {
 }
 
 export interface Paired {
-  /** The mean time until the answer, of the base and of the other side. */
+  /** The mean latency of the baseline and of the other side. */
   readonly milliseconds: readonly [number, number]
   /** The ratio of these two. */
   readonly ratio: number
@@ -18,7 +18,7 @@ export interface Paired {
   readonly interval: readonly [number, number]
 }
 
-/** Compares two calls in many short turns. A machine changes its speed within seconds, but little from one turn to the next. */
+/** Compares two calls in many short alternating rounds. A machine's speed varies within seconds, but little between rounds. */
 export async function pairedTurns(sides: readonly [base: Call, other: Call], turns: Turns): Promise<Paired> {
   const pairs: [number, number][] = []
   for (let pair = 0; pair < turns.pairs; pair++) {

@@ -1,7 +1,7 @@
 import type { LoadResult } from '../load/load.ts'
 import { type Column, formatNumber, formatTable } from './table.ts'
 
-/** What each contender made of one kind of call at one number in flight. */
+/** Each contender's result for one kind of call at one concurrency. */
 export interface Comparison {
   readonly operation: 'put' | 'get'
   readonly inFlight: number
@@ -9,7 +9,7 @@ export interface Comparison {
   readonly results: { readonly [contender: string]: LoadResult }
 }
 
-/** How many times etcd's throughput Dure is to reach, by calls in flight. */
+/** The target ratio of Dure's throughput to etcd's, by calls in flight. */
 const GOALS: { readonly [operation in Comparison['operation']]: ReadonlyMap<number, number> } = {
   put: new Map([
     [1, 1.3],
@@ -72,7 +72,7 @@ function formatResults(comparisons: readonly Comparison[]): string {
   return formatTable(columns, rows)
 }
 
-/** Ratios are Dure's figure over etcd's: above 1 is more throughput, below 1 is less waiting. */
+/** Ratios are Dure's figure divided by etcd's: higher is better for throughput, and lower for latency. */
 function formatRatios(comparisons: readonly Comparison[]): string {
   const columns: Column[] = [
     { title: 'call', align: 'left' },

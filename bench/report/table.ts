@@ -1,4 +1,4 @@
-/** How one column is headed and where its cells stand. */
+/** The heading and alignment of a column. */
 export interface Column {
   readonly title: string
   readonly align: 'left' | 'right'

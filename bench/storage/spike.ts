@@ -113,7 +113,7 @@ function putRows(db: RootDatabase<Buffer, Buffer>, first: number, count: number)
   })
 }
 
-/** Blocks of the event loop longer than a timer of 1 ms should show. */
+/** Detects event-loop stalls with a 1 ms timer. */
 function watchLoop(): () => number[] {
   const gaps: number[] = []
   let last = performance.now()

@@ -71,7 +71,7 @@ class Appender {
   append(done: () => void): void {
     const index = logIndex(++this.#last)
     const entries = [{ index, term: term(1), kind: 'command' as const, data }]
-    // As a host does: the log is cut behind the flushed table now and then.
+    // Like a real node, periodically compacts the log up to the flushed table.
     if (index % 50_000 === 0) {
       const compacted = {
         index: logIndex(Math.max(index - 40_000, this.#compacted)),
@@ -234,7 +234,7 @@ async function benchTable(directory: string): Promise<void> {
   )
   console.log(`   flush    ${Math.round(ROWS / flushMs)}k rows/s, ${BURST} in each`)
   console.log(
-    `   event loop held up: p99 ${(delay.percentile(99) / 1e6).toFixed(1)} ms, at most ${(delay.max / 1e6).toFixed(1)} ms`,
+    `   event loop delay: p99 ${(delay.percentile(99) / 1e6).toFixed(1)} ms, at most ${(delay.max / 1e6).toFixed(1)} ms`,
   )
   readRate('get, just flushed', table, (i) => key(ROWS - 1 - (i % BURST)))
   await close(tables)
@@ -259,9 +259,9 @@ function readRate(name: string, table: Table, keyOf: (i: number) => Uint8Array):
   console.log(`   ${name}: ${(((performance.now() - begun) * 1_000) / COUNT).toFixed(2)} us`)
 }
 
-/** The same keys again and again, each read before it is written, as the state machine does. */
+/** Rewrites the same keys repeatedly, and reads each before writing it, as the state machine does. */
 async function benchRewrites(directory: string): Promise<void> {
-  console.log(`table on LMDB: rows of 21 + ${ROW_BYTES} B again and again, random keys`)
+  console.log(`table on LMDB: rows of 21 + ${ROW_BYTES} B rewritten repeatedly, random keys`)
   for (const keys of [100_000, 400_000]) {
     const tables = await openTables(join(directory, `rewrites-${keys}`))
     const table = tables.open(groupId(1), membership)
@@ -292,14 +292,14 @@ async function benchRewrites(directory: string): Promise<void> {
     await new Promise((resolve) => table.flush(resolve))
     const { user, system } = cpuUsage(cpuBegun)
     console.log(
-      `   ${PUTS / 1e6}M puts on ${keys / 1e3}k keys: ${((user + system) / PUTS).toFixed(2)} us of processor time each, all threads; ${flushes + 1} flushes, ${((performance.now() - begun) / 1_000).toFixed(1)} s, ${memoryUsage().rss >> 20} MiB`,
+      `   ${PUTS / 1e6}M puts on ${keys / 1e3}k keys: ${((user + system) / PUTS).toFixed(2)} us of CPU time each, all threads; ${flushes + 1} flushes, ${((performance.now() - begun) / 1_000).toFixed(1)} s, ${memoryUsage().rss >> 20} MiB`,
     )
     console.log(`   before that flush: ${scans}`)
     await close(tables)
   }
 }
 
-/** The first scan finds what no scan has put in order; those after it what it left. */
+/** The first scan has to sort the new rows. Later scans reuse that order. */
 function scanTimes(table: Table): string {
   const SCANS = 1_000
   const ROWS = 10

@@ -7,7 +7,7 @@ import { ServerProcess } from '../server-process.ts'
 
 const NODES = [1, 2, 3]
 const START_TIMEOUT_MS = 400_000
-/** The parts of Java 17 that Cassandra reaches into. */
+/** The Java 17 packages that Cassandra needs reflective access to. */
 const OPENED = [
   ...'java.io java.lang java.lang.reflect java.nio java.util java.util.concurrent java.util.concurrent.atomic jdk.internal.misc jdk.internal.ref sun.nio.ch'
     .split(' ')
@@ -20,10 +20,10 @@ const LOGGING = `<configuration>
 </configuration>`
 
 interface ClusterOptions {
-  /** What `findCassandra` answered. */
+  /** The result of `findCassandra`. */
   readonly jars: string
   readonly directory: string
-  /** Leaves Java's optimizing compiler off, which costs a short test more than it saves. */
+  /** Disables the JVM's optimizing compiler, which costs a short test more than it saves. */
   readonly isShortLived?: boolean
 }
 
@@ -33,7 +33,7 @@ export function findCassandra(): string | undefined {
   return home && existsSync(join(home, 'lib')) ? join(home, 'lib') : undefined
 }
 
-/** Three nodes on 127.0.0.1 to 127.0.0.3, which sync a write before they acknowledge it, as our nodes do. */
+/** Three nodes on 127.0.0.1 to 127.0.0.3. Like Dure's nodes, they sync a write before acknowledging it. */
 export class CassandraCluster implements AsyncDisposable {
   readonly #options: ClusterOptions
   readonly #clientPort: number
@@ -103,7 +103,7 @@ export class CassandraCluster implements AsyncDisposable {
     await waitFor(`node ${node} of Cassandra`, START_TIMEOUT_MS, async () => {
       await pause(500)
       if (!server.isRunning)
-        throw new WaitAborted(`Cassandra ended; is Java 17 in the PATH? ${server.lastOutput}`)
+        throw new WaitAborted(`Cassandra exited; is Java 17 in the PATH? ${server.lastOutput}`)
       const log = readFileSync(logPath, 'utf8')
       return signs.every((sign) => log.includes(sign)) || undefined
     })

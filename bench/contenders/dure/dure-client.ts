@@ -5,7 +5,7 @@ import type { Watch } from '../../../src/ports/key-value/watch.ts'
 import { clientCertificatesIn } from '../../../src/runtime/node/tls.ts'
 import type { ContenderClient, LeaseHandle, Target } from '../contender.ts'
 
-/** Connects by the client that applications use, nothing leaner. */
+/** Connects with the same client that applications use. */
 export async function connectDure({ addresses, certificates }: Target): Promise<DureClient> {
   const tls = certificates === undefined ? undefined : clientCertificatesIn(certificates)
   return new DureClient(await connectRemote({ addresses, tls }))
@@ -41,7 +41,7 @@ export class DureClient implements ContenderClient {
     if (!isThere) throw new Error(`dure has no lease ${lease}`)
   }
 
-  /** A watch that ends early shows as changes that never come. */
+  /** If a watch ends early, the load notices it as missing changes. */
   async #follow(watch: Watch, changed: (value: Uint8Array) => void): Promise<void> {
     for await (const change of watch) if (change.kind === 'put') changed(change.value)
   }

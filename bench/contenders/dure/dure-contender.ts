@@ -16,7 +16,7 @@ interface DureOptions {
   readonly certificates?: string
 }
 
-/** Three node processes on this machine, as `dure up` starts them. Here nodes are counted from 0, there from 1. */
+/** Three node processes on this machine, as `dure up` starts them. Node numbers are zero-based here, and one-based there. */
 export class DureContender implements Contender {
   readonly name = 'dure'
   readonly #options: DureOptions
@@ -94,7 +94,7 @@ export class DureContender implements Contender {
     return new DureRetryingClient(await connectRemote({ addresses: this.#cluster.addresses }))
   }
 
-  /** Makes each sync of the node's disk wait this long from now on; 0 ends it. False when it cannot do that. */
+  /** Delays each sync of the node's disk by this long; 0 ends the delay. Returns false if the node does not support it. */
   async stallDisk(node: number, stallMs: number): Promise<boolean> {
     if (this.#options.allowFaults !== true) return false
     await this.#cluster.setFaults(node + 1, { disk_stall_ms: stallMs })

@@ -1,7 +1,7 @@
 import { type OpenOptions, open } from '../../../src/app/open.ts'
 import type { BenchEvent, EventPeer } from '../event-peer.ts'
 
-/** Events are published one by one, as programs do it. */
+/** Publishes events one at a time, as applications do. */
 export async function openDureEvents(
   options: OpenOptions,
   handle: (event: BenchEvent) => void,

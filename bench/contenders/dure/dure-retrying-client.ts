@@ -5,7 +5,7 @@ import type { RetryingClient } from '../contender.ts'
 const CALL_TIMEOUT_MS = 2_000
 const RETRY_DELAY_MS = 5
 
-/** The remote client finds the leader and retries by itself; when a whole call ends with an error, the next begins. */
+/** The remote client finds the leader and retries internally. If a call still fails, this class starts another. */
 export class DureRetryingClient implements RetryingClient {
   readonly #store: KeyValueStore
 

@@ -16,7 +16,7 @@ import {
 const LEADER_TIMEOUT_MS = 30_000
 const CALL_ONCE_TIMEOUT_MS = 1_000
 
-/** Connects to the member that leads: it answers without forwarding, which is the best case for etcd. */
+/** Connects to the leader, which responds without forwarding. That is the best case for etcd. */
 export async function connectEtcd(target: Target): Promise<EtcdClient> {
   const { node } = await findEtcdLeader(target.addresses)
   return new EtcdClient(target.addresses[node]!, target.connections)
@@ -56,17 +56,17 @@ export class EtcdClient implements ContenderClient {
   }
 }
 
-/** What one member says of itself; rejects when it does not answer within a second. */
+/** Returns a member's own status. Rejects if it does not respond within a second. */
 export async function etcdStatus(address: string): Promise<EtcdStatus> {
   return decodeStatus(await callOnce(address, '/etcdserverpb.Maintenance/Status', encodeStatus()))
 }
 
-/** One linearizable read of this very member; rejects when it does not answer within a second. */
+/** Does one linearizable read on this member. Rejects if it does not respond within a second. */
 export async function readEtcd(address: string, key: Uint8Array): Promise<boolean> {
   return decodeRangeExists(await callOnce(address, '/etcdserverpb.KV/Range', encodeRange(key)))
 }
 
-/** One call on a connection of its own. */
+/** Makes one call on a new connection. */
 async function callOnce(address: string, path: string, message: Buffer): Promise<Uint8Array> {
   const channel = new GrpcChannel(address, 1)
   const timer = setTimeout(() => channel.close(), CALL_ONCE_TIMEOUT_MS)
@@ -78,7 +78,7 @@ async function callOnce(address: string, path: string, message: Buffer): Promise
   }
 }
 
-/** The member that calls itself the leader; of two, the one of the later term. */
+/** Finds the member that reports itself as leader. If two do, the one with the higher term wins. */
 export function findEtcdLeader(addresses: readonly string[]): Promise<{ node: number; term: number }> {
   return waitFor('a leader of etcd', LEADER_TIMEOUT_MS, async () => {
     const answers = await Promise.allSettled(addresses.map(etcdStatus))

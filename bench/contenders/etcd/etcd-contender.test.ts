@@ -28,7 +28,7 @@ test.skipIf(program === undefined)(
     await client.close()
 
     const clients = await Promise.all([1, 2, 3].map(() => connectEtcdLocks(contender.target)))
-    // A lock that another one still has is waited for; one that was lost rejects.
+    // Acquiring a held lock waits; releasing a lost lock rejects.
     await Promise.all(clients.map(({ calls }) => calls.lock!('bill')))
     for (const { calls, close } of clients) {
       await calls.lock!('bill')

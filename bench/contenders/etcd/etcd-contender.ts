@@ -21,7 +21,7 @@ export function findEtcd(): string | undefined {
     .find(existsSync)
 }
 
-/** Three members of etcd on this machine, everything but addresses, directories and the quota left at its default. */
+/** Three etcd members on this machine, with default settings except for addresses, directories and the quota. */
 export class EtcdContender implements Contender {
   readonly name = 'etcd'
   readonly #program: string
@@ -104,7 +104,7 @@ export class EtcdContender implements Contender {
     return readEtcd(this.#addresses[node]!, key)
   }
 
-  /** etcd keeps its log as files of 64 MB and does not tell how much of them is in use. */
+  /** etcd keeps its log in 64 MB files and does not report how much of them is in use. */
   async logBytes(): Promise<undefined> {
     return undefined
   }

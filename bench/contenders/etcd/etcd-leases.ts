@@ -10,12 +10,15 @@ import type { GrpcChannel, GrpcStream } from './grpc-channel.ts'
 /** etcd serves the keep-alives of one stream one after the other, so several streams are the best case for it. */
 const STREAMS = 8
 
-/** Keep-alives on long streams, the answers of each in the order of its requests. */
+/** Sends keep-alives on long-lived streams. Responses on a stream arrive in request order. */
 export class EtcdLeases {
   readonly #channel: GrpcChannel
   readonly #streams: { readonly stream: GrpcStream; readonly waiting: Waiting[] }[] = []
   #next = 0
-  /** Chosen here: etcd's own ids do not fit into a number. Clients that begin at the same moment must not choose the same. */
+  /**
+   * The client chooses lease ids, because etcd's own do not fit into a number. Clients that start together must not
+   * collide.
+   */
   #lastId = randomInt(2 ** 48 - 1)
 
   constructor(channel: GrpcChannel) {

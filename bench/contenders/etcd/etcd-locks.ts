@@ -8,21 +8,22 @@ import { findEtcdLeader } from './etcd-client.ts'
 import { EtcdLeases } from './etcd-leases.ts'
 import { GrpcChannel } from './grpc-channel.ts'
 
-/** The default of a session of etcd's Go client, which renews it three times in that time. */
+/** The default session TTL of etcd's Go client, which renews it three times per TTL. */
 const SESSION_TTL_MS = 60_000
 const EMPTY = new Uint8Array(0)
 
 /**
- * The mutex of etcd's Go client (`concurrency.NewMutex`) on one session for each client: a key below the name, on the session's lease;
- * who created the oldest one holds the lock. One transaction takes a free lock. Who has to wait does so in the lock service of
- * the server, which goes on from the same key, so that no watch travels.
+ * The mutex of etcd's Go client (`concurrency.NewMutex`), with one session per client. Each contender creates a key
+ * under the lock's name with its session's lease, and the oldest key holds the lock. One transaction acquires a free
+ * lock. A contender that must wait does so in the server's lock service, which reuses the same key, so the client
+ * needs no watch.
  */
 export async function connectEtcdLocks(target: Target): Promise<Coordinator> {
   const { node } = await findEtcdLeader(target.addresses)
   const channel = new GrpcChannel(target.addresses[node]!, target.connections)
   const leases = new EtcdLeases(channel)
   const lease = (await leases.grant(SESSION_TTL_MS)) as number
-  // A lease that is lost shows as locks that are refused.
+  // A lost lease surfaces as failed lock calls.
   const renewing = setInterval(() => void leases.keepAlive(lease).catch(() => {}), SESSION_TTL_MS / 3)
 
   async function lock(name: string): Promise<void> {
@@ -37,7 +38,7 @@ export async function connectEtcdLocks(target: Target): Promise<Coordinator> {
     const { succeeded, responses } = decodeTransaction(await channel.call('/etcdserverpb.KV/Txn', request))
     const [, queue] = responses
     if (!succeeded || queue?.kind !== 'range') throw new Error(`this session has the lock ${name} already`)
-    // Nobody writes such a key twice: the revision that changed it is the one that created it.
+    // Such a key is written only once, so its modification revision is also its creation revision.
     const [first] = queue.pairs.toSorted((left, right) => left.modRevision - right.modRevision)
     if (!equalBytes(first!.key, key)) await waitForTurn(name)
     // DeleteRangeRequest { key = 1 }, DeleteRangeResponse { header = 1, deleted = 2 }

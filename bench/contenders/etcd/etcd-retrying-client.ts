@@ -3,11 +3,11 @@ import type { RetryingClient } from '../contender.ts'
 import { GrpcChannel } from './grpc-channel.ts'
 import { decodePutRevision, encodePut } from './protobuf.ts'
 
-/** A member may hold a write for seconds that it forwarded to a leader who is dead: do not wait for it. */
+/** A member may hold a write for seconds after forwarding it to a dead leader, so attempts time out early. */
 const ATTEMPT_TIMEOUT_MS = 300
 const RETRY_DELAY_MS = 5
 
-/** Asks one member after the other until one acknowledges. */
+/** Tries the members in turn until one acknowledges the write. */
 export class EtcdRetryingClient implements RetryingClient {
   readonly #addresses: readonly string[]
   #channel: GrpcChannel

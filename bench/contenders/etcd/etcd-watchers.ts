@@ -5,7 +5,7 @@ import type { GrpcChannel } from './grpc-channel.ts'
 /** Beyond this many etcd's own proxy would open another stream too. */
 const WATCHERS_PER_STREAM = 100
 
-/** Watchers of one prefix, some on each stream; resolves once etcd has confirmed them all. */
+/** Starts watchers of one prefix, spread over several streams. Resolves once etcd has confirmed all of them. */
 export function watchEtcd(
   channel: GrpcChannel,
   prefix: Uint8Array,

@@ -2,16 +2,16 @@ import { type ClientHttp2Session, connect, constants } from 'node:http2'
 import { FrameSplitter } from '../../../src/engines/etcd/connection/frame-splitter.ts'
 
 export interface GrpcStream {
-  /** With the prefix of a gRPC message. */
+  /** The message must include the gRPC prefix. */
   send(message: Buffer): void
 }
 
-/** Responses are small; the windows only have to be large enough never to be what etcd waits for. */
+/** Responses are small. The flow-control windows only need to be large enough never to block etcd. */
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 16 << 20
 
 /**
- * gRPC calls over HTTP/2 connections to one server, taken in turn.
+ * gRPC calls over HTTP/2 connections to one server, used round-robin.
  *
  * ```ts
  * const channel = new GrpcChannel('127.0.0.1:2379', 2)
@@ -29,7 +29,7 @@ export class GrpcChannel {
     this.#sessions = Array.from({ length: connections }, () => openSession(address))
   }
 
-  /** Sends one message and answers with the one that comes back; rejects unless the call ended with status 0. */
+  /** Sends one message and returns the response. Rejects unless the call ends with status 0. */
   call(path: string, message: Buffer): Promise<Uint8Array> {
     const session = this.#sessions[this.#next]!
     this.#next = (this.#next + 1) % this.#sessions.length
@@ -65,7 +65,7 @@ export class GrpcChannel {
     })
   }
 
-  /** A call with messages both ways. `ended` comes once, whoever ends it. */
+  /** Opens a bidirectional stream. `ended` is called once, whichever side ends it. */
   open(path: string, received: (message: Uint8Array) => void, ended: (reason: Error) => void): GrpcStream {
     const session = this.#sessions[this.#next]!
     this.#next = (this.#next + 1) % this.#sessions.length
@@ -84,7 +84,7 @@ export class GrpcChannel {
     for (const session of this.#sessions) session.destroy()
   }
 
-  /** As a flat list of names and values, which Node passes on without looking at each. */
+  /** Headers as a flat list of names and values, which Node forwards without inspecting each one. */
   #headersOf(path: string): readonly string[] {
     let headers = this.#headers.get(path)
     if (headers === undefined) {

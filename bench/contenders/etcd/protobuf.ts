@@ -38,7 +38,7 @@ export function decodeRangeExists(message: Uint8Array): boolean {
   return new FieldReader(pair).find(5, BYTES) !== undefined
 }
 
-/** The revision in the `ResponseHeader` of a `PutResponse`: proof that it is an answer to a write. */
+/** The revision in the `ResponseHeader` of a `PutResponse`, which confirms that it responds to a write. */
 export function decodePutRevision(message: Uint8Array): number {
   const header = new FieldReader(message).find(1, BYTES)
   const revision = header === undefined ? undefined : new FieldReader(header).findVarint(3)
@@ -93,7 +93,7 @@ function writeBytesField(target: Buffer, offset: number, field: number, bytes: U
   return offset + bytes.length
 }
 
-/** Walks over the fields of one message; unknown ones are stepped over. */
+/** Iterates over the fields of one message, and skips unknown ones. */
 class FieldReader {
   readonly #message: Uint8Array
   #offset = 0

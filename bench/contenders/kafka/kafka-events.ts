@@ -2,12 +2,15 @@ import { Consumer, Producer, stringDeserializers, stringSerializers } from '@pla
 import type { BenchEvent, EventPeer } from '../event-peer.ts'
 
 const TOPIC = 'events'
-/** Events in one send: what becomes due during a send goes with the next. This is quicker here than several sends at a time. */
+/**
+ * The maximum events per send. Events that become due during a send join the next, which is faster here than
+ * concurrent sends.
+ */
 const TOGETHER_MAX = 1_000
-/** What is handled is confirmed so often. */
+/** The interval between offset commits. */
 const COMMIT_EVERY_MS = 100
 
-/** Kafka's way to lose nothing: all replicas have an event before it counts, and an event is confirmed after it was handled. */
+/** Kafka's lossless configuration: all replicas acknowledge an event, and its offset is committed after it is handled. */
 export async function connectKafkaEvents(
   port: number,
   handle: (event: BenchEvent) => void,

@@ -12,7 +12,7 @@ const CLUSTER_ID = Buffer.from('dure-test-broker').toString('base64url')
 
 interface Kafka {
   readonly java: string
-  /** What its `libs` directory holds. */
+  /** The jars in its `libs` directory. */
   readonly classPath: string
 }
 
@@ -27,7 +27,7 @@ export function findKafka(): Kafka | undefined {
   return { java, classPath: join(libs, '*') }
 }
 
-/** One broker on this machine, which syncs each batch before it acknowledges it, as our nodes do. */
+/** One broker on this machine. Like Dure's nodes, it syncs each batch before acknowledging it. */
 export class KafkaServer {
   readonly port: number
   readonly #process: ServerProcess
@@ -37,7 +37,7 @@ export class KafkaServer {
     this.#process = process
   }
 
-  /** `at`: its port, any free one by default. A directory that a broker used before keeps its events. */
+  /** `at` is the port (by default, a free one). A reused directory keeps its events. */
   static async start({ java, classPath }: Kafka, directory: string, at?: number): Promise<KafkaServer> {
     mkdirSync(directory, { recursive: true })
     const [free, controllerPort] = (await freePorts(2)) as [number, number]

@@ -1,4 +1,4 @@
-// Checks histories with Porcupine and prints how long each took, so that the harness can set our own figures beside it.
+// Checks histories with Porcupine and prints how long each took, so that the harness can compare it with Dure.
 //
 //	porcupine -rounds 5 -timeout 20s etcd=etcd_000.log knossos=cas-failure.edn kv=c10-ok.txt
 //

@@ -2,7 +2,7 @@ package main
 
 import "github.com/anishathalye/porcupine"
 
-// absent is what no history writes.
+// absent is a value that no history writes.
 const absent = -1 << 40
 
 type registerInput struct {
@@ -11,8 +11,8 @@ type registerInput struct {
 }
 
 type registerOutput struct {
-	isUnknown bool // of a call without an answer: it fits any state
-	isAny     bool // a read that does not say what it saw
+	isUnknown bool // a call without a response, which matches any state
+	isAny     bool // a read whose result was not recorded
 	isFound   bool // a compare-and-set: whether the comparison held
 	value     int
 }
@@ -51,7 +51,7 @@ type textOutput struct {
 	value     string
 }
 
-// Texts by key, each of them a history of its own.
+// Strings by key; each key is checked as a separate history.
 var texts = porcupine.Model{
 	PartitionEvent: func(events []porcupine.Event) [][]porcupine.Event {
 		byKey := map[string][]porcupine.Event{}

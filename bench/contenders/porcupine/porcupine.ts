@@ -7,7 +7,7 @@ const execute = promisify(execFile)
 const BUILD_TIMEOUT_MS = 120_000
 const RUN_TIMEOUT_MS = 300_000
 
-/** What Porcupine made of one file; times as `CheckedFile` has them. */
+/** Porcupine's result for one file, with the same timings as `CheckedFile`. */
 export interface PorcupineFile {
   readonly file: string
   readonly verdict: Verdict
@@ -17,7 +17,7 @@ export interface PorcupineFile {
   readonly totalMs: number
 }
 
-/** Which of its readers a file takes: `form=file` on its command line. */
+/** The parser for a file, passed as `form=file` on the command line. */
 export type PorcupineForm = 'etcd' | 'knossos' | 'kv'
 
 /**

@@ -8,7 +8,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// read makes a model and events of a file's text.
+// read parses a file into a model and its events.
 func read(form, text string) (porcupine.Model, []porcupine.Event, error) {
 	switch form {
 	case "etcd":
@@ -42,7 +42,7 @@ type operation struct {
 	input, output interface{}
 }
 
-// pair makes calls and returns of lines. What never returned, or with an unknown outcome, returns at the end.
+// pair turns lines into calls and returns. A call that never returned, or has an unknown outcome, returns at the end.
 func pair(lines []line, convert func(call line, answer *line) (*operation, error)) ([]porcupine.Event, error) {
 	answers := make([]*line, len(lines))
 	returned := make([]int, len(lines))
@@ -123,7 +123,7 @@ func registerOperation(origin string) func(call line, answer *line) (*operation,
 			}
 			input.to, err = strconv.Atoi(call.value)
 		case "cas":
-			// A comparison that failed says something of the state in etcd's logs, and nothing in those of Knossos.
+			// A comparison that failed constrains the state in etcd's logs, but not in those of Knossos.
 			if isFailed && origin != "etcd" {
 				return nil, nil
 			}
@@ -147,7 +147,7 @@ func textOperation(call line, answer *line) (*operation, error) {
 	return &operation{textInput{call.f, call.key, call.value}, output}, nil
 }
 
-// logLines reads Jepsen's log: the process, the type, the function and the value stand between tabs.
+// logLines reads Jepsen's log: the process, the type, the function and the value are separated by tabs.
 func logLines(text string) []line {
 	var lines []line
 	for _, row := range strings.Split(text, "\n") {
@@ -218,7 +218,7 @@ func ednMaps(text string) ([]line, error) {
 	return lines, nil
 }
 
-// token is a word, a vector, a map, or a text between quotes without them.
+// token is a word, a vector, a map, or a quoted string without its quotes.
 func token(text string, at int) (string, int) {
 	if at >= len(text) {
 		return "", at

@@ -1,10 +1,10 @@
 import pg from 'pg'
 import type { Coordinator } from '../coordinator.ts'
 
-/** As Dure's pool, so that both ask as much at a time. */
+/** The size of Dure's pool, so that both have the same concurrency. */
 const CONNECTIONS = 10
 
-/** The locks of sessions that PostgreSQL has: in memory, without a disk, and gone with the connection. */
+/** PostgreSQL's session-level advisory locks, which are kept in memory and released when the connection ends. */
 export async function connectAdvisoryLocks(url: string): Promise<Coordinator> {
   const pool = new pg.Pool({ connectionString: url, max: CONNECTIONS })
   return {

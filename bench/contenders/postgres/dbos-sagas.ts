@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import type { Coordinator } from '../coordinator.ts'
 
-/** As much of DBOS as is used here: the rest of the project is checked without its types. */
+/** The part of DBOS that is used here: the project is type-checked without its types. */
 interface Dbos {
   setConfig(config: object): void
   launch(): Promise<void>

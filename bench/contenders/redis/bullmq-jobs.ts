@@ -3,7 +3,7 @@ import { BegunJobs, type JobData } from '../begun-jobs.ts'
 import type { Coordinator } from '../coordinator.ts'
 import type { JobQueues } from '../job-queues.ts'
 
-/** As much of BullMQ as is used here: the rest of the project is checked without its types. */
+/** The part of BullMQ that is used here: the project is type-checked without its types. */
 interface Bullmq {
   readonly Queue: new (
     name: string,
@@ -26,7 +26,7 @@ const defaultJobOptions = {
   backoff: { type: 'exponential', delay: 1_000 },
 }
 
-/** BullMQ with what it recommends for production: finished jobs are removed, and its worker takes many at a time. */
+/** BullMQ with its recommended production settings: finished jobs are removed, and the worker has a high concurrency. */
 export async function connectBullmq(port: number, concurrency: number): Promise<Coordinator> {
   const { Queue, Worker } = createRequire(import.meta.url)('bullmq') as Bullmq
   const connection = { host: '127.0.0.1', port, maxRetriesPerRequest: null }

@@ -1,7 +1,7 @@
 import { connect, type Socket } from 'node:net'
 
 /**
- * Commands to a Redis server in its own protocol, sent without waiting for the answers before.
+ * A minimal Redis client that pipelines its commands.
  *
  * ```ts
  * const redis = new RedisConnection(6379)
@@ -24,7 +24,7 @@ export class RedisConnection {
     })
   }
 
-  /** The reply as one line: `+OK`, `:1`, `$-1` for nothing, or a text without line breaks. ASCII only. */
+  /** Returns the reply as one line: `+OK`, `:1`, `$-1` for null, or a string without line breaks. ASCII only. */
   send(...words: readonly string[]): Promise<string> {
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject })
@@ -42,7 +42,7 @@ export class RedisConnection {
     const lines = (this.#rest + chunk).split('\r\n')
     this.#rest = lines.pop()!
     for (const line of lines) {
-      // The length of a text, which is the next line.
+      // The length of a bulk string, which follows on the next line.
       if (/^\$\d/.test(line)) continue
       const { resolve, reject } = this.#waiting.shift()!
       if (line.startsWith('-')) reject(new Error(`redis refused a command: ${line.slice(1)}`))

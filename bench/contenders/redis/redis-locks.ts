@@ -4,12 +4,12 @@ import type { Coordinator } from '../coordinator.ts'
 import { RedisConnection } from './redis-connection.ts'
 
 const TTL_MS = 10_000
-/** Redis tells nobody when a lock is free: who finds it taken tries again after a random time, at most this long. */
+/** Redis does not notify waiters, so a contender retries after a random delay of at most this long. */
 const AGAIN_MS_MAX = 10
 /** Deletes the lock if it is still ours. */
 const RELEASE = `if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end`
 
-/** The lock on one server that Redis' documentation describes. */
+/** The single-server lock that the Redis documentation describes. */
 export async function connectRedisLocks(port: number): Promise<Coordinator> {
   const redis = new RedisConnection(port)
   const release = await redis.send('SCRIPT', 'LOAD', RELEASE)

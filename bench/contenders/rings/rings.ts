@@ -4,7 +4,7 @@ import { ring } from '../../../src/entries/placement.ts'
 /** A ring of nodes as the benchmark uses it. */
 export interface RingContender {
   readonly name: string
-  /** Makes one, and answers with its look-up. */
+  /** Builds a ring and returns its lookup function. */
   make(nodes: readonly string[]): (id: string) => string
 }
 
