@@ -19,7 +19,7 @@ export function withRuns(page: string, runs: readonly Run[], { keep = false } = 
 
 function runsTable(runs: readonly Run[]): string {
   const head = [
-    '| workload | verdict | length | acknowledged | unknown | faults that struck |',
+    '| workload | verdict | length | acknowledged | unknown | faults injected |',
     '| --- | --- | --- | --- | --- | --- |',
   ]
   return [...head, ...runs.map(row), ''].join('\n')
