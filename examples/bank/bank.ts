@@ -1,15 +1,15 @@
 import type { Dure, Keyspace, Tx } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
 export interface Transfer {
-  /** Chosen by who sends it: however often it arrives, the money moves once. */
+  /** Idempotency key chosen by the sender: the money moves once, however often the request arrives. */
   readonly id: string
   readonly from: string
   readonly to: string
-  /** In the smallest unit of the money, so that nothing is rounded. */
+  /** In the smallest currency unit, to avoid rounding. */
   readonly amount: number
 }
 
-/** What became of a transfer. It is kept with its id, and every repetition gets the same answer. */
+/** The outcome of a transfer. It is stored under the transfer's id, so every retry gets the same response. */
 export interface Receipt extends Transfer {
   /** Undefined when the money moved. */
   readonly refused?: string
@@ -19,11 +19,11 @@ export interface Account {
   readonly balance: number
 }
 
-/** How transfers that need the same account keep out of each other's way. */
+/** How concurrent transfers on the same account are isolated. */
 export const ways = ['transact', 'lock'] as const
 export type Way = (typeof ways)[number]
 
-/** Accounts and transfers. All of it is in the store, and none in this process: any number of processes may run it. */
+/** Accounts and transfers. All state is in the store, so any number of processes may run this class. */
 export class Bank {
   readonly #dure: Dure
   readonly #accounts: Keyspace<Account>
@@ -36,7 +36,7 @@ export class Bank {
     this.#accounts = dure.keyspace<Account>('accounts')
   }
 
-  /** An account that is there already stays as it is. */
+  /** Leaves an existing account unchanged. */
   openAccount(name: string, balance: number): Promise<Account> {
     return this.#dure.transact(async (tx) => {
       const found = await tx.get(this.#accounts, name)
@@ -50,20 +50,20 @@ export class Bank {
     return (await this.#accounts.get(name)).value?.balance
   }
 
-  /** All of one moment: a transfer is in it with both its sides, or not at all. */
+  /** Reads one snapshot, which contains both sides of a transfer or neither. */
   async balances(): Promise<ReadonlyMap<string, number>> {
     const balances = new Map<string, number>()
     for await (const { key, value } of this.#accounts.list()) balances.set(key, value.balance)
     return balances
   }
 
-  /** Nobody waits: when another transfer changes one of the two accounts meanwhile, the function runs again. */
+  /** Optimistic concurrency: if another transfer changes either account meanwhile, the function runs again. */
   #transferWithTransact = (transfer: Transfer): Promise<Receipt> =>
     this.#dure.transact((tx) => this.#move(tx, transfer), { idempotencyKey: transfer.id })
 
   /**
-   * Others who want one of the two accounts wait, so there is time in here: to ask another service, or a person. A process that
-   * lost the lock without noticing writes nothing, because the store compares what it is `holding`.
+   * Other transfers on either account wait, so this may take time, for example to call another service. A process that
+   * has lost the lock without noticing writes nothing, because the store checks the lock named in `holding`.
    */
   #transferWithLock = (transfer: Transfer): Promise<Receipt> =>
     this.#dure.lock(

@@ -1,6 +1,7 @@
 /**
- * One process of the bank: `node bin/run.js examples/bank/main.ts --port 9001 --connect 127.0.0.1:7001`, or
- * `--directory ./data/bank` for a bank in one process that needs no cluster. `--connect` takes the URL of a PostgreSQL, too. With `--way lock` transfers take locks.
+ * One bank process: `node bin/run.js examples/bank/main.ts --port 9001 --connect 127.0.0.1:7001`. `--connect` also
+ * accepts a PostgreSQL URL. `--directory ./data/bank` runs a single process without a cluster. With `--way lock`,
+ * transfers take locks.
  */
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'

@@ -1,7 +1,7 @@
 import { type ClusterUnderTest, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
 import { openAt } from '../shop/store.ts'
 
-/** One PostgreSQL, in the shape of the cluster that `prove.ts` strikes. */
+/** One PostgreSQL server, behind the cluster interface that `prove.ts` injects faults into. */
 export async function onPostgres() {
   const cleanup = new AsyncDisposableStack()
   const server = cleanup.use(await testPostgres())

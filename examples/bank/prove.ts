@@ -1,6 +1,6 @@
 /**
- * Kills, pauses and cuts off the nodes and processes of a bank while money moves, and then counts it:
- * `node bin/run.js examples/bank/prove.ts --way transact --seconds 30`. With `--postgres` a PostgreSQL takes the place of the nodes.
+ * Kills, pauses and partitions a bank's nodes and processes during transfers, and then checks the balances: `node
+ * bin/run.js examples/bank/prove.ts --way transact --seconds 30`. `--postgres` uses PostgreSQL instead of the nodes.
  */
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -14,7 +14,7 @@ import {
   testService,
 } from '../../src/entries/testing.ts' // 'dure/testing'
 import { checkBank } from '../../src/entries/verify.ts' // 'dure/verify'
-import { freePorts } from '../../src/proof/clusters/free-ports.ts' // or get-port of npm
+import { freePorts } from '../../src/proof/clusters/free-ports.ts' // or the npm package get-port
 import type { Account, Receipt, Transfer } from './bank.ts'
 import { onPostgres } from './on-postgres.ts'
 
@@ -44,7 +44,7 @@ await using services = await childProcesses(
   })),
 )
 
-/** Asks one service after the other until one gives an answer that is final. The same id again does no harm. */
+/** Tries the services in turn until one gives a definite response. Repeating an id is safe. */
 async function ask(method: string, path: string, body: unknown, timeoutMs: number): Promise<unknown> {
   const over = AbortSignal.timeout(timeoutMs)
   for (let at = Math.floor(Math.random() * ports.length); ; at++) {
@@ -63,7 +63,7 @@ async function ask(method: string, path: string, body: unknown, timeoutMs: numbe
   }
 }
 
-/** All that were ever sent, whatever was answered. */
+/** Every transfer that was sent, regardless of the response. */
 const sent: Transfer[] = []
 
 const run = await testService({
@@ -104,8 +104,8 @@ const run = await testService({
 })
 console.log(run.text)
 
-// Every transfer is sent once more. Those that happened do not happen again, and each has a receipt now, so that the balances
-// can be told from the receipts alone.
+// Resends every transfer. Those already applied are deduplicated. Each then has a receipt, so the expected balances
+// can be computed from the receipts alone.
 const expected = new Map(names.map((name) => [name, OPENING_BALANCE]))
 let moved = 0
 await Promise.all(
@@ -125,7 +125,7 @@ console.log(`\n${moved} of ${sent.length} transfers moved money. By their receip
 
 let isRight = run.verdict === 'valid'
 for (const node of cluster.nodes) {
-  // What this node holds itself, without asking the others.
+  // Reads this node's local replica, without contacting the others.
   const accounts = (await cluster.open({ node })).keyspace<Account>('accounts', { consistency: 'eventual' })
   let found = ''
   for (
@@ -144,7 +144,7 @@ for (const node of cluster.nodes) {
 }
 process.exitCode = isRight ? 0 : 1
 
-/** Faults strike nodes and services alike. The network is cut between the nodes. */
+/** Faults affect both nodes and services. Network partitions separate only the nodes. */
 function together(nodes: ClusterUnderTest, services: ClusterUnderTest): ClusterUnderTest {
   const homeOf = (name: string) => (services.nodes.includes(name) ? services : nodes)
   return {

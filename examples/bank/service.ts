@@ -3,7 +3,7 @@ import { z } from 'zod'
 import { bodyOf, name, newApp } from '../serve/http.ts'
 import type { Bank, Transfer } from './bank.ts'
 
-/** Sums of these stay exact. */
+/** Bounded, so that sums stay exact. */
 const money = z.int().nonnegative().max(1_000_000_000_000)
 const accountBody = z.strictObject({ balance: money })
 const transferBody = z

@@ -9,7 +9,7 @@ const CALL = { timeoutMs: 30_000 }
 const hashOf = (chunk: Uint8Array): string => createHash('sha256').update(chunk).digest('hex')
 const keyOf = (name: string, rest: string): string => `${encodeURIComponent(name)}/${rest}`
 
-/** Large blobs in chunks. Two nodes have a chunk before the next one is sent, and the third copy follows. */
+/** Stores large blobs in chunks. Two nodes have each chunk before the next is sent; the third replica is asynchronous. */
 export class Checkpoints {
   readonly #bytes: Keyspace<Uint8Array>
   /** The hashes of a checkpoint's chunks, in order. */
@@ -25,7 +25,10 @@ export class Checkpoints {
     return new Checkpoints(dure)
   }
 
-  /** Takes chunks of up to 1 MiB, as `createReadStream` gives them. After a crash, call it again: chunks that have arrived are skipped. */
+  /**
+   * Takes chunks of up to 1 MiB, such as those of `createReadStream`. After a crash, call it again: stored chunks are
+   * skipped.
+   */
   async save(
     name: string,
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
@@ -35,7 +38,7 @@ export class Checkpoints {
     for await (const chunk of chunks) {
       const hash = hashOf(chunk)
       hashes.push(hash)
-      // An empty row says that the chunk is there, so that asking does not fetch it.
+      // An empty marker row records that the chunk exists, so checking for it does not fetch its data.
       const receipt = keyOf(name, `receipt/${hash}`)
       if ((await this.#bytes.get(receipt, CALL)).exists) continue
       const operations = [
@@ -45,7 +48,7 @@ export class Checkpoints {
       await this.#bytes.commit({ operations }, CALL)
       sent++
     }
-    // Readers see the checkpoint from here on, and never half of it.
+    // This write makes the checkpoint visible, so readers never see a partial one.
     await this.#manifests.put(keyOf(name, 'manifest'), hashes, CALL)
     return { sent, skipped: hashes.length - sent }
   }

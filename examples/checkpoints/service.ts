@@ -23,7 +23,7 @@ export async function checkpointsService(dure: Dure): Promise<Hono> {
   return app
 }
 
-/** Cuts at fixed places, so that a second upload has the same chunks however the network divides it. */
+/** Splits at fixed offsets, so that a second upload has the same chunks however the network fragments it. */
 async function* inChunks(
   pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): AsyncIterable<Uint8Array> {

@@ -1,10 +1,11 @@
 /**
  * Two holders of one etcd lock: `node bin/run.js examples/famous-failures/etcd-lock.ts`.
  *
- * A process takes the lock and works with a resource outside etcd. It is stopped with SIGSTOP for longer than its lease;
- * etcd gives the lock to another process, rightly; then the first one goes on, and does not know. `--fence` lets both
- * show their fencing token to the resource, which refuses one that is older than what it has seen. `--client dure-lease`
- * takes a lease of this library in place of etcd's lock, and asks its signal before it prepares each use.
+ * A process acquires the lock and uses a resource outside etcd. It is paused with SIGSTOP for longer than its lease,
+ * and etcd correctly grants the lock to another process. The first process then resumes, unaware that it has lost the
+ * lock. With `--fence`, both present their fencing token to the resource, which rejects a token older than one it has
+ * seen. `--client dure-lease` uses a Dure lease instead of etcd's lock, and checks its signal before preparing each
+ * use.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createServer } from 'node:http'
@@ -20,7 +21,7 @@ import { RecordedRun } from './recorded-run.ts'
 
 const HOLDER = fileURLToPath(new URL('./lock-holder.ts', import.meta.url))
 const WAIT_MS_MAX = 30_000
-/** Of each holder, before the next step. */
+/** How often each holder uses the resource before the next step. */
 const USES = 5
 
 const { values: options } = parseArgs({
@@ -38,7 +39,7 @@ interface Holder {
   readonly child: ChildProcess
   token: number | undefined
   accepted: number
-  /** After a newer holder had used it. */
+  /** Uses that were accepted after a newer holder had used the resource. */
   acceptedLate: number
   refused: number
   isOver: boolean
@@ -65,14 +66,14 @@ console.log(`etcd ${version}, ${rounds} rounds, ${client}, ${fence ? 'fenced' : 
 
 /** By process id. */
 const holders = new Map<number, Holder>()
-/** That the resource was shown, and that was used whether it was shown or not. */
+/** The newest token presented to the resource, and the newest token of any holder that used it. */
 let [newestShown, newestUsed] = [0, 0]
-/** It is used by whoever asks; with `--fence` not with a token older than one it has seen. */
+/** The resource accepts every request. With `--fence`, it rejects a token older than one it has seen. */
 const resource = createServer((request, response) => {
   const { pathname, searchParams: query } = new URL(request.url!, 'http://resource')
   const holder = holders.get(Number(query.get('holder')))!
   if (pathname === '/acquired') {
-    // For the record; what decides is what comes with a use.
+    // Only recorded in the history. The resource decides by the token that comes with each use.
     holder.token = Number(query.get('token'))
     run.log.add({ process: holder.process, type: 'ok', f: 'acquire', value: holder.token })
     response.end()

@@ -1,14 +1,15 @@
 /**
- * Looks for the stale linearizable read of etcd-io/etcd#20418: `node bin/run.js examples/famous-failures/etcd-stale-read.ts`.
+ * Reproduces the stale linearizable read of etcd-io/etcd#20418: `node bin/run.js
+ * examples/famous-failures/etcd-stale-read.ts`.
  *
- * A member that gets no answer to its question for the read index asks again after 500 ms, with the same number (before
- * 3.4.42, 3.5.28 and 3.6.9). The leader may have answered the first question by the time the second one comes: it then
- * stands in its queue once more. An acknowledgement that was meant for the first question, and was sent when the leader
- * still was one, counts for the second; and with it all questions that stand before it in the queue are answered.
+ * A member that gets no response to its ReadIndex request retries after 500 ms with the same request id (before
+ * 3.4.42, 3.5.28 and 3.6.9). If the leader has already answered the first request, it queues the retry as a new one.
+ * An acknowledgement of the first request, sent while the leader was still the leader, then counts for the retry. It
+ * also releases all requests queued before the retry.
  *
- * The schedule brings these together: a slow link, a cut one way, and a leader that is paused until another one has
- * accepted a write. `--control` leaves the slow link out, so that nobody asks twice. `--gateway` reads by etcd's own JSON
- * gateway, without this library's client.
+ * The schedule combines a slow link, a one-way partition, and a leader that is paused until a new leader has accepted
+ * a write. `--control` omits the slow link, so no member retries. `--gateway` reads through etcd's JSON gateway
+ * instead of Dure's client.
  */
 import { parseArgs } from 'node:util'
 import { etcd } from '../../src/engines/etcd/etcd.ts'
@@ -22,15 +23,15 @@ import { models } from '../../src/proof/verify/linearizability/models/models.ts'
 import { SeededRandom } from '../../src/runtime/seeded-random.ts'
 import { RecordedRun } from './recorded-run.ts'
 
-/** More than the 500 ms after which a member asks again. */
+/** Longer than the 500 ms after which a member retries. */
 const SLOW_LINK_MS = 700
-/** The first question has arrived by then, and the second is not sent yet. */
+/** By then the first request has arrived, and the retry has not been sent. */
 const FIRST_QUESTION_MS = 200
-/** The read at the old leader has come into its queue by then. */
+/** By then the old leader has queued the read. */
 const READ_BEGINS_MS = 150
 const ELECTION_TIMEOUT_MS = 10_000
 const READ_TIMEOUT_MS = 4_000
-/** Until all follow the new leader, and nothing of the round is on its way. */
+/** Long enough for all members to follow the new leader, and for the round's messages to drain. */
 const CALM_MS = 2_500
 
 const { values: options } = parseArgs({
@@ -90,19 +91,19 @@ async function oneRound(round: number): Promise<keyof typeof tally> {
   const slow = options.control ? 0 : SLOW_LINK_MS
   run.fault('begin', 'packet', `${leader} → ${asking} takes ${slow} ms more`)
   cluster.links.delay({ from: leader, to: asking }, slow)
-  // What is on its way passes first.
+  // Lets the messages in flight arrive first.
   await pause(slow)
   const first = read(0, round, asking)
   await pause(FIRST_QUESTION_MS)
   run.fault('begin', 'partition', `${asking} → ${leader}`)
   await cluster.cut([{ from: asking, to: leader }])
-  // By now the second question waits on the way to the leader, and the acknowledgement of the first one behind it.
+  // The retry is now held on its way to the leader, followed by the acknowledgement of the first request.
   await first
   run.fault('begin', 'pause', leader)
   await cluster.pause(leader)
   cluster.links.delay({ from: leader, to: asking }, 0)
   run.fault('end', 'packet', `${leader} → ${asking} takes ${slow} ms more`)
-  // Nobody tells the old leader.
+  // The old leader is not notified.
   await cluster.cut([
     { from: asking, to: leader },
     { from: other, to: leader },
@@ -112,7 +113,7 @@ async function oneRound(round: number): Promise<keyof typeof tally> {
   run.fault('end', 'pause', leader)
   const second = read(3, round, leader)
   await pause(READ_BEGINS_MS)
-  // What waited arrives, and after it the news of another leader.
+  // The held messages arrive, followed by those that announce the new leader.
   await cluster.cut([{ from: other, to: leader }])
   const found = await second
   await cluster.cut([])
@@ -129,7 +130,7 @@ function read(process: number, key: number, node: string): Promise<string | unde
   })
 }
 
-/** A linearizable read, as all are that do not ask for less. */
+/** A linearizable read, which is etcd's default. */
 async function readByGateway(key: number, node: string): Promise<string> {
   const endpoint = cluster.endpoints[cluster.nodes.indexOf(node)]
   const response = await fetch(`http://${endpoint}/v3/kv/range`, {

@@ -5,9 +5,7 @@ import { DureError } from '../../src/foundation/errors.ts'
 import { absent } from '../../src/ports/key-value/version.ts'
 import { pause } from '../../src/proof/clusters/wait-for.ts'
 
-/**
- * A process that takes a lock and works under it until it learns that it has lost it; see `etcd-lock.ts`.
- */
+/** A process that acquires a lock and works until it learns that it has lost the lock. See `etcd-lock.ts`. */
 const { values } = parseArgs({
   options: {
     endpoint: { type: 'string', default: '' },
@@ -32,10 +30,10 @@ const hold = values.client === 'dure-lease' ? await holdByLease() : await holdBy
 const holder = String(process.pid)
 await post('acquired', { holder, token: String(hold.token) })
 while (hold.isHeld()) {
-  // It looks, prepares what it writes, and writes. A pause in between is noticed by nobody.
+  // The holder checks the lock, prepares a write, and writes. A pause after the check goes unnoticed.
   await pause(WORK_MS)
   const status = await post('use', { holder, ...(values.fence && { token: String(hold.token) }) })
-  // Somebody newer has the lock: that is how a resource with a fence tells.
+  // The resource rejected the fencing token, so a newer holder has the lock.
   if (status === 412) break
 }
 process.exit(0)
@@ -45,21 +43,21 @@ async function post(path: string, query: Record<string, string>): Promise<number
   return (await fetch(`http://${resource}/${path}?${words}`, { method: 'POST' })).status
 }
 
-/** etcd's own lock: `Lock` of its API, under a lease that is kept alive, as its clients do it. */
+/** etcd's own lock: the `Lock` API under a renewed lease, as etcd's clients use it. */
 async function holdByLock(): Promise<Hold> {
   const { ID } = await ask<{ ID: string }>('/v3/lease/grant', { TTL: ttlSeconds })
   let isAlive = true
   const keepAlive = async (): Promise<void> => {
     while (isAlive) {
       const { result } = await ask<{ result: { TTL?: string } }>('/v3/lease/keepalive', { ID })
-      // No time to live: the lease is gone.
+      // A response without a TTL means that the lease has expired.
       isAlive = result.TTL !== undefined
       await pause((ttlSeconds * 1_000) / 3)
     }
   }
   keepAlive().catch((error: unknown) => console.error(error))
   const name = Buffer.from(lock).toString('base64')
-  // The revision at which the lock was asked for grows with every holder: a fencing token.
+  // The revision of the lock request increases with every holder, so it serves as a fencing token.
   const { header, key } = await ask<{ header: { revision: string }; key: string }>('/v3/lock/lock', {
     name,
     lease: ID,
@@ -68,7 +66,7 @@ async function holdByLock(): Promise<Hold> {
   return { token: Number(kvs[0]?.create_revision ?? header.revision), isHeld: () => isAlive }
 }
 
-/** A lease of Dure's: its signal knows when the lease may be over, also right after a pause. */
+/** A Dure lease. Its signal reports that the lease may have expired, even immediately after a pause. */
 async function holdByLease(): Promise<Hold> {
   const store = await etcd({ endpoints: [endpoint] }).open()
   for (;;) {

@@ -21,7 +21,7 @@ export interface RunDescription {
   readonly command: string
 }
 
-/** A run with a schedule of its own, kept in `store/` as those of `dure test` are: history, logs, verdict, report. */
+/** A run with a custom fault schedule. Like `dure test`, it saves the history, logs, verdict and report in `store/`. */
 export class RecordedRun {
   readonly directory: RunDirectory
   readonly log: EventLog
@@ -42,7 +42,7 @@ export class RecordedRun {
     )
   }
 
-  /** One call, from its beginning to its end. Undefined when it failed or nobody knows. */
+  /** Records one call from invocation to completion. Returns undefined if it failed or its outcome is unknown. */
   async call<Value extends HistoryValue>(
     about: {
       readonly process: number

@@ -1,6 +1,6 @@
 import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
-/** What a model is told of one user. */
+/** The model's inputs for one user. */
 export interface Features {
   readonly clicks: number
   readonly score: number
@@ -10,14 +10,14 @@ export interface Features {
 
 export interface Found {
   readonly features: ReadonlyMap<string, Features>
-  /** Of the oldest ones. */
+  /** The age of the oldest features. */
   readonly ageMs: number
 }
 
-/** Writes that are on their way at a time. */
+/** The number of concurrent writes. */
 const AT_ONCE = 500
 
-/** Features for a model that answers while a person waits: any node that is up gives and takes them. */
+/** Features for online inference. Any running node serves reads and writes. */
 export class FeatureStore {
   readonly #keyspace: Keyspace<Features>
 
@@ -30,7 +30,7 @@ export class FeatureStore {
     return new FeatureStore(dure.keyspace<Features>('features'))
   }
 
-  /** What a batch job has computed. */
+  /** Stores the output of a batch job. */
   async load(batch: Iterable<readonly [user: string, features: Features]>): Promise<number> {
     let count = 0
     const left = batch[Symbol.iterator]()
@@ -45,7 +45,7 @@ export class FeatureStore {
     return count
   }
 
-  /** All that one prediction needs, asked for at once. Who has none is left out. */
+  /** Reads the features for one prediction concurrently. Users without features are omitted. */
   async get(users: readonly string[], nowMs: number): Promise<Found> {
     const entries = await Promise.all(users.map((user) => this.#keyspace.get(user)))
     const features = new Map<string, Features>()

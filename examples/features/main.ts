@@ -1,4 +1,4 @@
-/** Five nodes, a batch, predictions, and a cut network: `node bin/run.js examples/features/main.ts`. */
+/** Five nodes, a batch load, predictions and a network partition: `node bin/run.js examples/features/main.ts`. */
 import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { FeatureStore } from './features.ts'
 

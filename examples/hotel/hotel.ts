@@ -1,6 +1,6 @@
 import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
-/** How bookings are kept: with one primary, or by nodes of which so many take a write and answer a read. */
+/** How bookings are replicated: through a primary, or with the given write and read quorums. */
 export type Way = 'primary' | { readonly write: number; readonly read: number }
 
 const amounts = [1, 2, 3]
@@ -9,7 +9,7 @@ export const ways: readonly Way[] = [
   ...amounts.flatMap((write) => amounts.map((read) => ({ write, read }))),
 ]
 
-/** Sells rooms. Whom `book` has told yes believes that the room is theirs. */
+/** Sells rooms. A guest for whom `book` returns true expects to have the room. */
 export class Hotel {
   readonly #bookings: Keyspace<string>
   readonly #way: Way
@@ -28,12 +28,12 @@ export class Hotel {
     return new Hotel(dure.keyspace<string>(name), way)
   }
 
-  /** Whether the guest has the room now. */
+  /** Returns whether the guest now has the room. */
   async book(room: string, guest: string): Promise<boolean> {
     const found = await this.#bookings.get(room)
     if (found.exists) return found.value === guest
     if (this.#way !== 'primary') {
-      // Somebody else may have read the same a moment ago, and nothing tells.
+      // Another desk may have just read the same value, and nothing detects that race.
       await this.#bookings.put(room, guest)
       return true
     }

@@ -1,4 +1,4 @@
-/** Sells the same rooms in ten ways, and counts those that were sold twice: `node bin/run.js examples/hotel/main.ts`. */
+/** Sells the same rooms in ten kinds of keyspace, and counts double bookings: `node bin/run.js examples/hotel/main.ts`. */
 import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { Hotel, ways } from './hotel.ts'
 import { rush } from './rush.ts'

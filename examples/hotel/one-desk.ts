@@ -1,6 +1,6 @@
 import { type Model, refused } from '../../src/entries/verify.ts' // 'dure/verify' in a project of your own
 
-/** A booking; without a guest, the question who has the room. */
+/** A booking, or, without a guest, a query for the room's guest. */
 export interface Asked {
   readonly room: string
   readonly guest?: string
@@ -9,7 +9,7 @@ export interface Asked {
 /** Whether the booking succeeded, or who has the room. */
 export type Told = boolean | string
 
-/** What a hotel with a single desk would answer. The state is the guest of a room, and empty while it is free. */
+/** The sequential model: a hotel with one desk. The state is the room's guest, or empty while the room is free. */
 export const oneDesk: Model<string, Asked, Told> = {
   initial: '',
   step(before, { guest }, told) {

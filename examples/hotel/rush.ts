@@ -4,17 +4,17 @@ import { type Asked, oneDesk, type Told } from './one-desk.ts'
 
 export interface Rush {
   readonly sold: number
-  /** Rooms that more than one guest was told to have. */
+  /** Rooms that were confirmed to more than one guest. */
   readonly soldTwice: number
-  /** Rooms of which two desks name different guests right after. */
+  /** Rooms for which two desks report different guests immediately afterwards. */
   readonly disputed: number
-  /** Whether a single desk could have given all these answers, as the checker of linearizability says. */
+  /** The linearizability checker's verdict on whether a single desk could have given all these responses. */
   readonly verdict: string
-  /** Of one booking, in the middle. */
+  /** The median latency of a booking. */
   readonly medianMs: number
 }
 
-/** Several guests want each room at the same time, each at another desk. */
+/** Several guests try to book each room concurrently, each at a different desk. */
 export async function rush(desks: readonly Hotel[], rooms: number): Promise<Rush> {
   const tookMs: number[] = []
   const recorder = new HistoryRecorder<Asked, Told>()

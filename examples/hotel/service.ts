@@ -7,7 +7,7 @@ import { Hotel, ways } from './hotel.ts'
 
 const booking = z.strictObject({ guest: name })
 
-/** The hotel over HTTP, once for each way: under `/primary`, and from `/w1r1` to `/w3r3`. */
+/** The hotel over HTTP, once for each kind of keyspace: under `/primary`, and `/w1r1` to `/w3r3`. */
 export async function hotelService(dure: Dure): Promise<Hono> {
   const app = newApp()
   for (const way of ways) {

@@ -2,15 +2,15 @@ import type { EventualStock } from './eventual-stock.ts'
 
 export interface Correction {
   readonly sku: string
-  /** What each node had on the shelf. */
+  /** The stock count on each node. */
   readonly found: readonly number[]
-  /** What the movements add up to. Below 0, so many pieces were oversold. */
+  /** The sum of all stock movements. A negative value is the number of items oversold. */
   readonly left: number
 }
 
 /**
- * Compares the shelves of all nodes with the movements, corrects them, and reports what it changed. A sale during the audit can make a
- * shelf wrong again; the next audit corrects that.
+ * Compares each node's stock counts with the movements, corrects them, and reports the changes. A sale during the
+ * audit can make a count wrong again; the next audit corrects it.
  */
 export async function audit(nodes: readonly EventualStock[]): Promise<Correction[]> {
   const counted = new Set<string>()

@@ -5,15 +5,15 @@ const CALL = { timeoutMs: 2_000 }
 
 interface Movement {
   readonly sku: string
-  /** Above 0 for a delivery, below for a sale. */
+  /** Positive for a delivery, negative for a sale. */
   readonly count: number
 }
 
-/** Sells on every side of a cut network, so it may sell too much. `audit` finds that out. */
+/** Keeps selling on every side of a network partition, so it may oversell. `audit` detects that. */
 export class EventualStock {
-  /** The truth. Each movement has a key of its own, so no write replaces another one. */
+  /** The source of truth. Each movement has its own key, so no write overwrites another. */
   readonly movements: Keyspace<Movement>
-  /** Quick to read, but of two changes at the same time only one stays. */
+  /** Cached counts. They are fast to read, but only one of two concurrent updates survives. */
   readonly shelves: Keyspace<number>
 
   constructor(dure: Dure) {
@@ -21,7 +21,7 @@ export class EventualStock {
     this.shelves = dure.keyspace('shelves')
   }
 
-  /** Every node gets a copy, so that it can sell alone. */
+  /** Every node gets a replica, so that it can sell while isolated. */
   static async create(dure: Dure, nodes: number): Promise<void> {
     for (const name of ['movements', 'shelves'])
       await dure.createKeyspace(name, { copies: nodes, write: 1, read: 1 })
@@ -49,7 +49,7 @@ export class EventualStock {
   }
 }
 
-/** Only for calls that do no harm when they happen twice. */
+/** Use only for idempotent calls. */
 async function retried<Result>(call: () => Promise<Result>): Promise<Result> {
   for (let tries = 1; ; tries++) {
     try {

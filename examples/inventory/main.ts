@@ -1,4 +1,4 @@
-/** Sells five lamps on both sides of a cut network, in two ways: `node bin/run.js examples/inventory/main.ts`. */
+/** Sells five lamps on both sides of a network partition, in two ways: `node bin/run.js examples/inventory/main.ts`. */
 import { testCluster } from '../../src/entries/testing.ts' // 'dure/testing' in a project of your own
 import { audit, type Correction } from './audit.ts'
 import { EventualStock } from './eventual-stock.ts'
@@ -31,9 +31,9 @@ for (const [way, shops] of Object.entries({ strong, eventual })) {
 }
 
 await cluster.heal()
-console.log('The network is whole again. The audit runs every second.')
+console.log('The partition is healed. The audit runs every second.')
 let report: Correction[] = []
-// What a run returns is kept: `dure schedule list audit` shows it.
+// The result of each run is stored, and `dure schedule list audit` shows it.
 await using _auditing = dure.schedule(
   'audit',
   { everyMs: 1_000 },

@@ -10,7 +10,7 @@ const AUDIT_EVERY_MS = 5_000
 const delivery = z.strictObject({ id: name, count: z.int().positive().max(1_000_000) })
 const sale = z.strictObject({ order: name })
 
-/** Both kinds of stock over HTTP. One of the services that run audits all `nodes`, until its client is closed. */
+/** Both kinds of stock over HTTP. One of the running services audits all `nodes`, until its client is closed. */
 export async function inventoryService(dure: Dure, nodes: readonly Dure[]): Promise<Hono> {
   await EventualStock.create(dure, nodes.length)
   const app = newApp()

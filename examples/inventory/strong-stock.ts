@@ -1,6 +1,6 @@
 import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
-/** Never sells more than there is. It sells nothing while it cannot reach a majority of the nodes. */
+/** Never oversells. It sells nothing while it cannot reach a majority of the nodes. */
 export class StrongStock {
   readonly #dure: Dure
   readonly #stock: Keyspace<number>
@@ -23,7 +23,7 @@ export class StrongStock {
     )
   }
 
-  /** Sells one piece, if one is left. An order that is sent again gets its first answer. */
+  /** Sells one item, if any is left. A repeated order gets its original result. */
   sell(sku: string, order: string): Promise<boolean> {
     return this.#dure.transact(
       async (tx) => {

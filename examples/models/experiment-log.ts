@@ -7,7 +7,7 @@ interface Note {
   readonly after?: string
 }
 
-/** Causal, and without a leader: a reader who sees a result also sees the run that it came from. */
+/** A leaderless, causally consistent log: a reader that sees a result also sees the run that produced it. */
 export class ExperimentLog {
   readonly #notes: Keyspace<Note>
 
@@ -21,12 +21,12 @@ export class ExperimentLog {
   }
 
   async note(id: string, note: Note): Promise<void> {
-    // Reading the earlier note makes it a cause of this one.
+    // Reading the earlier note makes it a causal dependency of this one.
     if (note.after !== undefined) await this.#get(note.after)
     await this.#notes.put(id, note)
   }
 
-  /** The texts that led to a note, oldest first, and its own. */
+  /** Returns the text of a note's ancestors, oldest first, followed by its own. */
   async lineage(id: string): Promise<string[]> {
     const texts = new Map<string, string>()
     for (let next: string | undefined = id; next !== undefined && !texts.has(next); ) {

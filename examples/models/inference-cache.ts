@@ -12,12 +12,12 @@ interface Question {
 
 type Infer<Answer> = (question: Question, signal: AbortSignal) => Promise<Answer>
 
-/** One computation for all who ask the same, in any process. If its process dies, another one that waits computes. */
+/** Computes each result once for all callers in all processes. If the computing process dies, a waiting one takes over. */
 export class InferenceCache<Answer> {
   readonly #dure: Dure
   readonly #infer: Infer<Answer>
   readonly #answers: Keyspace<Answer>
-  /** Callers of this process share one place in the queue of the lock. */
+  /** Callers in this process share one lock request. */
   readonly #pending = new Map<string, Promise<Answer>>()
 
   constructor(dure: Dure, infer: Infer<Answer>) {
@@ -38,7 +38,7 @@ export class InferenceCache<Answer> {
   }
 
   async #find(key: string, question: Question): Promise<Answer> {
-    // The answer of a version never changes, so any node's copy will do.
+    // The result for a model version never changes, so any replica can serve it.
     const cached = await this.#answers.get(key, { consistency: 'eventual' })
     if (cached.exists) return cached.value
     return this.#dure.lock(

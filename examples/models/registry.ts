@@ -2,13 +2,13 @@ import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a 
 import { NotFound } from '../serve/not-found.ts'
 
 interface Model {
-  /** Where the weights of each version are; version 1 stands first. */
+  /** The location of each version's weights, starting with version 1. */
   readonly versions: readonly string[]
   /** The version in production. */
   readonly live?: number
 }
 
-/** Strong: no version number is given twice, and after a promotion nobody reads the version before it. */
+/** Strongly consistent: version numbers are unique, and no read returns the previous version after a promotion. */
 export class Registry {
   readonly #dure: Dure
   readonly #models: Keyspace<Model>
@@ -18,7 +18,7 @@ export class Registry {
     this.#models = dure.keyspace('models')
   }
 
-  /** Answers the version. The same weights get the same one again, so a retry is safe. */
+  /** Returns the version number. The same weights get the same number, so a retry is safe. */
   register(name: string, weights: string): Promise<number> {
     return this.#dure.transact(async (tx) => {
       const model: Model = (await tx.get(this.#models, name)).value ?? { versions: [] }

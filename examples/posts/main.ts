@@ -9,9 +9,9 @@ await using _indexing = others.index(1_000)
 
 await cluster.partition([[1], [2, 3]])
 await cutOff.write('p-1', 'Green tea needs no sugar')
-console.log(`Node 1 is cut off, takes a post, and shows it: "${await cutOff.read('p-1')}"`)
+console.log(`Node 1 is cut off, accepts a post, and shows it: "${await cutOff.read('p-1')}"`)
 console.log('Node 2 searches for "sugar":', await others.search('sugar'))
 
 await cluster.heal()
 while ((await others.search('sugar')).length === 0) await cluster.sleep(50)
-console.log('The network is whole again. Node 2 searches for "sugar":', await others.search('sugar'))
+console.log('The partition is healed. Node 2 searches for "sugar":', await others.search('sugar'))

@@ -1,17 +1,17 @@
 import type { Dure, Keyspace } from '../../src/entries/index.ts' // 'dure' in a project of your own
 
-/** Ends the indexed text of a post while its words change. It is no word. */
+/** Appended to a post's indexed text while its index entries are being updated. It is not a word. */
 const UNFINISHED = '\0'
 
 const wordsOf = (text = ''): ReadonlySet<string> => new Set(text.toLowerCase().match(/[\p{L}\p{N}]{1,100}/gu))
 
-/** Takes a post on any side of a cut network. The search finds it once the indexer has seen it. */
+/** Accepts posts on any side of a network partition. A search finds a post once the indexer has processed it. */
 export class Posts {
   readonly #dure: Dure
   readonly #posts: Keyspace<string>
   /** The text of each post as it was indexed. */
   readonly #indexed: Keyspace<string>
-  /** The id of a post under `word/id`. A node that is cut off searches in what it has. */
+  /** The index: a post's id under `word/id`. An isolated node searches its local replica. */
   readonly #words: Keyspace<string>
 
   private constructor(dure: Dure) {
@@ -41,7 +41,7 @@ export class Posts {
     return ids
   }
 
-  /** Keeps the index up to date, on one of the processes that call this. */
+  /** Keeps the index up to date. Only one of the processes that call this runs the indexer. */
   index(everyMs: number): AsyncDisposable {
     return this.#dure.reconcile<string>(
       'post-index',
@@ -57,7 +57,8 @@ export class Posts {
 
   async #reindex(id: string, text: string | undefined, before: string | undefined): Promise<void> {
     const words = wordsOf(text)
-    // If this process dies halfway, the next run knows all words that may be there, even if the post has changed again.
+    // If this process dies halfway, the next run knows every word that may be indexed, even if the post has changed
+    // again.
     await this.#indexed.put(id, [...wordsOf(`${before ?? ''} ${text ?? ''}`), UNFINISHED].join(' '))
     for (const word of wordsOf(before)) if (!words.has(word)) await this.#words.delete(`${word}/${id}`)
     await Promise.all([...words].map((word) => this.#words.put(`${word}/${id}`, id)))

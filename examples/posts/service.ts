@@ -9,7 +9,7 @@ const INDEX_EVERY_MS = 1_000
 const post = z.strictObject({ text: z.string().min(1).max(2_000) })
 const search = z.object({ word: name })
 
-/** Posts over HTTP. One of the services that run keeps the index, until its client is closed. */
+/** Posts over HTTP. One of the running services maintains the index, until its client is closed. */
 export async function postsService(dure: Dure): Promise<Hono> {
   const posts = await Posts.open(dure)
   posts.index(INDEX_EVERY_MS)

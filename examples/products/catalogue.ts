@@ -3,7 +3,7 @@ import type { Dure, Keyspace, QueryPage, Topic } from '../../src/entries/index.t
 export interface Product {
   readonly name: string
   readonly price: number
-  /** ISO 8601, so that texts sort as times do. */
+  /** ISO 8601, so that string order is chronological order. */
   readonly createdAt: string
 }
 
@@ -12,7 +12,7 @@ export interface ProductChange {
   readonly key: string
 }
 
-/** Products under keys such as `books/p-7`. Each category lies in one partition. */
+/** Products under keys such as `books/p-7`. Each category is stored in one partition. */
 export class Catalogue {
   readonly changes: Topic<ProductChange>
   readonly #dure: Dure
@@ -29,7 +29,7 @@ export class Catalogue {
     return new Catalogue(dure)
   }
 
-  /** The event exists if and only if the change does, although they lie in different groups. */
+  /** The event and the change commit atomically, although they are in different Raft groups. */
   save(key: string, product: Product): Promise<void> {
     return this.#dure.transact(async (tx) => {
       const { exists } = await tx.get(this.#products, key)
@@ -46,12 +46,12 @@ export class Catalogue {
     })
   }
 
-  /** Asks one partition; the cheapest come first. */
+  /** Queries one partition, cheapest first. */
   inCategory(category: string, after?: string): Promise<QueryPage<Product>> {
     return this.#products.query({ prefix: `${category}/`, sort: 'price', limit: 20, after })
   }
 
-  /** Asks all partitions; the newest come first. */
+  /** Queries all partitions, newest first. */
   search(word: string, after?: string): Promise<QueryPage<Product>> {
     const where = ({ name }: Product) => name.toLowerCase().includes(word.toLowerCase())
     return this.#products.query({ where, sort: 'createdAt:desc', limit: 20, after })

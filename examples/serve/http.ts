@@ -5,11 +5,11 @@ import { NotFound } from './not-found.ts'
 
 export const name = z.string().min(1).max(100)
 
-/** A body that is not JSON is refused like any other wrong one. */
+/** A body that is not JSON is rejected like any other invalid body. */
 export const bodyOf = async <Body>(context: Context, schema: z.ZodType<Body>): Promise<Body> =>
   schema.parse(await context.req.json().catch(() => undefined))
 
-/** An app whose errors tell the caller whether anything was written. */
+/** Creates an app whose error responses indicate whether anything was written. */
 export const newApp = (): Hono =>
   new Hono().onError((error, context) => {
     if (error instanceof z.ZodError) return context.json({ error: z.prettifyError(error) }, 400)

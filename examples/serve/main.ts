@@ -1,4 +1,4 @@
-/** Starts three nodes, and an example's service beside each: `node bin/run.js examples/serve/main.ts posts`. */
+/** Starts three nodes, each with an instance of an example's service: `node bin/run.js examples/serve/main.ts posts`. */
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { serve } from '@hono/node-server'
@@ -12,7 +12,7 @@ const { values, positionals } = parseArgs({
 const [name = ''] = positionals
 const service = services.get(name)
 if (service === undefined) {
-  console.error(`there is no service "${name}": name one of ${[...services.keys()].join(', ')}`)
+  console.error(`there is no service "${name}": choose one of ${[...services.keys()].join(', ')}`)
   process.exit(2)
 }
 
@@ -21,9 +21,9 @@ if (service === undefined) {
   for (const [i, { fetch }] of (await besideEachNode(cluster, service)).entries()) {
     const port = Number(values.port) + i
     await once(serve({ fetch, port, hostname: '127.0.0.1' }), 'listening')
-    console.log(`${name} beside node ${i + 1}: http://127.0.0.1:${port}`)
+    console.log(`${name} on node ${i + 1}: http://127.0.0.1:${port}`)
   }
-  console.log('Ctrl-C ends the nodes and removes their data.')
+  console.log('Ctrl-C stops the nodes and removes their data.')
   await new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve))
 }
 process.exit()

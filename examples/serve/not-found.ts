@@ -1,2 +1,2 @@
-/** The caller named something that does not exist. A service answers it with 404. */
+/** The requested resource does not exist. Services respond with 404. */
 export class NotFound extends Error {}

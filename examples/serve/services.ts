@@ -7,7 +7,7 @@ import { inventoryService } from '../inventory/service.ts'
 import { modelsService } from '../models/service.ts'
 import { postsService } from '../posts/service.ts'
 
-/** Gets a client of its own node, and one of each node. */
+/** Receives a client of its own node, and a client of every node. */
 type Service = (dure: Dure, nodes: readonly Dure[]) => Promise<Hono>
 
 export const services = new Map<string, Service>([
@@ -18,7 +18,7 @@ export const services = new Map<string, Service>([
   ['posts', postsService],
 ])
 
-/** The service once for each node, with two more routes that cut its node off and heal the network. */
+/** Creates the service for each node, with two extra routes that isolate the node and heal the network. */
 export async function besideEachNode(cluster: TestCluster, service: Service): Promise<Hono[]> {
   const clients = await Promise.all(cluster.nodes.map((node) => cluster.open({ node })))
   const apps: Hono[] = []

@@ -1,4 +1,8 @@
-/** The shop under chaos: orders come in while its processes die and hang. At the end each is paid, once. `node bin/run.js examples/shop/chaos.ts` */
+/**
+ * The shop under chaos: orders arrive while its processes are killed and paused. Every order must be paid exactly
+ * once.
+ * `node bin/run.js examples/shop/chaos.ts`
+ */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -11,13 +15,13 @@ const { values } = parseArgs({
   options: {
     seconds: { type: 'string', default: '600' },
     seed: { type: 'string', default: '1' },
-    /** Orders a second, at most. */
+    /** Maximum orders per second. */
     rate: { type: 'string', default: '50' },
-    /** Of the three services. */
+    /** The ports of the three services. */
     ports: { type: 'string', default: '9001,9002,9003' },
-    /** Addresses of a cluster that stays. Without them one is started for the time. */
+    /** Addresses of an existing cluster. By default a temporary one is started. */
     connect: { type: 'string' },
-    /** Where spans go: `http://127.0.0.1:8080/v1/traces` is a node of `dure up`. */
+    /** The trace endpoint, such as `http://127.0.0.1:8080/v1/traces` on a node of `dure up`. */
     traces: { type: 'string' },
   },
 })
@@ -51,7 +55,7 @@ for (const [i, name] of names.entries()) {
 }
 
 await using dure = await open({ connect, tracing: values.traces !== undefined })
-/** Asks as any caller does, until there is an answer: a PUT may come twice. */
+/** Retries until the request succeeds, as any client would, so a PUT may arrive twice. */
 async function ask<Answer>(
   service: string,
   method: 'GET' | 'PUT',
@@ -66,7 +70,7 @@ async function ask<Answer>(
       if (response.ok) return (await response.json()) as Answer
       await response.body?.cancel()
     } catch {
-      // It is dead at the moment.
+      // The service is down at the moment; the loop retries.
     }
     await sleep(200)
   }
@@ -97,14 +101,14 @@ const place = async (): Promise<void> => {
 }
 await place()
 console.log(
-  `The shop is open. For ${values.seconds} seconds its processes are killed and stopped, and orders come in.`,
+  `The shop is open. For ${values.seconds} seconds its processes are killed and paused while orders arrive.`,
 )
 const monkey = dureCommand(
   ['chaos', ...chaos, '--for', `${values.seconds}s`, '--seed', values.seed],
   'inherit',
 )
 
-/** A page of the shop shows a balance. While the payment service is away it shows the last one, and asks no more until a few requests have succeeded. */
+/** A shop page shows a balance. While the payment service is down, the circuit breaker opens and the page shows the last known one. */
 let balance = 0
 let opened = 0
 let isClosed = true
@@ -141,10 +145,10 @@ await ended
 await showing
 const times = opened === 1 ? 'once' : `${opened} times`
 console.log(
-  `\nThe breaker before the payment service ${opened === 0 ? 'stayed closed' : `opened ${times}, and closed again`}.`,
+  `\nThe circuit breaker for the payment service ${opened === 0 ? 'stayed closed' : `opened ${times}, and closed again`}.`,
 )
 
-console.log(`${placed} orders were placed. Those that payment gave up are given to it once more.`)
+console.log(`${placed} orders were placed. Any dead letters of the payment service are now replayed.`)
 let unpaid = placed
 let wrong = 0
 for (let number = 0; number < placed; number++) {

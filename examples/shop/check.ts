@@ -1,11 +1,11 @@
-/** Checks the books of the shop while orders come in: `node bin/run.js examples/shop/check.ts 127.0.0.1:7001`. */
+/** Checks that wallets and orders agree, while orders arrive: `node bin/run.js examples/shop/check.ts 127.0.0.1:7001`. */
 import { open } from '../../src/entries/index.ts' // 'dure'
 import type { KnownOrder } from './order-service.ts'
 import { WELCOME_GIFT } from './payment-service.ts'
 
 await using dure = await open({ connect: (process.argv[2] ?? '127.0.0.1:7001').split(',') })
 
-/** For each customer, the price of the orders that count. */
+/** Sums the prices of the matching orders for each customer. */
 async function sums(counts: (order: KnownOrder) => boolean): Promise<ReadonlyMap<string, number>> {
   const found = new Map<string, number>()
   for await (const { value } of dure.keyspace<KnownOrder>('orders').list()) {
@@ -14,7 +14,8 @@ async function sums(counts: (order: KnownOrder) => boolean): Promise<ReadonlyMap
   return found
 }
 
-// The shop goes on meanwhile. A wallet has paid at least what was paid before it is read, and at most what is ordered afterwards.
+// The shop keeps running. A wallet's spending is at least the orders paid before it is read, and at most the orders
+// that exist afterwards.
 const paid = await sums(({ state }) => state === 'paid')
 const wallets = []
 for await (const wallet of dure.keyspace<{ balance: number }>('wallets').list()) wallets.push(wallet)

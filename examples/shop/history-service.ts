@@ -5,7 +5,7 @@ import { type Order, topicsOf } from './topics.ts'
 
 const prefixOf = (customer: string): string => `${encodeURIComponent(customer)}/`
 
-/** Takes no commands. Every process answers queries, and one of them keeps the rows up to date. */
+/** The query side of CQRS. Every process serves queries, and one of them updates the projection. */
 export async function historyService(dure: Dure): Promise<Service> {
   const items = dure.projection<Order, string>('ordered-items', {
     from: topicsOf(dure).orders,
@@ -21,7 +21,7 @@ export async function historyService(dure: Dure): Promise<Service> {
       for await (const { value } of rows) found.push(value)
       return context.json(found)
     } catch (error) {
-      // The rows are still being built.
+      // The projection is still being built.
       if (error instanceof DureError && error.retryable) return context.json({ error: error.message }, 503)
       throw error
     }

@@ -1,4 +1,4 @@
-/** A shop of three services that shows what happens when one of them is dead: `npm run example:shop`. */
+/** A shop of three services that shows what happens when one of them is down: `npm run example:shop`. */
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -11,27 +11,27 @@ import { flagsOf, openAt } from './store.ts'
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
-    /** The topics are in a Kafka: in that at the addresses that follow, or in one that is started for this. */
+    /** Stores the topics in Kafka: at the addresses that follow, or in a temporary broker. */
     kafka: { type: 'boolean', default: false },
-    /** Everything else is in a PostgreSQL that is started for this, and there is no cluster. */
+    /** Stores everything else in a temporary PostgreSQL server instead of a cluster. */
     postgres: { type: 'boolean', default: false },
     /** Leaves the shop open at the end, until Ctrl-C. */
     stay: { type: 'boolean', default: false },
-    /** With SIGTERM the payment service hands its events over as it ends, and its successor need not wait for them. */
+    /** Stops the payment service with SIGTERM. It then hands over its events, so its successor does not have to wait. */
     signal: { type: 'string', default: 'SIGKILL' },
   },
 })
 
 const say = (text = '') => console.log(text)
 
-say('A shop of three services: user, order and payment. Each is a process with data of its own.')
-say('They never call one another. Each publishes what has happened, and reads what it needs to know.')
+say('A shop of three services: user, order and payment. Each is a process with its own data.')
+say('They never call each other. Each publishes events, and subscribes to the topics that it needs.')
 
 await using store = values.postgres ? await testPostgres() : await testCluster({ nodes: 1 })
 const connect = 'urls' in store ? store.urls : store.addresses
 await using broker = values.kafka && positionals.length === 0 ? await startKafka() : undefined
 const brokers = broker === undefined ? positionals : [broker.address]
-if (values.kafka) say(`Their topics are in the Kafka at ${brokers}. All other data is in Dure.`)
+if (values.kafka) say(`Their topics are in Kafka at ${brokers}. All other data is in Dure.`)
 const withKafka = brokers.flatMap((address) => ['--kafka', address])
 const serviceOf = (name: string) => new ServiceProcess(name, connect, undefined, withKafka)
 await using user = serviceOf('user')
@@ -39,7 +39,7 @@ await using order = serviceOf('order')
 await using payment = serviceOf('payment')
 await Promise.all([user, order, payment].map((service) => service.start()))
 
-/** Shows a command as one would type it, and what it prints. */
+/** Prints a command and its output. */
 async function show(...args: readonly string[]): Promise<void> {
   const places = values.kafka ? ['--kafka', brokers.join(',')] : []
   say(`\n   $ npx dure ${[...args, ...places].join(' ')}`)
@@ -47,7 +47,7 @@ async function show(...args: readonly string[]): Promise<void> {
   say(printed.trimEnd().replaceAll(/^/gm, '   '))
 }
 
-/** Asks until the answer is right. It tells how long that took. */
+/** Polls until the response is the expected one, and returns how long that took. */
 async function until<Answer>(
   ask: () => Promise<Answer>,
   isRight: (answer: Answer) => boolean,
@@ -82,11 +82,13 @@ say(
   `   The order was placed, and paid ${await untilPaid('tea')} later. Alice has ${await balanceOf('alice')} coins.`,
 )
 
-say('\n2. The payment service dies. Alice orders a pot for 30 all the same.')
+say('\n2. The payment service crashes. Alice still orders a pot for 30.')
 await payment.end(values.signal as NodeJS.Signals)
 let startedAt = performance.now()
 await place('pot', 'alice', 'pot', 30)
-say(`   The order service accepted it in ${since(startedAt)}. The event waits for the group "payment":`)
+say(
+  `   The order service accepted it in ${since(startedAt)}. The event waits for the consumer group "payment":`,
+)
 await show('topic', 'list')
 
 say('\n3. Meanwhile Alice writes a post. It is stored at once, and its search index catches up.')
@@ -101,22 +103,22 @@ say(`   A search for "sugar" found it ${foundAfter} later.`)
 
 say('\n4. The payment service is started again.')
 if (values.signal === 'SIGKILL') {
-  say('   The dead process counts as a member of the group until it has been silent for 10 seconds.')
+  say('   The crashed process remains a member of the group until it has been silent for 10 seconds.')
 }
 await payment.start()
 say(
-  `   The pot was paid after ${await untilPaid('pot')}, and once: Alice has ${await balanceOf('alice')} coins.`,
+  `   The pot was paid after ${await untilPaid('pot')}, exactly once: Alice has ${await balanceOf('alice')} coins.`,
 )
 
 say(
-  '\n5. Bob orders a cup for 8, but he has never signed up. Payment fails twice, and the event is set aside.',
+  '\n5. Bob orders a cup for 8, but he has never signed up. Payment fails twice, and the event is dead-lettered.',
 )
 await place('cup', 'bob', 'cup', 8)
 await using dure = await openAt(connect, values.kafka ? { events: kafka({ brokers }) } : {})
 const groups = () => dure.topic('orders').groups()
 await until(groups, (found) => found.some(({ name, deadLetters }) => name === 'payment' && deadLetters === 1))
 await show('dead-letter', 'list', 'payment')
-say('\n   Bob signs up, and the event is given to the group once more.')
+say('\n   Bob signs up, and the dead letter is replayed.')
 await user.ask('PUT', '/customers/bob')
 await until(
   () => balanceOf('bob').catch(() => 0),
@@ -125,7 +127,7 @@ await until(
 await show('dead-letter', 'replay', 'payment')
 say(`   The cup was paid ${await untilPaid('cup')} later. Bob has ${await balanceOf('bob')} coins.`)
 
-say('\n6. A new question: what has Alice ordered? Two processes of a service for queries are started.')
+say('\n6. A new query: what has Alice ordered? Two processes of a query service are started.')
 await using history = serviceOf('history')
 await using moreHistory = serviceOf('history')
 await Promise.all([history.start(), moreHistory.start()])
@@ -134,13 +136,13 @@ for (const [i, each] of [history, moreHistory].entries()) {
   await until(items, (found) => found.length === 2)
   say(`   Process ${i + 1} answers: ${(await items()).join(', ')}.`)
 }
-say('   They made their rows from the events so far. The order service was not asked, and not changed.')
+say('   They built a projection from past events. The order service was neither called nor changed.')
 
-say('\nThe code is in examples/shop, and its README leads through it.')
+say('\nThe code is in examples/shop, and its README explains it.')
 if (values.stay) {
   say(`\nThe shop stays open until Ctrl-C. In a second terminal:`)
   say(`   npx dure topic list ${flagsOf(connect).join(' ')}`)
   say(`   npx dure topic read orders ${flagsOf(connect).join(' ')}`)
   say(`   curl ${order.url}/orders/pot`)
   await once(process, 'SIGINT')
-} else say('To look around in it: npm run example:shop -- --stay')
+} else say('To explore it: npm run example:shop -- --stay')

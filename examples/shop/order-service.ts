@@ -7,7 +7,7 @@ export interface KnownOrder extends Order {
   readonly state: 'placed' | 'paid' | 'refused'
 }
 
-/** Takes orders, whether anybody can take the money now or not. */
+/** Accepts orders, whether or not the payment service is running. */
 export async function orderService(dure: Dure): Promise<Service> {
   const { orders, payments } = topicsOf(dure)
   const known = dure.keyspace<KnownOrder>('orders')
@@ -16,7 +16,7 @@ export async function orderService(dure: Dure): Promise<Service> {
   app.put('/orders/:id', async (context) => {
     const { customer, item, price } = await context.req.json<Order>()
     const order = { id: context.req.param('id'), customer, item, price }
-    // The order and its event exist both or not at all. Asked again, it is the same order.
+    // The order and its event commit atomically. Repeating the request does not create a second order.
     const answer = await dure.transact(async (tx) => {
       const before = await tx.get(known, order.id)
       if (before.exists) return before.value

@@ -32,7 +32,7 @@ export async function paymentService(dure: Dure): Promise<Service> {
     'payment',
     async (order) => {
       const { id, customer, price } = order.data
-      // The money, the event that tells of it, and the end of our work on this order: all at one moment, so nobody pays twice.
+      // The charge, its event and the confirmation of this order's event commit atomically, so no order is paid twice.
       await dure.transact(
         async (tx) => {
           const wallet = await tx.get(wallets, customer)
@@ -42,11 +42,11 @@ export async function paymentService(dure: Dure): Promise<Service> {
           tx.publish(payments, { orderId: id, isPaid })
           tx.confirm(order)
         },
-        // Kafka may have the event of a transaction twice, under the same id.
+        // Kafka may deliver a transaction's event twice, with the same id.
         { idempotencyKey: `payment/${order.id}` },
       )
     },
-    // A shop would leave it at 5. This one does not want to keep you waiting for its dead letter.
+    // A real shop would keep the default of 5. Fewer attempts make the demo's dead letter appear sooner.
     { attempts: 2 },
   )
   return { app, subscriptions: [opening, paying] }

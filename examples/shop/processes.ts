@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 
 const root = join(import.meta.dirname, '../..')
 
-/** A service of an example in a process of its own, on any free port. */
+/** Runs an example's service in its own process, on a free port. */
 export class ServiceProcess implements AsyncDisposable {
   readonly #name: string
   readonly #connect: readonly string[]
@@ -14,7 +14,7 @@ export class ServiceProcess implements AsyncDisposable {
   #child: ChildProcess | undefined
   #url = ''
 
-  /** `program`: what runs it, that of the shop by default. `options`: more words for it. */
+  /** `program` is the script to run (the shop's by default), and `options` are additional arguments. */
   constructor(
     name: string,
     connect: readonly string[],
@@ -51,7 +51,7 @@ export class ServiceProcess implements AsyncDisposable {
     await once(child, 'exit')
   }
 
-  /** Answers the body, and throws when the service refuses. */
+  /** Returns the response body, and throws on an error status. */
   async ask<Answer>(method: 'GET' | 'PUT', path: string, body?: unknown): Promise<Answer> {
     const response = await fetch(`${this.#url}${path}`, {
       method,
@@ -66,7 +66,7 @@ export class ServiceProcess implements AsyncDisposable {
   }
 }
 
-/** What the `dure` command prints. */
+/** Runs the `dure` command and returns its output. */
 export async function runDure(args: readonly string[]): Promise<string> {
   const { stdout, stderr } = await promisify(execFile)(process.execPath, [join(root, 'bin/dure.js'), ...args])
   return stdout + stderr

@@ -4,7 +4,7 @@ import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http'
 import { resourceFromAttributes } from '@opentelemetry/resources'
 import { BatchSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
 
-/** Does what `sendTraces` does with OpenTelemetry's SDK, which instrumentations of other libraries need. */
+/** The equivalent of `sendTraces` with the OpenTelemetry SDK, which other libraries' instrumentations require. */
 export function sendTracesBySdk(service: string, url: string): void {
   const spanProcessors = [
     new BatchSpanProcessor({ exporter: new OTLPTraceExporter({ url }), scheduledDelayMillis: 1_000 }),

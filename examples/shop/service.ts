@@ -24,11 +24,11 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     port: { type: 'string', default: '0' },
-    /** Of a cluster; or the URL of a PostgreSQL, which needs no cluster. */
+    /** Cluster addresses, or a PostgreSQL URL. */
     connect: { type: 'string', multiple: true, default: ['127.0.0.1:7001'] },
-    /** Brokers that have the topics. Without them the topics are in Dure, too. */
+    /** Kafka brokers for the topics. By default the topics are stored in Dure. */
     kafka: { type: 'string', multiple: true },
-    /** Where spans go: `http://127.0.0.1:8080/v1/traces` is a node of `dure up`. */
+    /** The trace endpoint, such as `http://127.0.0.1:8080/v1/traces` on a node of `dure up`. */
     traces: { type: 'string' },
     /** OpenTelemetry's SDK records the spans. */
     sdk: { type: 'boolean' },
@@ -37,7 +37,7 @@ const { values, positionals } = parseArgs({
 const [name = ''] = positionals
 const start = services.get(name)
 if (start === undefined)
-  throw new Error(`there is no service "${name}": name ${[...services.keys()].join(' or ')}`)
+  throw new Error(`there is no service "${name}": choose ${[...services.keys()].join(' or ')}`)
 
 const events = values.kafka && kafka({ brokers: values.kafka })
 if (values.traces !== undefined) {
@@ -46,14 +46,14 @@ if (values.traces !== undefined) {
 }
 const dure = await openAt(values.connect, { ...(events && { events }), tracing: values.traces !== undefined })
 const { app: ofService, subscriptions } = await start(dure)
-// Puts what is done for a request into the trace of whoever sent it.
+// Continues the caller's trace while the request is handled.
 const app = new Hono().use(idempotent(dure)).route('/', ofService)
 const server = serve({ fetch: app.fetch, port: Number(values.port), hostname: '127.0.0.1' }, ({ port }) => {
   if (process.send) process.send({ port })
   else console.log(`the ${name} service is at http://127.0.0.1:${port}`)
 })
 
-// Ends with the program that started it, or when it is asked to: then it hands its events over first.
+// Exits with the parent process, or on request. On request, it first hands over its events.
 await Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT'), once(process, 'disconnect')])
 server.close()
 await Promise.all(subscriptions.map((subscription) => subscription[Symbol.asyncDispose]()))

@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { findKafka, KafkaServer } from '../../bench/contenders/kafka/kafka-server.ts'
 
-/** A broker of its own for the time that the example takes. */
+/** Starts a temporary broker for the example. */
 export async function startKafka(): Promise<AsyncDisposable & { readonly address: string }> {
   const found = findKafka()
   if (found === undefined) {
     throw new Error(
-      'there is no Kafka to start: unpack one from https://kafka.apache.org/downloads, name its directory in KAFKA_HOME and put java into the PATH, or give the address of one that runs: `--kafka 127.0.0.1:9092`',
+      'Kafka was not found. Unpack a release from https://kafka.apache.org/downloads, set KAFKA_HOME to its directory and put java in the PATH, or give the address of a running broker: `--kafka 127.0.0.1:9092`',
     )
   }
   const directory = mkdtempSync(join(tmpdir(), 'dure-shop-kafka-'))

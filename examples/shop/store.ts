@@ -1,12 +1,15 @@
 import { type Dure, type OpenOptions, open } from '../../src/entries/index.ts' // 'dure'
 import { postgres } from '../../src/entries/postgres.ts' // 'dure/engines/postgres'
 
-/** Where everything is kept: addresses of a cluster, or the URL of a PostgreSQL. */
+/** The store's location: cluster addresses, or a PostgreSQL URL. */
 export type StoreAddress = readonly string[]
 
 const isPostgres = (address: StoreAddress): boolean => /^postgres(ql)?:/.test(address[0] ?? '')
 
-/** One line for each entry, so that stack traces do not interrupt the story. An application would pass pino, or keep the default. */
+/**
+ * Logs one line per entry, so that stack traces do not clutter the demo. An application would pass pino, or keep the
+ * default.
+ */
 const logLine = (_fields: unknown, message: string): void => console.error(`   log: ${message}`)
 const logger = { warn: logLine, error: logLine }
 
@@ -20,7 +23,7 @@ export const openAt = (
     ...options,
   })
 
-/** What a command needs in order to look there. */
+/** The command-line flags that select this store. */
 export const flagsOf = (address: StoreAddress): readonly string[] => [
   isPostgres(address) ? '--postgres' : '--connect',
   address.join(','),

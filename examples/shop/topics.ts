@@ -9,7 +9,7 @@ const Payment = z.object({ orderId: z.string(), isPaid: z.boolean() })
 export type Post = z.infer<typeof Post>
 export type Order = z.infer<typeof Order>
 
-/** What the services tell each other. This is all that they know of one another: the keyspaces of a service are its own. */
+/** The events that the services exchange. They are the only shared contract: each service's keyspaces are private. */
 export const topicsOf = (dure: Dure) => ({
   signUps: dure.topic('sign-ups', { schema: SignUp, key: ({ customer }) => customer }),
   posts: dure.topic('posts', { schema: Post, key: ({ id }) => id }),

@@ -3,7 +3,7 @@ import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of
 import type { Service } from './running-service.ts'
 import { type Post, topicsOf } from './topics.ts'
 
-/** Customers and what they write. A post is stored at once; the index that finds it by its words is made afterwards. */
+/** Customers and their posts. A post is stored immediately, and indexed for search asynchronously. */
 export async function userService(dure: Dure): Promise<Service> {
   const { signUps, posts } = topicsOf(dure)
   const customers = dure.keyspace<{ name: string }>('customers')

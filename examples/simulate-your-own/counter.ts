@@ -13,7 +13,7 @@ interface Answer {
 const encode = (message: Request | Answer): Uint8Array => new TextEncoder().encode(JSON.stringify(message))
 const decode = <Message>(bytes: Uint8Array): Message => JSON.parse(new TextDecoder().decode(bytes))
 
-/** Counts, and keeps the count in a file: the value, and the last request that changed it. */
+/** A counter that persists its value, and the last request that changed it, in a file. */
 export class CounterServer {
   readonly #runtime: Runtime
   readonly #save: 'write' | 'writeSynced'
@@ -47,12 +47,12 @@ export class CounterServer {
   }
 
   #answer(from: Endpoint, { id, kind }: Request): void {
-    if (this.#file === undefined) return // still loading: the client will ask again
+    if (this.#file === undefined) return // still loading: the client will retry
     if (kind === 'read') {
       this.#runtime.network.send(from, encode({ id, value: this.#value }))
       return
     }
-    if (id <= this.#lastId) return // the network doubled it, or it is late
+    if (id <= this.#lastId) return // a duplicate or delayed request
     this.#value++
     this.#lastId = id
     const value = this.#value
@@ -66,7 +66,7 @@ export class CounterServer {
   }
 }
 
-/** One request at a time. No answer within 200 ms means: it may have happened, or not. */
+/** Sends one request at a time. Without a response in 200 ms, the outcome is unknown. */
 export class CounterClient {
   readonly #runtime: Runtime
   readonly #server: Endpoint
@@ -87,7 +87,7 @@ export class CounterClient {
     return this.#ask('increment')
   }
 
-  /** The value, or undefined when nobody answered. */
+  /** The value, or undefined if there was no response. */
   read(): Promise<number | undefined> {
     return this.#ask('read')
   }

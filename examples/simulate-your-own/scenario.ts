@@ -2,7 +2,7 @@ import { strict as assert } from 'node:assert'
 import { type SimulatedRun, type SimulateOptions, simulate } from '../../src/entries/sim.ts'
 import { CounterClient, CounterServer } from './counter.ts'
 
-/** What was acknowledged is counted, and nothing is counted that was not asked for. */
+/** The counter includes every acknowledged increment, and none that was not requested. */
 export function countThroughFaults(
   options: SimulateOptions,
   save: 'write' | 'writeSynced',

@@ -4,7 +4,7 @@ export const CUSTOMERS = 300
 const AT_ONCE = 10
 const PRODUCTS = ['tea', 'rice', 'tea', 'kimchi']
 
-/** How many customers do not find what they have just ordered. */
+/** Counts the customers who cannot find the order that they have just placed. */
 export async function missing(processes: readonly Hono[], name: string): Promise<number> {
   let count = 0
   const visit = async (lane: number) => {
@@ -16,7 +16,7 @@ export async function missing(processes: readonly Hono[], name: string): Promise
   return count
 }
 
-/** A browser: it keeps cookies, and each of its requests may reach another process of the shop. */
+/** Simulates a browser: it keeps cookies, and each request may reach a different shop process. */
 class Customer {
   readonly #processes: readonly Hono[]
   readonly #name: string
@@ -28,7 +28,7 @@ class Customer {
     this.#name = name
   }
 
-  /** Whether the order is there when the customer looks right after it. Who gets an error orders again, as people do. */
+  /** Places an order and returns whether it is visible immediately. After an error, the customer orders again. */
   async order(product: string): Promise<boolean> {
     while ((await this.#ask('POST', `/orders/${this.#name}/${product}`)).status !== 201);
     const orders = (await (await this.#ask('GET', `/orders/${this.#name}`)).json()) as { product: string }[]

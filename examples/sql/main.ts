@@ -1,4 +1,4 @@
-/** Orders that are there when one looks for them, from replicas too: `npm run example:sql`. */
+/** Read-your-writes consistency with read replicas: `npm run example:sql`. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -35,13 +35,13 @@ for (const dialect of replicas) {
 }
 
 say(
-  `\n1. Writes go to the primary, and each process reads from a replica. ${CUSTOMERS} customers order, and look.`,
+  `\n1. Writes go to the primary, and each process reads from a replica. ${CUSTOMERS} customers order, and then list their orders.`,
 )
 const usual = replicas.map((reads) => shop(() => ({ writes: writes!, reads })))
 say(`   ${await missing(usual, 'before')} of them ask: "Where is my order?"`)
 await Promise.all(pools.map(({ end }) => end()))
 
-// Each process has its own pool: what it knows of a customer is in the cookie alone.
+// Each process has its own pool, so it knows a customer's writes only from the cookie.
 const databases = [routed(), routed()]
 for (const { db } of databases) cleanup.use(db)
 const processes = databases.map(({ dialect }) =>
@@ -54,7 +54,7 @@ const seen = (await Promise.all(databases.map(({ db }) => db.status()))).flat()
 const answered = seen.reduce((sum, { role, reads }) => sum + (role === 'replica' ? reads : 0), 0)
 say(`   The replicas answered ${answered} of ${CUSTOMERS} reads.`)
 
-say('\n3. A replica takes the place of the primary. Customers go on ordering.')
+say('\n3. A replica is promoted to primary. Customers keep ordering.')
 const during = missing(processes, 'during')
 await replacePrimary()
 say(`   ${await during} of ${CUSTOMERS} ask.`)
@@ -63,4 +63,4 @@ say(`\n   $ npx dure database status ${servers.urls.map((url) => `${new URL(url)
 say((await runDure(['database', 'status', ...servers.urls])).trimEnd().replaceAll(/^/gm, '   '))
 
 await showShards(dure, cleanup.use(await sharded(['a', 'b', 'c'])))
-say('\nThe code is in examples/sql, and its README leads through it.')
+say('\nThe code is in examples/sql, and its README explains it.')

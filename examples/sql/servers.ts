@@ -1,17 +1,17 @@
-/** All that differs between PostgreSQL and MariaDB. */
+/** Everything that differs between PostgreSQL and MariaDB. */
 import { type Dialect, MysqlDialect, PostgresDialect } from 'kysely'
 import mysql2 from 'mysql2'
 import pg from 'pg'
 import type { Dure, MergeOptions, ShardTables } from '../../src/entries/index.ts' // 'dure'
 import { testMariadb, testPostgres } from '../../src/entries/testing.ts' // 'dure/testing'
 
-/** What the example needs of shards, with a dialect of kysely in place of each pool. */
+/** The part of the shard API that the example uses, with a kysely dialect in place of each pool. */
 export interface Shards extends AsyncDisposable {
   readonly on: (user: string) => Dialect
   readonly each: (run: (dialect: Dialect, name: string) => Promise<unknown>) => Promise<void>
   readonly search: <Row extends object>(text: string, options: MergeOptions) => Promise<Row[]>
   readonly rebalance: (tables: ShardTables, options: { without: string[] }) => Promise<void>
-  /** Makes texts equal only if their bytes are, so that their groups can be merged. */
+  /** Compares strings byte by byte, so that groups from different shards can be merged. */
   readonly exactly: string
 }
 
@@ -20,7 +20,7 @@ const addresses = (names: readonly string[], url: string) =>
 
 export async function onPostgres(dure: Dure) {
   console.log(
-    'A PostgreSQL with two replicas starts, out of npm packages. They are 20 ms behind, as in another building.',
+    'Starting PostgreSQL from npm packages, with two replicas. They lag by 20 ms, as if in another data center.',
   )
   const servers = await testPostgres({ replicas: 2, lagMs: 20 })
   const [primary, ...replicas] = servers.urls as [string, ...string[]]
@@ -57,7 +57,7 @@ export async function onPostgres(dure: Dure) {
 }
 
 export async function onMariadb(dure: Dure) {
-  console.log('A MariaDB with two replicas starts.')
+  console.log('Starting MariaDB with two replicas.')
   const servers = await testMariadb({ replicas: 2 })
   const [primary, ...replicas] = servers.urls as [string, ...string[]]
   return {
@@ -76,7 +76,7 @@ export async function onMariadb(dure: Dure) {
         await servers.query('2', `create database ${name} character set utf8mb4`)
         await servers.query('2', `grant all on ${name}.* to app@'127.0.0.1'`)
       }
-      // Times have a certain order only in a zone without summer time.
+      // Timestamps sort unambiguously only in a time zone without daylight saving time.
       await servers.query('2', "set global time_zone = '+00:00'")
       const shards = dure.databases({
         kind: 'mariadb',

@@ -7,7 +7,7 @@ import { shop, tables } from './shop.ts'
 
 const say = (text: string) => console.log(text)
 
-/** The shop on three databases. Here they share a server; each could have its own, with replicas. */
+/** The shop on three shards. Here they share a server; each could have its own, with replicas. */
 export async function showShards(dure: Dure, shards: Shards): Promise<void> {
   await shards.each(async (dialect) => {
     for (const text of tables) await sql.raw(text).execute(new Kysely({ dialect }))
@@ -26,7 +26,7 @@ export async function showShards(dure: Dure, shards: Shards): Promise<void> {
   }
 
   say(
-    '\n4. The same shop on three shards. Users and their orders are spread, and each shard has all products.',
+    '\n4. The same shop on three shards. Users and their orders are sharded, and each shard has all products.',
   )
   say(`   ${await missing([app], 'spread')} of ${CUSTOMERS} ask.`)
   await sayUsers()
@@ -36,7 +36,7 @@ export async function showShards(dure: Dure, shards: Shards): Promise<void> {
   )
   say(`   The newest orders are those of ${newest.map(({ customer }) => customer).join(', ')}.`)
 
-  say('\n5. Shard c is emptied while customers go on ordering.')
+  say('\n5. Shard c is emptied while customers keep ordering.')
   const during = missing([app], 'moving')
   await shards.rebalance({ products: null, users: 'name', orders: 'customer' }, { without: ['c'] })
   say(`   ${await during} of ${CUSTOMERS} ask.`)

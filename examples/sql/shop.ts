@@ -16,14 +16,14 @@ export const tables = [
   "insert into products values ('tea', 4), ('rice', 9), ('kimchi', 6)",
 ]
 
-/** Where the rows of a user are written and read. */
+/** Selects the databases for a user's writes and reads. */
 type Databases = (user: string) => { readonly writes: Dialect; readonly reads: Dialect }
 
 /** One process of a shop. */
 export function shop(databases: Databases, ...middleware: readonly MiddlewareHandler[]): Hono {
   const app = new Hono()
   for (const each of middleware) app.use(each)
-  // The primary is away: nobody knows whether the order was taken.
+  // The primary is unavailable, so it is unknown whether the order was stored.
   app.onError((error, c) => c.text(error.message, 503))
   app.post('/orders/:customer/:product', async (c) => {
     const { customer, product } = c.req.param()

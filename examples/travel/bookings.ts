@@ -9,11 +9,11 @@ interface Booking {
 
 export const bookingsOf = (dure: Dure, service: string) => dure.keyspace<Booking>(service)
 
-/** Why a service says no, if it does. */
+/** Returns the reason why a service declines the booking, if it does. */
 export const refusalOf = (service: string, { card }: Trip): string | undefined =>
   service === 'bank' && card === 'empty' ? 'the card has no money' : undefined
 
-/** A hotel, an airline or a bank: what it is asked under one key happens once, however often it is asked. */
+/** A hotel, an airline or a bank. Requests are idempotent: each key takes effect once. */
 export function bookingService(dure: Dure, name: string, describe: (trip: Trip) => string): Hono {
   const bookings = bookingsOf(dure, name)
   const app = new Hono()
@@ -28,11 +28,11 @@ export function bookingService(dure: Dure, name: string, describe: (trip: Trip) 
       if (!before.exists) tx.put(bookings, key, { guest: trip.guest, isCancelled: false })
       return before.value?.isCancelled !== true
     })
-    // A request that was delayed may come after its own cancellation.
+    // A delayed request may arrive after its own cancellation.
     return isBooked ? context.text(describe(trip)) : context.text('this booking was cancelled', 409)
   })
 
-  // Also where there is no booking: then it is known that there must never be one.
+  // Records the cancellation even without a booking, so that a late booking is rejected.
   app.delete('/bookings/:key', async (context) => {
     await dure.transact(async (tx) => {
       const before = await tx.get(bookings, context.req.param('key'))

@@ -1,4 +1,4 @@
-/** Books trips while services die: `npm run example:travel`. */
+/** Books trips while services crash: `npm run example:travel`. */
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -10,9 +10,9 @@ import { topicOf, tripTopics } from './trip-by-events.ts'
 
 const { values } = parseArgs({
   options: {
-    /** Everything is in a PostgreSQL that is started for this, and there is no cluster. */
+    /** Stores everything in a temporary PostgreSQL server instead of a cluster. */
     postgres: { type: 'boolean', default: false },
-    /** With SIGTERM the agency, and the bank in part 5, hand their work over as they end: nobody waits for them. */
+    /** Stops the agency, and the bank in part 5, with SIGTERM. They then hand over their work, so no successor has to wait. */
     signal: { type: 'string', default: 'SIGKILL' },
   },
 })
@@ -20,7 +20,7 @@ const signal = values.signal as NodeJS.Signals
 
 const say = (text = '') => console.log(text)
 say(
-  'A hotel, an airline and a bank, each a process of its own. An agency, another process, books trips with them.',
+  'A hotel, an airline and a bank each run in their own process. A fourth process, the agency, books trips with them.',
 )
 
 await using store = values.postgres ? await testPostgres() : await testCluster({ nodes: 1 })
@@ -37,7 +37,7 @@ await using dure = await openAt(connect)
 const trip = tripOf(dure)
 const book = (guest: string, card = 'full') => trip.start({ guest, card }, { id: guest })
 
-/** Shows a command as one would type it, and what it prints. */
+/** Prints a command and its output. */
 async function type(...words: string[]): Promise<void> {
   say(`\n   $ npx dure ${words.join(' ')}`)
   say((await runDure([...words, ...flagsOf(connect)])).trimEnd().replaceAll(/^/gm, '   '))
@@ -45,7 +45,7 @@ async function type(...words: string[]): Promise<void> {
 
 const show = (guest: string) => type('saga', 'show', `trip/${guest}`)
 
-/** Who has a booking, at each of the three. */
+/** Lists the guests who have a booking at each of the three services. */
 async function guests(): Promise<string> {
   const all = await Promise.all(
     [hotel, airline, bank].map((service) => service.ask<string[]>('GET', '/guests')),
@@ -57,28 +57,29 @@ say('\n1. Alice books a trip.')
 say(`   She has ${await (await book('alice')).result()}.`)
 await show('alice')
 
-say('\n2. The bank dies. Bob books a trip all the same.')
+say('\n2. The bank crashes. Bob still books a trip.')
 await bank.end('SIGKILL')
 const bob = await book('bob')
 while (!(await bob.state())?.steps.some(({ name, failures }) => name === 'pay' && failures > 0))
   await sleep(20)
-say('   He has a room and a seat, and the payment is tried again:')
+say('   He has a room and a seat, and the payment is being retried:')
 await show('bob')
 await bank.start()
 say(`\n   The bank is back. Bob has ${await bob.result()}.`)
 
-say('\n3. Carol has no money. Her seat and her room are given back, in this order.')
+say('\n3. Carol has no money. The saga compensates: it cancels her seat, and then her room.')
 const carol = await book('carol', 'empty')
 say(`   ${await carol.result().catch((error) => error.message)}`)
 await show('carol')
 
-say('\n4. The agency dies in the middle of a trip of Dave, and another one is started.')
+say("\n4. The agency crashes in the middle of Dave's trip, and another one is started.")
 await airline.end('SIGKILL')
 const dave = await book('dave')
 while (!(await dave.state())?.steps.some(({ name }) => name === 'seat')) await sleep(20)
 await agency.end(signal)
 await airline.start()
-if (signal === 'SIGKILL') say('   The dead process has the trip until it has been silent for 10 seconds.')
+if (signal === 'SIGKILL')
+  say('   The crashed process holds the saga until it has been silent for 10 seconds.')
 await agency.start()
 say(`   Dave has ${await dave.result()}.`)
 
@@ -90,7 +91,9 @@ async function until(guest: string, wanted: (typeof tripTopics)[number]): Promis
   while (!(await trips.get(guest))?.events.some(({ topic }) => topic === wanted)) await sleep(100)
 }
 
-say('\n5. The same by events, without an agency. The bank dies again, and Erin asks for a trip.')
+say(
+  '\n5. The same with events (choreography), without an agency. The bank crashes again, and Erin requests a trip.',
+)
 await Promise.all([agency.end('SIGTERM'), bank.end(signal)])
 await ask('erin')
 await until('erin', 'seat-booked')
@@ -100,10 +103,10 @@ await bank.start()
 await until('erin', 'paid')
 say('\n   The bank is back, and Erin has paid.')
 
-say('\n6. Frank has no money. Each service hears of it from the next one, and takes back its part.')
+say('\n6. Frank has no money. Each service gets an event from the next one, and cancels its own booking.')
 await ask('frank', 'empty')
 await until('frank', 'room-freed')
 await showEvents('frank')
 
-say(`\nWho has what in the end: ${await guests()}`)
-say('\nThe code is in examples/travel, and its README leads through it.')
+say(`\nFinal bookings: ${await guests()}`)
+say('\nThe code is in examples/travel, and its README explains it.')

@@ -22,12 +22,12 @@ const services = new Map([
   ['hotel', () => bookingService(dure, name, ({ guest }) => `a room for ${guest}`)],
   ['airline', () => bookingService(dure, name, ({ guest }) => `a seat for ${guest}`)],
   ['bank', () => bookingService(dure, name, ({ guest }) => `paid by ${guest}`)],
-  // Has no page of its own: it works on trips.
+  // The agency has no routes: it only runs the trip sagas.
   ['agency', () => new Hono()],
 ])
 const start = services.get(name)
 if (start === undefined)
-  throw new Error(`there is no service "${name}": name ${[...services.keys()].join(' or ')}`)
+  throw new Error(`there is no service "${name}": choose ${[...services.keys()].join(' or ')}`)
 
 const working = name === 'agency' ? [await tripOf(dure).work()] : await reactToEvents(dure, name)
 const server = serve(
@@ -39,7 +39,7 @@ const server = serve(
   },
 )
 
-// Ends with the program that started it, or when it is asked to: then its trips go on elsewhere at once.
+// Exits with the parent process, or on request. On request, it hands over its sagas immediately.
 await Promise.race([once(process, 'SIGTERM'), once(process, 'SIGINT'), once(process, 'disconnect')])
 server.close()
 await Promise.all(working.map((each) => each[Symbol.asyncDispose]()))

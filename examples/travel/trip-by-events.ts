@@ -2,7 +2,7 @@ import type { Dure } from '../../src/entries/index.ts' // 'dure' in a project of
 import { bookingsOf, refusalOf } from './bookings.ts'
 import type { Trip } from './trip.ts'
 
-/** In the order in which they can happen. All events of a trip have its guest as their key. */
+/** The topics, in the order in which their events can occur. All events of a trip have the guest as their key. */
 export const tripTopics = [
   'trip-asked',
   'room-booked',
@@ -16,12 +16,12 @@ type TripTopic = (typeof tripTopics)[number]
 
 export const topicOf = (dure: Dure, name: TripTopic) => dure.topic<Trip>(name, { key: ({ guest }) => guest })
 
-/** The same trip without an agency: each service reacts to the one before it, and tells what it did. */
+/** The same trip as a choreography: each service reacts to the previous one's event, and publishes its own. */
 export function reactToEvents(dure: Dure, service: string): Promise<AsyncDisposable[]> {
   const bookings = bookingsOf(dure, service)
   const on = (heard: TripTopic, react: (trip: Trip) => { isCancelled: boolean; tell: TripTopic }) =>
     topicOf(dure, heard).subscribe(service, (event) =>
-      // The booking, the next event and the end of this one are one commit.
+      // The booking, the next event and the confirmation of this event commit atomically.
       dure.transact((tx) => {
         const { guest } = event.data
         const { isCancelled, tell } = react(event.data)

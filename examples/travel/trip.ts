@@ -5,10 +5,10 @@ export interface Trip {
   readonly card: string
 }
 
-/** Where each service is. It says so itself when it starts. */
+/** The address of each service, which the service registers when it starts. */
 export const addressesOf = (dure: Dure) => dure.keyspace<string>('addresses')
 
-/** Says no for good: there is no use in asking again. */
+/** A permanent rejection, which must not be retried. */
 class Refused extends Error {}
 
 /** Room, seat and payment: all of them, or none. */

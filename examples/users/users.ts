@@ -6,7 +6,7 @@ export interface User {
   readonly city: string
 }
 
-/** Users spread evenly by a hash of their id, with an index that keeps their addresses unique. */
+/** Users partitioned by a hash of their id, with an index that keeps their addresses unique. */
 export class Users {
   readonly #dure: Dure
   readonly #users: Keyspace<User>
@@ -35,12 +35,12 @@ export class Users {
     })
   }
 
-  /** Asks one partition. */
+  /** Reads one partition. */
   async get(id: string): Promise<User | undefined> {
     return (await this.#users.get(id)).value
   }
 
-  /** Asks all partitions. A search page would rather show some users than none, and `missing` says when it does. */
+  /** Queries all partitions. A search page prefers partial results to none; `missing` lists the partitions left out. */
   inCity(city: string, after?: string): Promise<QueryPage<Pick<User, 'name'>>> {
     const where = (user: User) => user.city === city
     return this.#users.query({

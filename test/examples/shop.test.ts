@@ -9,7 +9,7 @@ const main = join(import.meta.dirname, '../../examples/shop/main.ts')
 test('the shop takes orders while its payment service is gone, and each is paid once', async () => {
   const { stdout } = await promisify(execFile)(process.execPath, [main, '--signal', 'SIGTERM'])
   expect(stdout).toMatch(/orders +2 +payment +0 +1 /)
-  expect(stdout).toMatch(/The pot was paid after .+, and once: Alice has 58 coins/)
+  expect(stdout).toMatch(/The pot was paid after .+, exactly once: Alice has 58 coins/)
   expect(stdout).toMatch(/found it .+ later/)
   expect(stdout).toMatch(/cup +2× .+ bob has no wallet/)
   expect(stdout).toMatch(/The cup was paid .+ Bob has 92 coins/)
@@ -31,6 +31,6 @@ test.runIf(process.env.DURE_SHOP_KAFKA)(
   { timeout: 240_000 },
   async () => {
     const { stdout } = await promisify(execFile)(process.execPath, [main, '--kafka', '--signal', 'SIGTERM'])
-    expect(stdout).toMatch(/in the Kafka at .+ Alice has 58 coins.+ Bob has 92 coins.+ answers: pot, tea/s)
+    expect(stdout).toMatch(/in Kafka at .+ Alice has 58 coins.+ Bob has 92 coins.+ answers: pot, tea/s)
   },
 )

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tells each neighbour what it has not confirmed, again and again. `--wrong`: tells it once."""
+"""Resends each message to each neighbour until it is acknowledged. `--wrong`: sends it only once."""
 import sys
 
 from maelstrom import Node

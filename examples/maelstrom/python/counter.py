@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""For g-counter and pn-counter: what each node added and took, by its name; of two counts of one node the greater is newer.
+"""For g-counter and pn-counter: keeps increments and decrements per node, and merges them by taking the maximum.
 
 `--wrong`: all nodes share one count, and the greater of two replaces the other.
 """

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The first program to write. `--wrong`: now and then it answers with what somebody else said."""
+"""The first program to write. `--wrong`: occasionally responds with the message of another request."""
 import sys
 
 from maelstrom import Node

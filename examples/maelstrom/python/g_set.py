@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every node tells all others its whole set now and then. `--wrong`: the first node does not listen."""
+"""Every node periodically sends its whole set to all others. `--wrong`: the first node ignores them."""
 import sys
 
 from maelstrom import Node

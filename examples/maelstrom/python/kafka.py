@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Each log is a list under a key of `lin-kv`. `--wrong`: nodes that send at once overwrite one another."""
+"""Each log is a list under a key of `lin-kv`. `--wrong`: concurrent sends overwrite each other."""
 import sys
 
 from maelstrom import Node
@@ -9,7 +9,7 @@ wrong = "--wrong" in sys.argv
 
 
 def read(key, done):
-    """done(value), None for a key that is not there; nothing is called when it cannot be read: the client gives up."""
+    """Calls done(value), with None for a missing key. If the read fails, nothing is called and the client times out."""
 
     def answered(answer):
         if answer["type"] == "read_ok":
@@ -21,7 +21,7 @@ def read(key, done):
 
 
 def change(key, update, done):
-    """Replaces the value, again until nobody else was first; done(value) with what it is then."""
+    """Retries a compare-and-set until it succeeds, and then calls done(value) with the new value."""
 
     def replace(before):
         after = update(before)
@@ -42,7 +42,7 @@ def change(key, update, done):
 
 
 def for_each(items, act, done):
-    """act(item, next) for one after another, then done()."""
+    """Calls act(item, next) for each item in sequence, and then done()."""
     if not items:
         return done()
     act(items[0], lambda: for_each(items[1:], act, done))

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""A key-value store on the network's own `lin-kv`, which is linearizable, so this is.
+"""A key-value store that is linearizable because it delegates to the built-in `lin-kv` service.
 
-`--wrong`: it remembers what it read and wrote for a while, and answers reads from that.
+`--wrong`: caches values for a while, and serves reads from the cache.
 """
 import sys
 

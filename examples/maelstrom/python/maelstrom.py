@@ -8,7 +8,7 @@
 
     node.run()
 
-One thread: handlers run one after another, and answers to requests of one's own come to callbacks.
+It is single-threaded: handlers run sequentially, and responses to the node's own requests go to callbacks.
 """
 import heapq
 import itertools
@@ -56,7 +56,7 @@ class Node:
         self.reply(request, {"type": "error", "code": code, "text": text})
 
     def rpc(self, dest, body, done, timeout=1.0):
-        """done(body) gets the answer, or {"type": "error", "code": 0} when none came in time."""
+        """done(body) receives the response, or {"type": "error", "code": 0} after a timeout."""
         msg_id = next(self._message_ids)
         self._waiting[msg_id] = done
         self.after(timeout, lambda: self._answer(msg_id, {"type": "error", "code": 0, "text": "no answer"}))

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""For txn-list-append and txn-rw-register: all data under one key of `lin-kv`, replaced as a whole if it is still what was
-read. `--wrong`: replaced whatever it is by then."""
+"""For txn-list-append and txn-rw-register: all data is under one `lin-kv` key, replaced by compare-and-set after it is
+read. `--wrong`: replaces it unconditionally."""
 import copy
 import sys
 

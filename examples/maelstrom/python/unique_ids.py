@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Ids by the node's own name and a count. `--wrong`: by the count alone."""
+"""Builds ids from the node's name and a counter. `--wrong`: uses only the counter."""
 import itertools
 import sys
 
