@@ -2,10 +2,11 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
-import { BufferedResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
+import { BufferedResponse, sendResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
-import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
+import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import { componentsOf } from './components-of.ts'
+import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
 
@@ -16,20 +17,21 @@ export interface ParsedRequest extends IncomingMessage {
 }
 
 /**
- * The `idempotent` middleware of `dure/hono`, for Express and other Connect-style frameworks. Mount it after the body parser, because it
- * compares the bodies of requests.
+ * The `idempotent` middleware of `dure/hono`, for Express and other Connect-style frameworks. It can be mounted before or after the body
+ * parser.
  *
  * ```ts
  * import { idempotent } from 'dure/express'
  * app.use(express.json(), idempotent(dure))
  * ```
  */
-export function idempotent(
+export function idempotent<Request extends ParsedRequest = ParsedRequest>(
   dure: Dure,
-  options: IdempotentOptions<ParsedRequest> = {},
-): (request: ParsedRequest, response: ServerResponse, next: (error?: unknown) => void) => void {
+  options: IdempotentOptions<Request> = {},
+): (request: NoInfer<Request>, response: ServerResponse, next: (error?: unknown) => void) => void {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
   const { callerOf, rerunAfterCrash } = options
+  const bodyBytesMax = bodyLimitOf(options)
   return (request, response, next) => {
     let buffered: BufferedResponse | undefined
     const incoming = {
@@ -38,27 +40,23 @@ export function idempotent(
       method: request.method ?? 'GET',
       path: request.originalUrl ?? request.url ?? '/',
       header: (name: string) => request.headers[name]?.toString(),
-      body: async () => incomingBody(request.body),
+      body: () => nodeRequestBody(request, request, bodyBytesMax),
     }
     const respond = {
       run: (willBeStored: boolean) => {
         if (willBeStored) buffered = new BufferedResponse(response)
         next()
-        return buffered?.ended
+        return buffered?.outcome
       },
-      response: () => buffered!.content,
+      response: () => buffered!.outcome,
       status: () => statusOf(response),
+      earlierHeaders: () => headerList(response.getHeaders()),
     }
-    requests.handle(incoming, respond).then(
-      (replacement) => {
-        if (buffered !== undefined) buffered.send(replacement)
-        else if (replacement !== undefined) new BufferedResponse(response).send(replacement)
-      },
-      (error: unknown) => {
-        buffered?.release()
-        next(error)
-      },
-    )
+    requests
+      .handle(incoming, respond)
+      .finally(() => buffered?.send())
+      .then((replacement) => replacement && sendResponse(response, replacement))
+      .catch(next)
   }
 }
 

@@ -1,16 +1,17 @@
-import type { ServerResponse } from 'node:http'
+import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
-import { statusOf } from '../blocks/service/incoming/buffered-response.ts'
+import { BufferedResponse, sendResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
-import { incomingBody } from '../blocks/service/incoming/incoming-body.ts'
-import type { StoredResponse } from '../blocks/service/incoming/response-store.ts'
-import { withResolvers } from '../foundation/with-resolvers.ts'
+import type { Replacement } from '../blocks/service/incoming/incoming-requests.ts'
+import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 import { componentsOf } from './components-of.ts'
+import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
+import { readAhead } from './read-ahead.ts'
 
 /** The members of a Fastify request that the middleware uses. */
 export interface FastifyRequest {
@@ -26,7 +27,11 @@ interface Reply {
   code(status: number): Reply
   header(name: string, value: string): Reply
   getHeaders(): Readonly<Record<string, number | string | string[] | undefined>>
+  removeHeader(name: string): unknown
   send(payload: unknown): Reply
+  hijack(): unknown
+  readonly sent: boolean
+  readonly request: { readonly raw: IncomingMessage }
 }
 
 /** The members of a Fastify instance that the plugins use. They are declared here so that any version of Fastify fits. */
@@ -37,77 +42,69 @@ interface Application {
   ): unknown
   addHook(
     name: 'onSend',
-    hook: (request: FastifyRequest, reply: Reply, payload: unknown) => Promise<unknown>,
+    hook: (
+      request: FastifyRequest,
+      reply: Reply,
+      payload: unknown,
+      done: (error: Error | null, payload?: unknown) => void,
+    ) => unknown,
   ): unknown
 }
 
 /** A plugin for Fastify's `register`. */
 export type FastifyPlugin = (application: object, options: object, done: (error?: Error) => void) => void
 
-/** A request whose response will be stored. */
-interface InFlightRequest {
-  /** Receives the response of the handler. */
-  readonly onResponse: (response: StoredResponse) => void
-  /** The response is not sent before this settles. */
-  readonly stored: Promise<unknown>
-}
-
 /**
- * The `idempotent` middleware of `dure/hono`, as a Fastify plugin.
+ * The `idempotent` middleware of `dure/hono`, as a Fastify plugin. It stores what Fastify writes to the connection, after all `onSend`
+ * hooks, so a replay does not pass through those hooks again.
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
  * await app.register(idempotent(dure))
  * ```
  */
-export function idempotent(dure: Dure, options: IdempotentOptions<FastifyRequest> = {}): FastifyPlugin {
+export function idempotent<Request extends FastifyRequest = FastifyRequest>(
+  dure: Dure,
+  options: IdempotentOptions<Request> = {},
+): FastifyPlugin {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
   const { callerOf, rerunAfterCrash } = options
+  const bodyBytesMax = bodyLimitOf(options)
   const plugin: FastifyPlugin = (application, _, done) => {
-    const inFlight = new WeakMap<FastifyRequest, InFlightRequest>()
+    const inFlight = new WeakSet<FastifyRequest>()
     const hooks = application as Application
     hooks.addHook('preHandler', (request, reply, next) => {
-      const response = withResolvers<StoredResponse>()
+      let buffered: BufferedResponse | undefined
       const incoming = {
-        caller: callerOf?.(request),
+        caller: callerOf?.(request as Request),
         rerunAfterCrash,
         method: request.method,
         path: request.url,
         header: (name: string) => request.headers[name]?.toString(),
-        body: async () => incomingBody(request.body),
+        body: () => nodeRequestBody(reply.request.raw, request, bodyBytesMax),
       }
       const run = (willBeStored: boolean): unknown => {
-        if (willBeStored) inFlight.set(request, { onResponse: response.resolve, stored })
+        if (willBeStored) {
+          inFlight.add(request)
+          buffered = new BufferedResponse(reply.raw)
+        }
         next()
-        return willBeStored ? response.promise : undefined
+        return buffered?.outcome
       }
-      const stored: Promise<StoredResponse | undefined> = requests.handle(incoming, {
-        run,
-        status: () => statusOf(reply.raw),
-        response: () => response.promise,
-      })
-      stored.then(
-        (replacement) => {
-          if (replacement === undefined) return
-          reply.code(replacement.status)
-          for (const [name, value] of replacement.headers) reply.header(name, value)
-          reply.send(Buffer.from(replacement.body))
-        },
-        (error: Error) => next(error),
-      )
+      requests
+        .handle(incoming, {
+          run,
+          status: () => statusOf(reply.raw),
+          response: () => buffered!.outcome,
+          earlierHeaders: () => headerList(reply.getHeaders()),
+        })
+        .finally(() => buffered?.send())
+        .then((replacement) => replacement && sendReplacement(reply, replacement))
+        .catch((error: Error) => (buffered === undefined ? next(error) : reply.send(error)))
     })
-    hooks.addHook('onSend', async (request, reply, payload) => {
-      const pending = inFlight.get(request)
-      if (pending === undefined) return payload
-      // If the stream fails, Fastify sends an error response, which passes through this hook again. So the entry is deleted only afterwards.
-      const body = await bufferPayload(payload)
-      inFlight.delete(request)
-      const headers = Object.entries(reply.getHeaders()).flatMap(([name, value]) =>
-        [value ?? []].flat().map((each) => [name, String(each)] as const),
-      )
-      pending.onResponse({ status: reply.statusCode, headers, body: incomingBody(body) })
-      await pending.stored
-      return body
+    hooks.addHook('onSend', (request, reply, payload, next) => {
+      if (!inFlight.has(request) || !reply.raw.destroyed) next(null, payload)
+      else withoutStream(reply, payload).then((body) => next(null, body), next)
     })
     done()
   }
@@ -146,15 +143,32 @@ export function sessions(dure: Dure): FastifyPlugin {
   return Object.assign(plugin, { [Symbol.for('skip-override')]: true })
 }
 
-/** Reads a payload into memory. A stream can be read only once, so the same bytes are both stored and sent. */
-async function bufferPayload(payload: unknown): Promise<unknown> {
-  const isStream = typeof (payload as { readonly pipe?: unknown } | null)?.pipe === 'function'
-  // The handler may reuse its buffer while the response is being stored.
-  if (payload instanceof Uint8Array) return Buffer.from(payload)
-  if (!isStream) return payload ?? ''
-  const chunks: Uint8Array[] = []
-  for await (const chunk of payload as AsyncIterable<Uint8Array | string>) chunks.push(Buffer.from(chunk))
-  return Buffer.concat(chunks)
+function sendReplacement(reply: Reply, replacement: Replacement): void {
+  if (reply.sent) return
+  if (replacement.isFinal) {
+    reply.hijack()
+    sendResponse(reply.raw, replacement)
+    return
+  }
+  reply.code(replacement.status)
+  for (const name of Object.keys(reply.getHeaders())) reply.removeHeader(name)
+  for (const [name, value] of replacement.headers) reply.header(name, value)
+  reply.send(Buffer.from(replacement.body))
+}
+
+/** Fastify discards a stream if the caller has disconnected. The retry needs its content, so it is read here. */
+async function withoutStream(reply: Reply, payload: unknown): Promise<unknown> {
+  if (Object.prototype.toString.call(payload) === '[object Response]') {
+    const { status, headers, body } = payload as Response
+    reply.code(status)
+    for (const [name, value] of headers) reply.header(name, value)
+    return withoutStream(reply, body)
+  }
+  if (typeof payload !== 'object' || payload === null || !(Symbol.asyncIterator in payload)) return payload
+  const { bytes, rest } = await readAhead(payload as AsyncIterable<Uint8Array | string>)
+  // A body with a rest is too large to store, and nobody is connected to receive it.
+  await rest?.return?.()
+  return bytes
 }
 
 /**

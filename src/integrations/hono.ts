@@ -3,9 +3,16 @@ import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import { bytesPrint, type IncomingBody, rawDigest } from '../blocks/service/incoming/incoming-body.ts'
+import {
+  type HandlerResponse,
+  type HeaderList,
+  unreplayableBecause,
+} from '../blocks/service/incoming/stored-response.ts'
 import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
+import { readAhead, resumedStream } from './read-ahead.ts'
 
 /**
  * Middleware that handles each request with an `Idempotency-Key` header once, and replays the stored response to retries. It also propagates
@@ -18,8 +25,9 @@ import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
  *
  * Guarantee: the handler starts once per key, across all processes that share the store.
  * - A duplicate gets 409 while the first request is in flight, and permanently if its process died (see `rerunAfterCrash`).
- * - It gets 422 if it is a different request, or comes from a different caller. Callers are identified by `callerOf`, or else by the
- *   `authorization` header.
+ * - It gets 422 if it is a different request. With `callerOf`, each caller has its own keys; without it, a request with another
+ *   `authorization` header gets 422.
+ * - It gets 409 if no exact copy of the response could be stored, for example because it exceeds 1 MiB.
  * - Responses are stored for a day. Those with status 429 or 503 are not stored, so the request can be retried.
  *
  * If the store fails, the error is logged and the caller gets a plain 503, or a plain 500 for a permanent error such as a missing role.
@@ -35,24 +43,58 @@ export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {})
       method: c.req.method,
       path: pathname + search,
       header: (name: string) => c.req.header(name),
-      body: async () => new Uint8Array(await c.req.arrayBuffer()),
+      body: () => requestBody(c),
     }
     const replacement = await requests.handle(request, {
       run: () => next(),
       status: () => c.res.status,
-      response: async () => ({
-        status: c.res.status,
-        headers: [...c.res.headers],
-        body: new Uint8Array(await c.res.clone().arrayBuffer()),
-      }),
+      response: () => bufferResponse(c),
+      // Reading `c.res` here would change how Hono merges these headers with those of the handler.
+      earlierHeaders: () => [...c.newResponse(null).headers],
     })
     if (replacement === undefined) return undefined
-    const { status, headers, body } = replacement
-    return new Response(body.length === 0 ? null : new Uint8Array(body), {
-      status,
-      headers: headers.map(([name, value]): [string, string] => [name, value]),
-    })
+    return setResponse(c, replacement.body, replacement)
   }
+}
+
+async function requestBody({ req }: Context): Promise<IncomingBody> {
+  const isConsumed = req.raw.bodyUsed
+  if (isConsumed && Object.keys(req.bodyCache).length === 0) return { digest: undefined, print: 'none' }
+  const bytes = new Uint8Array(await (isConsumed ? req : req.raw.clone()).arrayBuffer())
+  return { digest: rawDigest(bytes, req.header('content-type')), print: bytesPrint(bytes) }
+}
+
+/** Reads the response into memory, and replaces it with one that sends the same bytes. */
+async function bufferResponse(c: Context): Promise<HandlerResponse> {
+  if (!c.finalized) return { status: 500, reason: unreplayableBecause.missing }
+  const { status, statusText } = c.res
+  // @hono/node-server marks with this header that the handler has written to `c.env.outgoing`.
+  if (status < 200 || c.res.headers.has('x-hono-already-sent'))
+    return { status, reason: unreplayableBecause.bypassed }
+  const { body } = c.res
+  const headers = [...c.res.headers]
+  if (body === null) return { status, headers, body: new Uint8Array(0) }
+  const { bytes, rest } = await readAhead(body)
+  setResponse(c, rest === undefined ? bytes : resumedStream(bytes, rest), { status, statusText, headers })
+  return rest === undefined
+    ? { status, headers, body: bytes }
+    : { status, reason: unreplayableBecause.tooLarge }
+}
+
+function setResponse(
+  c: Context,
+  body: Uint8Array | ReadableStream<Uint8Array>,
+  head: { readonly status: number; readonly statusText?: string; readonly headers: HeaderList },
+): Response {
+  const content = body instanceof Uint8Array ? (body.length === 0 ? null : new Uint8Array(body)) : body
+  // Without this, Hono would overwrite the headers with those of the previous response.
+  c.res = undefined
+  c.res = new Response(content, {
+    status: head.status,
+    statusText: head.statusText ?? '',
+    headers: new Headers(head.headers.map(([name, value]): [string, string] => [name, value])),
+  })
+  return c.res
 }
 
 /**

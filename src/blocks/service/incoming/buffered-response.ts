@@ -1,81 +1,208 @@
 import type { OutgoingHttpHeaders, ServerResponse } from 'node:http'
-import { concatBytes, utf8 } from '../../../foundation/bytes.ts'
+import type { Readable } from 'node:stream'
+import { concatBytes } from '../../../foundation/bytes.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
-import type { StoredResponse } from './response-store.ts'
+import {
+  type HandlerResponse,
+  headerList,
+  RESPONSE_BYTES_MAX,
+  type StoredResponse,
+  unreplayableBecause,
+} from './stored-response.ts'
 
 type Written = string | Uint8Array | (() => void) | null | undefined
 
 /** A list holds either alternating names and values, or name-value pairs. */
 type Headers = OutgoingHttpHeaders | readonly (string | readonly [string, string | readonly string[]])[]
 
-/** Buffers everything that is written to a Node.js response, so that it can be stored before any of it is sent. */
+type Head = Pick<StoredResponse, 'status' | 'headers'>
+
+/**
+ * Buffers everything that is written to a Node.js response, so that it can be stored before any of it is sent.
+ *
+ * To the handler and to later middleware, the response behaves as if it were being sent: the first write calls
+ * `writeHead`, which fixes the status and the headers, and `headersSent` and `writableEnded` follow. Error handlers and
+ * compression depend on that. Later middleware wraps the methods that are installed here, so they are never removed,
+ * and forward their calls once the buffer has been sent.
+ */
 export class BufferedResponse {
   readonly #response: ServerResponse
-  readonly #chunks: Uint8Array[] = []
-  readonly #ended = withResolvers<void>()
   readonly #original: Pick<ServerResponse, 'write' | 'end' | 'writeHead'>
+  readonly #outcome = withResolvers<HandlerResponse>()
+  readonly #chunks: Uint8Array[] = []
+  #sizeBytes = 0
+  #head: Head | undefined
+  #hasEnded = false
+  #hasTrailers = false
+  #isBuffering = true
+  /** Whether a writer was told to wait for `drain`. */
+  #owesDrain = false
 
   constructor(response: ServerResponse) {
     this.#response = response
     this.#original = { write: response.write, end: response.end, writeHead: response.writeHead }
-    const append = (chunk: Written, ...rest: readonly unknown[]): void => {
-      const encoding = rest.find((each) => typeof each === 'string') as BufferEncoding | undefined
-      if (typeof chunk === 'string')
-        this.#chunks.push(encoding === undefined ? utf8(chunk) : Buffer.from(chunk, encoding))
-      // The handler may reuse its buffer once the callback has run.
-      else if (chunk instanceof Uint8Array) this.#chunks.push(new Uint8Array(chunk))
-      const done = [chunk, ...rest].find((each) => typeof each === 'function') as (() => void) | undefined
-      if (done !== undefined) queueMicrotask(done)
+    if (response.headersSent) {
+      this.#isBuffering = false
+      this.#giveUp(unreplayableBecause.bypassed)
+      return
     }
-    response.write = (chunk: Written, ...rest: readonly unknown[]) => {
-      append(chunk, ...rest)
-      return true
-    }
-    response.end = (chunk?: Written, ...rest: readonly unknown[]) => {
-      append(chunk, ...rest)
-      this.#ended.resolve()
-      return response
-    }
-    response.writeHead = (status: number, ...rest: readonly unknown[]) => {
-      response.statusCode = status
-      const headers = rest.find((each) => typeof each === 'object') as Headers | undefined
-      if (Array.isArray(headers)) setList(response, headers)
-      else {
-        for (const [name, value] of Object.entries(headers ?? {}))
-          if (value !== undefined) response.setHeader(name, value)
-      }
-      return response
-    }
-  }
-
-  /** Resolves when the handler has ended the response. */
-  get ended(): Promise<void> {
-    return this.#ended.promise
-  }
-
-  get content(): StoredResponse {
-    const headers = Object.entries(this.#response.getHeaders()).flatMap(([name, value]) =>
-      [value ?? []].flat().map((each) => [name, String(each)] as const),
+    this.#intercept('writeHead', (status, ...rest) => this.#writeHead(status as number, rest))
+    this.#intercept('write', (chunk, ...rest) => this.#write(chunk as Written, rest))
+    this.#intercept('end', (chunk, ...rest) => this.#end(chunk as Written, rest))
+    this.#intercept('flushHeaders', () => this.#fixHead())
+    this.#observe('addTrailers', () => {
+      this.#hasTrailers = true
+    })
+    this.#observe('destroy', () => this.#giveUp(unreplayableBecause.interrupted))
+    Object.defineProperties(response, {
+      headersSent: { configurable: true, get: () => this.#head !== undefined },
+      writableEnded: { configurable: true, get: () => this.#hasEnded },
+    })
+    // A handler that has not begun to respond when its caller disconnects still can, and the retry needs that response.
+    // One that has begun may stop early, and a truncated body must not be replayed.
+    response.once('close', () => {
+      if (this.#head !== undefined) this.#giveUp(unreplayableBecause.interrupted)
+    })
+    response.on('pipe', (source: Readable) =>
+      source.once('close', () => {
+        if (response.destroyed && !source.readableEnded) this.#giveUp(unreplayableBecause.interrupted)
+      }),
     )
-    return { status: this.#response.statusCode, headers, body: concatBytes(this.#chunks) }
   }
 
-  /** Sends the buffered response, or `instead` if it is provided. */
-  send(instead?: StoredResponse): void {
-    const { body } = instead ?? this.content
-    this.release()
-    if (instead !== undefined) {
-      for (const name of this.#response.getHeaderNames()) this.#response.removeHeader(name)
-      this.#response.statusCode = instead.status
-      for (const [name, value] of instead.headers) this.#response.appendHeader(name, value)
+  /** Resolves when the handler has ended the response, or as soon as it is clear that it cannot be replayed. */
+  get outcome(): Promise<HandlerResponse> {
+    return this.#outcome.promise
+  }
+
+  /** Sends what has been buffered, and stops buffering. */
+  send(): void {
+    if (!this.#isBuffering) return
+    this.#isBuffering = false
+    const response = this.#response
+    Reflect.deleteProperty(response, 'headersSent')
+    Reflect.deleteProperty(response, 'writableEnded')
+    if (this.#head === undefined) return
+    // The wrappers of later middleware have already seen the head, and must not add their headers twice.
+    response.writeHead = this.#original.writeHead
+    setHead(response, this.#head)
+    const body = concatBytes(this.#chunks.splice(0))
+    if (this.#hasEnded) Reflect.apply(this.#original.end, response, [body])
+    else if (Reflect.apply(this.#original.write, response, [body]) && this.#owesDrain) response.emit('drain')
+  }
+
+  #intercept(
+    name: 'writeHead' | 'write' | 'end' | 'flushHeaders',
+    buffer: (...values: unknown[]) => unknown,
+  ): void {
+    const response = this.#response
+    const original = response[name]
+    const method = (...values: unknown[]): unknown =>
+      this.#isBuffering ? buffer(...values) : Reflect.apply(original, response, values)
+    Object.assign(response, { [name]: method })
+  }
+
+  #observe(name: 'addTrailers' | 'destroy', onCall: () => void): void {
+    const response = this.#response
+    const original = response[name]
+    const method = (...values: unknown[]): unknown => {
+      onCall()
+      return Reflect.apply(original, response, values)
     }
-    this.#response.end(body)
+    Object.assign(response, { [name]: method })
   }
 
-  /** Stops buffering by restoring the original methods of the response. */
-  release(): void {
-    Object.assign(this.#response, this.#original)
+  #writeHead(status: number, rest: readonly unknown[]): ServerResponse {
+    const response = this.#response
+    if (this.#head !== undefined) return response
+    // Node.js would throw this only in `send`, where no error handler of the application could catch it.
+    if (!(status >= 100 && status <= 999))
+      throw new RangeError(`the status must be from 100 to 999; got ${status}`)
+    response.statusCode = status
+    if (typeof rest[0] === 'string') response.statusMessage = rest[0]
+    const headers = rest.find((each) => typeof each === 'object') as Headers | undefined
+    if (Array.isArray(headers)) setList(response, headers)
+    else {
+      for (const [name, value] of Object.entries(headers ?? {}))
+        if (value !== undefined) response.setHeader(name, value)
+    }
+    this.#head = { status: Number(status), headers: headerList(response.getHeaders()) }
+    return response
   }
+
+  /** Goes through the response's own method, so that later middleware can add its headers. */
+  #fixHead(): void {
+    if (this.#head === undefined) this.#response.writeHead(this.#response.statusCode)
+  }
+
+  #append(chunk: Written, rest: readonly unknown[]): void {
+    const done = [chunk, ...rest].find((each) => typeof each === 'function') as (() => void) | undefined
+    if (!this.#hasEnded) {
+      const bytes = bytesOf(
+        chunk,
+        rest.find((each) => typeof each === 'string') as BufferEncoding | undefined,
+      )
+      this.#fixHead()
+      this.#chunks.push(bytes)
+      this.#sizeBytes += bytes.length
+    }
+    if (done !== undefined) queueMicrotask(done)
+  }
+
+  #write(chunk: Written, rest: readonly unknown[]): boolean {
+    this.#append(chunk, rest)
+    if (this.#sizeBytes <= RESPONSE_BYTES_MAX) return true
+    this.#giveUp(unreplayableBecause.tooLarge)
+    this.#owesDrain = true
+    return false
+  }
+
+  #end(chunk: Written, rest: readonly unknown[]): ServerResponse {
+    this.#append(chunk, rest)
+    if (this.#hasEnded) return this.#response
+    this.#hasEnded = true
+    const head = this.#head!
+    const declared = (wanted: string) => head.headers.find(([name]) => name === wanted)?.[1]
+    const hasBody = head.status !== 204 && head.status !== 304
+    if (this.#hasTrailers) this.#giveUp(unreplayableBecause.trailers)
+    else if (head.status < 200) this.#giveUp(unreplayableBecause.bypassed)
+    else if (hasBody && Number(declared('content-length') ?? this.#sizeBytes) !== this.#sizeBytes)
+      this.#giveUp(unreplayableBecause.wrongLength)
+    else this.#outcome.resolve({ ...head, body: concatBytes(hasBody ? this.#chunks : []) })
+    return this.#response
+  }
+
+  /** Has no effect if the outcome is already known. */
+  #giveUp(reason: string): void {
+    this.#outcome.resolve({ status: this.#head?.status ?? 500, reason })
+  }
+}
+
+/** Copies the chunk, because the handler may reuse its buffer once its callback has run. */
+function bytesOf(chunk: Written, encoding: BufferEncoding | undefined): Uint8Array {
+  if (typeof chunk === 'string') return Buffer.from(chunk, encoding)
+  if (chunk instanceof Uint8Array) return new Uint8Array(chunk)
+  if (!chunk || typeof chunk === 'function') return new Uint8Array(0)
+  throw new TypeError(`a response chunk must be a string, a Buffer or a Uint8Array; got ${typeof chunk}`)
+}
+
+/** Leaves unchanged headers alone, so that their names keep their capitals. */
+function setHead(response: ServerResponse, { status, headers }: Head): void {
+  response.statusCode = status
+  const wanted = new Map<string, string[]>()
+  for (const [name, value] of headers) wanted.set(name, [...(wanted.get(name) ?? []), value])
+  for (const name of response.getHeaderNames()) if (!wanted.has(name)) response.removeHeader(name)
+  for (const [name, values] of wanted) {
+    if ([response.getHeader(name) ?? []].flat().join('\n') !== values.join('\n') || !response.hasHeader(name))
+      response.setHeader(name, values.length === 1 ? values[0]! : values)
+  }
+}
+
+/** Sends exactly this response, unless other middleware, such as a timeout, has responded meanwhile. */
+export function sendResponse(response: ServerResponse, replacement: StoredResponse): void {
+  if (response.headersSent) return
+  setHead(response, replacement)
+  response.end(replacement.body)
 }
 
 /** Follows Node.js: the list replaces earlier headers of the same names, and may repeat a name. */

@@ -1,6 +1,5 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { Readable } from 'node:stream'
 import express from 'express'
 import { fastify } from 'fastify'
 import { Hono } from 'hono'
@@ -78,15 +77,6 @@ const frameworks: Readonly<Record<string, () => Promise<Application>>> = {
     const app = fastify()
     await app.register(forFastify(dure))
     app.post('/waits', () => counted.waited())
-    app.post('/breaks', () => {
-      counted.respond({})
-      return Readable.from(
-        (async function* () {
-          yield 'half'
-          throw new Error('the disk is gone')
-        })(),
-      )
-    })
     app.post('/*', async (request, reply) => {
       const { status, body } = counted.respond(request.body as { status?: number })
       return reply.code(status).header('x-run', 'yes').send(body)
@@ -167,13 +157,4 @@ test('headers that a Node.js handler passes as a list are stored', async () => {
   }
   server.closeAllConnections()
   server.close()
-})
-
-test('a response stream that fails in Fastify is stored as the resulting error response', async () => {
-  const app = await frameworks.fastify!()
-  const send = () => app.send('/breaks', { method: 'POST', headers: { 'idempotency-key': 'breaks' } })
-  expect((await send()).status).toBe(500)
-  const again = await send()
-  expect([again.status, again.headers.get('idempotency-replayed')]).toEqual([500, 'true'])
-  await app.close()
 })

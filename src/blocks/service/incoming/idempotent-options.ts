@@ -3,6 +3,8 @@ export interface IdempotentOptions<Request> {
    * Identifies the caller, for example by user id. It must return the same value on every attempt, because a stored
    * response is replayed only to the caller that first received it. By default, the `authorization` header identifies
    * the caller. Set this option if you authenticate by cookie, or by a token that may be renewed between attempts.
+   *
+   * With this option, each caller has its own keys, and `currentCall().idempotencyKey` is a hash of caller and key.
    */
   readonly callerOf?: (request: Request) => string | undefined
   /**
@@ -11,4 +13,9 @@ export interface IdempotentOptions<Request> {
    * does: then the effect happens once, and the caller gets a response.
    */
   readonly rerunAfterCrash?: boolean
+  /**
+   * On Express and Fastify, the largest body that is held in memory for comparison if no parser has read it yet
+   * (default 64 MiB). A larger request with an idempotency key gets a 413. On Hono, use `hono/body-limit`.
+   */
+  readonly bodyBytesMax?: number
 }

@@ -3,12 +3,22 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import { inServerSpan, recordStatus, requestSpan } from '../../../tracing/http-spans.ts'
 import type { BlockContext, BlockRuntime } from '../../core/block-context.ts'
 import type { ClaimSession } from '../../core/claim/claim-session.ts'
+import { logOf } from '../../core/monitor.ts'
 import { CallContext } from '../call-context.ts'
 import { headers } from '../headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from '../idempotency-key.ts'
 import { routeOf } from '../route.ts'
 import { hiddenError, logFailedRequest } from './hidden-error.ts'
-import { type ClaimResult, ResponseStore, type StoredResponse } from './response-store.ts'
+import type { IncomingBody } from './incoming-body.ts'
+import { type ClaimResult, type KeyClaim, ResponseStore } from './response-store.ts'
+import {
+  type HandlerResponse,
+  type HeaderList,
+  type StoredResponse,
+  unreplayableBecause,
+  withEarlierHeaders,
+  withoutEarlierHeaders,
+} from './stored-response.ts'
 
 /** A framework-independent view of an incoming request. */
 export interface IncomingRequest {
@@ -21,21 +31,13 @@ export interface IncomingRequest {
   /** Includes the query string. */
   readonly path: string
   /** Called only if the request has an idempotency key. */
-  body(): Promise<Uint8Array>
+  body(): Promise<IncomingBody | 'too-large'>
 }
 
 /** The deadline of a request without `dure-timeout-ms`, and the upper limit for that header. */
 const TIMEOUT_MS = 60_000
 /** These statuses mean that the request was not processed. They are not stored, so a retry runs the handler. */
 const UNPROCESSED_STATUSES: ReadonlySet<number> = new Set([429, 503])
-/** Headers that belong to one transmission of a response, and are therefore not stored. */
-const TRANSMISSION_HEADERS: ReadonlySet<string> = new Set([
-  'connection',
-  'content-length',
-  'date',
-  'keep-alive',
-  'transfer-encoding',
-])
 /** Safe methods ignore the idempotency key, and never get a stored response. */
 const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 
@@ -51,8 +53,16 @@ export interface Responder {
   status(): number | Promise<number>
   /** Runs the handlers, and settles when the response is complete. If `shouldStore` is set, it must not be sent yet. */
   run(shouldStore: boolean): unknown
-  /** The complete response. Called only if it is to be stored. */
-  response(): StoredResponse | Promise<StoredResponse>
+  /** The complete response. Called once, and only if it is to be stored. */
+  response(): Promise<HandlerResponse>
+  /** The response headers that earlier middleware has set. Called before `run`. */
+  earlierHeaders(): HeaderList
+}
+
+/** A response to send instead of running the handler. Its headers include those of earlier middleware. */
+export interface Replacement extends StoredResponse {
+  /** Whether this release stored it. On Fastify, it has then already passed through all `onSend` hooks. */
+  readonly isFinal: boolean
 }
 
 /** Propagates the caller's deadline to the handler, and handles each request with an idempotency key at most once. */
@@ -69,43 +79,79 @@ export class IncomingRequests {
   }
 
   /** Returns undefined if `responder` has produced the response. Otherwise returns the response to send instead. */
-  async handle(request: IncomingRequest, responder: Responder): Promise<StoredResponse | undefined> {
+  async handle(request: IncomingRequest, responder: Responder): Promise<Replacement | undefined> {
     const key = SAFE_METHODS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
-    const handlerKey = key && this.#shorten(key, HANDLER_KEY_LENGTH_MAX)
-    const context = contextOf(this.#context.runtime, request, handlerKey)
+    const deadlineMs = deadlineOf(this.#context.runtime, request)
     if (key === undefined) {
-      await this.#respond(request, responder, context, false)
+      await this.#respond(request, responder, { deadlineMs })
       return undefined
     }
+    const result = await this.#claim(request, key)
+    const earlier = responder.earlierHeaders()
+    if ('status' in result) return { ...withEarlierHeaders(result, earlier), isFinal: false }
+    if (result.kind !== 'new') {
+      const isFinal = result.kind === 'stored' && !result.isLegacy
+      return { ...withEarlierHeaders(responseFor(result), earlier), isFinal }
+    }
+    const { claim } = result
+    // Handlers pass this key to transactions and other services, where the keys of two callers must not collide.
+    const idempotencyKey = claim.header.scoped
+      ? this.#fingerprintOf(`${claim.header.caller} ${key}`)
+      : this.#shorten(key, HANDLER_KEY_LENGTH_MAX)
+    let response: HandlerResponse = { status: 500, reason: unreplayableBecause.missing }
+    try {
+      await this.#respond(request, responder, { deadlineMs, idempotencyKey }, async () => {
+        response = await responder.response()
+        return response.status
+      })
+    } finally {
+      await this.#record(claim, response, earlier)
+    }
+    return undefined
+  }
+
+  /** Returns a response if the request is refused before its key is looked up, or if the store fails. */
+  async #claim(request: IncomingRequest, key: string): Promise<ClaimResult | StoredResponse> {
     if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is invalid: ${idempotencyKeyAdvice}`)
-    const caller = request.caller ?? request.header('authorization')
+    const body = await request.body()
+    if (body === 'too-large')
+      return problem(413, 'the body is too large for a request with an idempotency-key: send a smaller one')
+    if (body.digest === undefined) {
+      logOf(this.#context).warn(
+        { event: 'response-not-replayable', where: 'idempotent' },
+        'idempotent: other middleware has consumed the body of a request, so its retries cannot be compared and get 409; mount idempotent() before that middleware',
+      )
+    }
+    const authorization = request.header('authorization')
+    const defaultCaller = authorization === undefined ? '' : this.#fingerprintOf(authorization)
+    // A `callerOf` in JavaScript may return null.
+    const caller = request.caller ?? undefined
     const keyed = {
       key: this.#shorten(key, ROW_KEY_LENGTH_MAX),
-      caller: caller === undefined ? '' : this.#fingerprintOf(caller),
+      caller: caller === undefined ? defaultCaller : this.#fingerprintOf(caller),
+      isScoped: caller !== undefined,
+      defaultCaller,
       service: this.#shorten(request.header(headers.service) ?? '', ROW_KEY_LENGTH_MAX),
       rerunAfterCrash: request.rerunAfterCrash === true,
       method: request.method,
       path: request.path,
-      body: await request.body(),
+      body,
     }
-    let result: ClaimResult
     try {
-      result = await this.#responses.claim(keyed)
+      return await this.#responses.claim(keyed)
     } catch (error) {
       const { status, text } = hiddenError(error)
       logFailedRequest(this.#context, 'idempotent', status, error)
       return problem(status, text, status === 503 ? 1 : undefined)
     }
-    if (result.kind !== 'new') return responseFor(result)
-    await this.#respond(request, responder, context, true)
-    const produced = await responder.response()
-    const response = {
-      ...produced,
-      headers: produced.headers.filter(([name]) => !TRANSMISSION_HEADERS.has(name.toLowerCase())),
-    }
-    if (UNPROCESSED_STATUSES.has(response.status)) await this.#responses.release(result.claim)
-    else await this.#responses.save(result.claim, response)
-    return undefined
+  }
+
+  #record(claim: KeyClaim, response: HandlerResponse, earlier: HeaderList): Promise<void> {
+    if (UNPROCESSED_STATUSES.has(response.status)) return this.#responses.release(claim)
+    return this.#responses.save(
+      claim,
+      'reason' in response ? response : withoutEarlierHeaders(response, earlier),
+    )
   }
 
   /** Logs why a participant could not serve a request. */
@@ -116,12 +162,16 @@ export class IncomingRequests {
     return key.length <= charactersMax ? key : this.#fingerprintOf(key)
   }
 
+  /** `collect` is provided if the response is to be stored. It reads the response, and returns its status. */
   #respond(
     request: IncomingRequest,
     responder: Responder,
-    call: CallContext,
-    shouldStore: boolean,
+    options: { readonly deadlineMs: number; readonly idempotencyKey?: string },
+    collect?: () => Promise<number>,
   ): Promise<void> {
+    const shouldStore = collect !== undefined
+    const isRetried = request.header(headers.retried) !== undefined
+    const call = new CallContext(this.#context.runtime.clock, { ...options, isRetried })
     const { method, path } = request
     const form = requestSpan('SERVER', method, routeOf(method, path))
     return inServerSpan(
@@ -137,8 +187,8 @@ export class IncomingRequests {
         } finally {
           onReturned()
         }
-        if (span === undefined) return
-        recordStatus(span, shouldStore ? (await responder.response()).status : await responder.status(), 500)
+        const status = await collect?.()
+        if (span !== undefined) recordStatus(span, status ?? (await responder.status()), 500)
       },
     )
   }
@@ -168,14 +218,9 @@ function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => P
   }
 }
 
-function contextOf(runtime: BlockRuntime, request: IncomingRequest, key: string | undefined): CallContext {
+function deadlineOf(runtime: BlockRuntime, request: IncomingRequest): number {
   const requestedMs = Number(request.header(headers.timeoutMs))
-  const leftMs = requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MS) : TIMEOUT_MS
-  return new CallContext(runtime.clock, {
-    deadlineMs: runtime.clock.monotonicMs() + leftMs,
-    idempotencyKey: key,
-    isRetried: request.header(headers.retried) !== undefined,
-  })
+  return runtime.clock.monotonicMs() + (requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MS) : TIMEOUT_MS)
 }
 
 function responseFor(result: Exclude<ClaimResult, { kind: 'new' }>): StoredResponse {
@@ -193,8 +238,16 @@ function responseFor(result: Exclude<ClaimResult, { kind: 'new' }>): StoredRespo
         409,
         'the process that was handling this request crashed, and the request may have taken effect: check its result, and use a new idempotency-key to repeat it',
       )
-    case 'too-large':
-      return problem(409, 'this request was processed, but its response was too large to store')
+    case 'unreplayable':
+      return problem(
+        409,
+        `this request was processed, but its response cannot be replayed, because ${result.reason}: check its result`,
+      )
+    case 'incomparable':
+      return problem(
+        409,
+        'this idempotency-key was used before, and the server cannot compare the bodies of the two requests: check the result of the first',
+      )
     case 'other-request':
       return problem(422, 'this idempotency-key was used for another request: use a new key for each request')
     case 'other-caller':

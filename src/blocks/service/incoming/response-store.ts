@@ -1,5 +1,4 @@
 import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
-import { checksum } from '../../../foundation/checksum.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
@@ -10,6 +9,8 @@ import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
+import type { IncomingBody } from './incoming-body.ts'
+import { type HandlerResponse, type StoredResponse, unreplayableBecause } from './stored-response.ts'
 
 /** How long a stored response can be replayed. */
 const TTL_MS = 24 * 60 * 60_000
@@ -17,36 +18,36 @@ const TTL_MS = 24 * 60 * 60_000
 const RETRY_MS = 5 * 60_000
 const NEW_LINE = 10
 
-export interface StoredResponse {
-  readonly status: number
-  readonly headers: readonly (readonly [string, string])[]
-  readonly body: Uint8Array
-}
-
 /** A framework-independent view of a request that has an idempotency key. */
 export interface KeyedRequest {
   readonly key: string
   /** A hash of the caller's identity, or '' for an anonymous caller. Only that caller gets the stored response. */
   readonly caller: string
+  /** Whether `callerOf` identified the caller, who then has its own keys. */
+  readonly isScoped: boolean
+  /** What `caller` would be without `callerOf`. */
+  readonly defaultCaller: string
   /** The name of the called service, because several services may share a store. */
   readonly service: string
   /** Whether the claim of a crashed process may be taken over. */
   readonly rerunAfterCrash: boolean
   readonly method: string
   readonly path: string
-  readonly body: Uint8Array
+  readonly body: IncomingBody
 }
 
 /** The result of an attempt to claim an idempotency key. */
 export type ClaimResult =
   | { readonly kind: 'new'; readonly claim: KeyClaim }
-  | { readonly kind: 'stored'; readonly response: StoredResponse }
+  | { readonly kind: 'stored'; readonly response: StoredResponse; readonly isLegacy: boolean }
   /** The request is still being handled. */
   | { readonly kind: 'running' }
   /** The process that was handling the request has crashed. The request may have taken effect. */
   | { readonly kind: 'unknown' }
-  /** The request was handled, but its response was too large to store. */
-  | { readonly kind: 'too-large' }
+  /** The request was handled, but no exact copy of its response could be stored. */
+  | { readonly kind: 'unreplayable'; readonly reason: string }
+  /** The key was used, and the bodies of the two requests cannot be compared. */
+  | { readonly kind: 'incomparable' }
   /** The key was used for a different request. */
   | { readonly kind: 'other-request' }
   | { readonly kind: 'other-caller' }
@@ -55,12 +56,39 @@ export interface KeyClaim {
   readonly key: Uint8Array
   readonly version: Version
   readonly header: RowHeader
+  /** The claim of a crashed process that this claim replaced. */
+  readonly replaced?: RowHeader | undefined
+}
+
+interface Row {
+  readonly key: Uint8Array
+  readonly version: Version
+  readonly header: RowHeader
+  readonly body: Uint8Array
+}
+
+/** The row that a claim writes, and the versions that the rows of its key must have. */
+interface ClaimTarget {
+  readonly key: Uint8Array
+  readonly comparisons: readonly { readonly key: Uint8Array; readonly version: Version }[]
+  readonly replaced?: RowHeader
+}
+
+/** A commit whose outcome is unknown. */
+interface InDoubt {
+  readonly session: Session
+  readonly key: Uint8Array
+  readonly replaced: RowHeader | undefined
 }
 
 /** The first line of a row, stored as JSON. The response body follows it. */
 interface RowHeader {
-  /** The fingerprint of the request: its method, its path, and the length and checksum of its body. */
+  /** The method, the path and the body's `print`. Compared by earlier releases, and for the rows that they wrote. */
   readonly print: string
+  /** The method, the path and the body's `digest`. Absent from rows that an earlier release wrote. */
+  readonly digest?: string
+  /** Whether `callerOf` identified the caller. Absent if the key was first claimed by an earlier release. */
+  readonly scoped?: boolean | undefined
   /** Absent from rows that an earlier release wrote. */
   readonly caller?: string
   /** The fencing row key of the session that is handling the request. */
@@ -68,13 +96,20 @@ interface RowHeader {
   /** Identifies the claim, so that a commit with an unknown outcome can be recognized afterwards. */
   readonly id: string
   readonly status?: number
+  /** Absent if the response cannot be replayed. */
   readonly headers?: StoredResponse['headers']
+  readonly removed?: StoredResponse['removed']
+  /** Why the response cannot be replayed. Earlier releases had one reason, its size, and did not store it. */
+  readonly reason?: string
 }
 
 /**
  * Stores one response per idempotency key. The key is claimed before the handler runs, and the response then replaces
  * the claim. The claim of a crashed process is taken over only with `rerunAfterCrash`, because its handler may have
  * taken effect.
+ *
+ * The first caller of a key gets its shared row, which is the only row that earlier releases know. Each further scoped
+ * caller gets a row of its own. A claim compares both rows, so a caller never holds both.
  */
 export class ResponseStore {
   readonly #context: BlockContext
@@ -91,82 +126,135 @@ export class ResponseStore {
   }
 
   async claim(request: KeyedRequest): Promise<ClaimResult> {
-    const key = utf8(`+request\0${request.service}\0${request.key}`)
-    const print = requestFingerprint(request)
     const id = this.#context.runtime.random.id().toString(36)
-    const inDoubt: Session[] = []
+    const inDoubt: InDoubt[] = []
     try {
-      return await this.#claim({ key, print, caller: request.caller, id }, request, inDoubt)
+      return await this.#claim(request, id, inDoubt)
     } catch (error) {
       // The handler will not run, so a claim that may have been committed has to be withdrawn.
-      const [session] = inDoubt
-      if (session !== undefined) void this.#persist(() => this.#withdraw(session, key, id))
+      const [commit] = inDoubt
+      if (commit !== undefined) void this.#persist(() => this.#withdraw(commit, id))
       throw error
     }
   }
 
-  /** Records in `inDoubt` the session of a commit whose outcome is unknown. */
-  async #claim(
-    { key, ...request }: Pick<RowHeader, 'print' | 'caller' | 'id'> & { readonly key: Uint8Array },
-    { rerunAfterCrash }: KeyedRequest,
-    inDoubt: Session[],
-  ): Promise<ClaimResult> {
-    const { store } = this.#context
-    for (;;) {
-      const session = await this.#session.open()
-      const claim: RowHeader = { ...request, by: text(session.fencingRow.key) }
-      try {
-        const result = await store.commit({
-          comparisons: [session.fencingRow, { key, version: absent }],
-          operations: [
-            {
-              kind: 'put',
-              key,
-              value: utf8(JSON.stringify(claim)),
-              ttlMs: TTL_MS,
-            },
-          ],
-        })
-        if (result.committed) return { kind: 'new', claim: { key, version: result.version, header: claim } }
-        if (result.found[0] !== session.fencingRow.version)
-          await this.#session.recoverFromMismatch(session, result.found[0])
-      } catch (error) {
-        if (!(error instanceof DureError && error.outcome === 'unknown')) throw error
-        inDoubt[0] = session
-        await this.#session.fence(session)
+  /** Records in `inDoubt` the last commit whose outcome is unknown. */
+  async #claim(request: KeyedRequest, id: string, inDoubt: InDoubt[]): Promise<ClaimResult> {
+    const name = `+request\0${request.service}\0${request.key}`
+    const sharedKey = utf8(name)
+    const ownKey = request.isScoped ? utf8(`${name}\0${request.caller}`) : undefined
+    const keys = ownKey === undefined ? [sharedKey] : [sharedKey, ownKey]
+    const unused: ClaimTarget = { key: sharedKey, comparisons: keys.map((key) => ({ key, version: absent })) }
+    for (let target = unused; ; ) {
+      const claim = await this.#commit(request, id, target, inDoubt)
+      if (claim !== undefined) return { kind: 'new', claim }
+      const row = (ownKey && (await this.#read(ownKey))) ?? (await this.#read(sharedKey))
+      if (row === undefined) {
+        target = unused
+        continue
       }
-      const { exists, value, version } = await store.get(key)
-      if (!exists) continue
-      const { header, body } = decode(key, value)
-      if (header.id === request.id) return { kind: 'new', claim: { key, version, header } }
-      if ((header.caller ?? request.caller) !== request.caller) return { kind: 'other-caller' }
-      if (header.print !== request.print) return { kind: 'other-request' }
-      const result = await this.#classify(header, body)
-      if (result.kind !== 'unknown' || !rerunAfterCrash) return result
-      await store.commit({ comparisons: [{ key, version }], operations: [{ kind: 'delete', key }] })
+      const { key, version, header } = row
+      if (header.id === id) return { kind: 'new', claim: { key, version, header, replaced: target.replaced } }
+      if (!isCallerOf(header, request)) {
+        if (ownKey === undefined || predatesCallerOf(header, request)) return { kind: 'other-caller' }
+        target = {
+          key: ownKey,
+          comparisons: [
+            { key, version },
+            { key: ownKey, version: absent },
+          ],
+        }
+        continue
+      }
+      if (!isSameRequest(header, request)) return { kind: 'other-request' }
+      if (header.digest !== undefined && request.body.digest === undefined) return { kind: 'incomparable' }
+      const result = await this.#classify(row)
+      if (result.kind !== 'unknown' || !request.rerunAfterCrash) return result
+      target = { key, comparisons: [{ key, version }], replaced: header }
     }
   }
 
-  async #withdraw(session: Session, key: Uint8Array, id: string): Promise<void> {
-    await this.#session.fence(session)
-    const { exists, value, version } = await this.#context.store.get(key)
-    if (exists && decode(key, value).header.id === id)
-      await this.#context.store.delete(key, { ifVersion: version })
+  /** Returns undefined if the claim was not committed, or if its outcome is unknown. */
+  async #commit(
+    request: KeyedRequest,
+    id: string,
+    { key, comparisons, replaced }: ClaimTarget,
+    inDoubt: InDoubt[],
+  ): Promise<KeyClaim | undefined> {
+    const session = await this.#session.open()
+    const header: RowHeader = {
+      ...fingerprintsOf(request),
+      caller: request.caller,
+      // A rerun must give its handler the idempotency key that the crashed handler had.
+      scoped: replaced === undefined ? request.isScoped : replaced.scoped,
+      by: text(session.fencingRow.key),
+      id,
+    }
+    try {
+      const result = await this.#context.store.commit({
+        comparisons: [session.fencingRow, ...comparisons],
+        operations: [{ kind: 'put', key, value: utf8(JSON.stringify(header)), ttlMs: TTL_MS }],
+      })
+      if (result.committed) return { key, version: result.version, header, replaced }
+      if (result.found[0] !== session.fencingRow.version)
+        await this.#session.recoverFromMismatch(session, result.found[0])
+    } catch (error) {
+      if (!(error instanceof DureError && error.outcome === 'unknown')) throw error
+      inDoubt[0] = { session, key, replaced }
+      await this.#session.fence(session)
+    }
+    return undefined
   }
 
-  async #classify(header: RowHeader, body: Uint8Array): Promise<ClaimResult> {
-    if (header.status !== undefined) {
-      if (header.headers === undefined) return { kind: 'too-large' }
-      return { kind: 'stored', response: { status: header.status, headers: header.headers, body } }
+  async #read(key: Uint8Array): Promise<Row | undefined> {
+    const { exists, value, version } = await this.#context.store.get(key)
+    return exists ? { key, version, ...decode(key, value) } : undefined
+  }
+
+  async #withdraw({ session, key, replaced }: InDoubt, id: string): Promise<void> {
+    await this.#session.fence(session)
+    const row = await this.#read(key)
+    if (row?.header.id === id) await this.#undo({ ...row, replaced })
+  }
+
+  /** Restores the claim of a crashed process if there was one, because its request may still have taken effect. */
+  #undo({ key, version, replaced }: KeyClaim): Promise<unknown> {
+    const { store } = this.#context
+    return replaced === undefined
+      ? store.delete(key, { ifVersion: version })
+      : store.put(key, encode(replaced), { ifVersion: version, ttlMs: TTL_MS })
+  }
+
+  async #classify({ header, body }: Row): Promise<ClaimResult> {
+    const { status, headers, removed, reason = unreplayableBecause.tooLarge } = header
+    if (status !== undefined) {
+      if (headers === undefined) return { kind: 'unreplayable', reason }
+      return {
+        kind: 'stored',
+        response: { status, headers, removed, body },
+        isLegacy: header.digest === undefined,
+      }
     }
     const { exists } = await this.#context.store.get(utf8(header.by))
     return { kind: exists ? 'running' : 'unknown' }
   }
 
-  /** Replaces the claim with the response. If the response is too large, only its status is stored. */
-  async save({ key, version, header }: KeyClaim, { status, headers, body }: StoredResponse): Promise<void> {
-    const whole = encode({ ...header, status, headers }, body)
-    const value = whole.length > limits.valueBytesMax ? encode({ ...header, status }) : whole
+  /** Replaces the claim with the response. If the response cannot be replayed, its status and the reason are stored. */
+  async save(claim: KeyClaim, response: HandlerResponse): Promise<void> {
+    const { key, version, header } = claim
+    const { status } = response
+    const value =
+      'reason' in response
+        ? encode({ ...header, status, reason: response.reason })
+        : encode({ ...header, status, headers: response.headers, removed: response.removed }, response.body)
+    if ('reason' in response) {
+      logOf(this.#context).warn(
+        { event: 'response-not-replayable', where: 'idempotent', status },
+        `idempotent: a response cannot be replayed, because ${response.reason}; retries of its request get 409`,
+      )
+    } else if (value.length > limits.valueBytesMax) {
+      return this.save(claim, { status, reason: unreplayableBecause.tooLarge })
+    }
     const write = () => this.#context.store.put(key, value, { ifVersion: version, ttlMs: TTL_MS })
     // The caller gets the response even if the write fails. Until it succeeds, retries get a 409.
     await this.#persist(write)
@@ -198,10 +286,28 @@ export class ResponseStore {
     return attempted.promise
   }
 
-  /** Deletes the claim of a request that was not processed, so that a retry runs the handler again. */
-  async release({ key, version }: KeyClaim): Promise<void> {
-    await this.#persist(() => this.#context.store.delete(key, { ifVersion: version }))
+  /** Withdraws the claim of a request that was not processed, so that a retry runs the handler again. */
+  async release(claim: KeyClaim): Promise<void> {
+    await this.#persist(() => this.#undo(claim))
   }
+}
+
+/** `scoped` is compared so that an `authorization` header cannot pass for a result of `callerOf`. */
+const isCallerOf = ({ caller, scoped }: RowHeader, request: KeyedRequest): boolean =>
+  (caller ?? request.caller) === request.caller && (scoped ?? request.isScoped) === request.isScoped
+
+/**
+ * Whether the row may be this caller's, from before the application set `callerOf`. Such a request is neither replayed
+ * nor run again. New anonymous rows do not count, because any client could then block the keys of others.
+ */
+const predatesCallerOf = (header: RowHeader, request: KeyedRequest): boolean =>
+  header.caller === request.defaultCaller &&
+  (header.scoped === undefined || (!header.scoped && header.caller !== '')) &&
+  isSameRequest(header, request)
+
+function isSameRequest(header: RowHeader, request: KeyedRequest): boolean {
+  const { print, digest } = fingerprintsOf(request)
+  return header.digest === undefined ? header.print === print : header.digest === digest
 }
 
 function decode(
@@ -224,5 +330,7 @@ function decode(
 const encode = (header: RowHeader, body: Uint8Array = new Uint8Array(0)): Uint8Array =>
   concatBytes([utf8(JSON.stringify(header)), Uint8Array.of(NEW_LINE), body])
 
-const requestFingerprint = ({ method, path, body }: KeyedRequest): string =>
-  `${method} ${path} ${body.length} ${checksum(body).toString(36)}`
+const fingerprintsOf = ({ method, path, body }: KeyedRequest): { print: string; digest: string } => ({
+  print: `${method} ${path} ${body.print}`,
+  digest: `${method} ${path} ${body.digest ?? 'unknown'}`,
+})

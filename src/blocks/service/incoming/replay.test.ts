@@ -1,0 +1,517 @@
+import { once } from 'node:events'
+import { createReadStream, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { createServer, type RequestListener } from 'node:http'
+import { connect } from 'node:http2'
+import { createRequire } from 'node:module'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pipeline, Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import { getRequestListener, type HttpBindings } from '@hono/node-server'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
+import type express from 'express'
+import { type FastifyReply, type FastifyRequest, fastify } from 'fastify'
+import type { Context, Hono } from 'hono'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Dure } from '../../../app/dure.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import { idempotent as forExpress } from '../../../integrations/express.ts'
+import { idempotent as forFastify } from '../../../integrations/fastify.ts'
+import { idempotent as forHono } from '../../../integrations/hono.ts'
+import { ReferenceModel } from '../../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
+import { nodeTime } from '../../../runtime/node/node-time.ts'
+import { recordingLogger } from '../../core/testing/recording-logger.ts'
+
+// DURE_FRAMEWORKS names a directory that adds the other major versions and third-party middleware to the table:
+//   npm install hono5@npm:hono@5 express4@npm:express@4 fastify4@npm:fastify@4 \
+//     compression multer @fastify/compress @fastify/multipart
+const directory = process.env.DURE_FRAMEWORKS
+const load = createRequire(import.meta.url)
+const extra = directory === undefined ? undefined : createRequire(join(directory, 'index.js'))
+
+const { clock, timer } = nodeTime
+const logger = recordingLogger()
+const model = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+const dure = new Dure(new ReferenceStore(model), nodeTime, { logger })
+const uploads = mkdtempSync(join(tmpdir(), 'dure-uploads-'))
+afterAll(async () => {
+  await dure.close()
+  rmSync(uploads, { recursive: true })
+})
+
+interface Handlers {
+  readonly hono?: (c: Context<{ Bindings: HttpBindings }>) => unknown
+  readonly express?: (request: express.Request, response: express.Response) => unknown
+  readonly fastify?: (request: FastifyRequest, reply: FastifyReply) => unknown
+}
+
+const FILE = import.meta.filename
+const LONG = 'long '.repeat(1_000)
+const PLAIN = { 'content-type': 'text/plain' }
+const COOKIES = ['a=1; Expires=Wed, 21 Oct 2037 07:28:00 GMT', 'b=2']
+const bytes = () => Uint8Array.of(9, 0, 255, 10, 128, 9).subarray(1, 5)
+const chunks = (...parts: string[]) => Readable.from(parts.map((part) => Buffer.from(part)))
+const web = (stream: Readable) => Readable.toWeb(stream) as ReadableStream
+const huge = () => chunks(...Array.from({ length: 40 }, (_, i) => String(i % 10).repeat(65_536)))
+const failing = () =>
+  Readable.from(
+    (async function* () {
+      yield Buffer.from('half')
+      await new Promise(setImmediate)
+      throw new Error('the disk is gone')
+    })(),
+  )
+const fail = () => {
+  throw new Error('declined')
+}
+const streaming = (stream: () => Readable): Handlers => ({
+  hono: (c) => c.body(web(stream()), 200, PLAIN),
+  express: (_, response) => pipeline(stream(), response.type('text'), () => {}),
+  fastify: (_, reply) => reply.headers(PLAIN).send(stream()),
+})
+
+const replayable: Readonly<Record<string, Handlers>> = {
+  string: {
+    hono: (c) => c.text(`é ${LONG}`),
+    express: (_, r) => r.send(`é ${LONG}`),
+    fastify: async () => `é ${LONG}`,
+  },
+  json: {
+    hono: (c) => c.json({ LONG }, 201),
+    express: (_, r) => r.status(201).json({ LONG }),
+    fastify: (_, r) => r.code(201).send({ LONG }),
+  },
+  buffer: {
+    hono: (c) => c.body(Buffer.from(bytes())),
+    express: (_, r) => r.send(Buffer.from(bytes())),
+    fastify: async () => Buffer.from(bytes()),
+  },
+  'typed-array': {
+    hono: (c) => c.body(bytes()),
+    express: (_, r) => r.end(bytes()),
+    fastify: async () => new Uint16Array([1, 65_535]),
+  },
+  'node-stream': streaming(() => chunks('one', LONG, 'three')),
+  'web-stream': {
+    hono: () => new Response(web(chunks('a', 'b')), { headers: PLAIN }),
+    fastify: async () => web(chunks('a', 'b')),
+  },
+  response: {
+    hono: () => Response.json({ id: 7 }, { status: 201, headers: { 'x-id': '7' } }),
+    fastify: async () => Response.json({ id: 7 }, { status: 201, headers: { 'x-id': '7' } }),
+  },
+  redirect: {
+    hono: (c) => c.redirect('/next', 303),
+    express: (_, r) => r.redirect(303, '/next'),
+    fastify: (_, r) => r.redirect('/next', 303),
+  },
+  'no-content': {
+    hono: (c) => c.body(null, 204),
+    express: (_, r) => r.sendStatus(204),
+    fastify: (_, r) => r.code(204).send(),
+  },
+  empty: { hono: (c) => c.body(null), express: (_, r) => r.end(), fastify: (_, r) => r.send() },
+  file: {
+    ...streaming(() => createReadStream(FILE)),
+    express: (_, r) => r.download(FILE, 'a.txt', { dotfiles: 'allow' }),
+  },
+  cookies: {
+    hono: (c) => {
+      for (const cookie of COOKIES) c.header('set-cookie', cookie, { append: true })
+      return c.text('set')
+    },
+    express: (_, r) => r.append('set-cookie', COOKIES).send('set'),
+    fastify: (_, r) => r.header('set-cookie', COOKIES).send('set'),
+  },
+  'changed-headers': {
+    hono: (c) => {
+      c.header('x-frame-options', undefined)
+      c.header('cache-control', 'private')
+      return c.text('')
+    },
+    express: (_, r) => {
+      r.removeHeader('x-frame-options')
+      r.set('cache-control', 'private').end()
+    },
+    fastify: (_, r) => r.removeHeader('x-frame-options').header('cache-control', 'private').send(),
+  },
+  error: { hono: fail, express: fail, fastify: fail },
+  raw: {
+    express: (_, r) => {
+      r.writeHead(202, PLAIN).flushHeaders()
+      r.write('6869', 'hex')
+      r.end(String(r.headersSent))
+    },
+    fastify: (_, r) => void r.hijack().raw.writeHead(202, PLAIN).end('hijacked'),
+  },
+  'not-returned': { fastify: async (_, r) => void r.code(201).send('sent') },
+  'then-changed': {
+    express: (_, r) => {
+      r.send('sent')
+      r.status(418)
+    },
+  },
+  flushed: {
+    express: (_, r) => {
+      r.flushHeaders()
+      r.end('done')
+    },
+  },
+}
+
+const withTrailer = (response: express.Response | FastifyReply['raw']) => {
+  response.writeHead(200, { trailer: 'x-sum' }).write('a')
+  response.addTrailers({ 'x-sum': '1' })
+  response.end()
+}
+
+const unreplayable: Readonly<Record<string, Handlers>> = {
+  huge: streaming(huge),
+  'huge-string': {
+    hono: (c) => c.text(LONG.repeat(300)),
+    express: (_, r) => r.send(LONG.repeat(300)),
+    fastify: async () => LONG.repeat(300),
+  },
+  'failing-stream': streaming(failing),
+  'failing-after-write': {
+    express: (_, r) => {
+      r.write('half')
+      fail()
+    },
+  },
+  trailers: {
+    express: (_, r) => withTrailer(r),
+    fastify: (_, r) => r.trailer('x-sum', async () => '1').send('a'),
+  },
+  'failing-to-respond': { hono: () => undefined },
+  outgoing: {
+    hono: (c) => {
+      c.env.outgoing.end('direct')
+      return RESPONSE_ALREADY_SENT
+    },
+  },
+}
+
+/** Set by the test of a caller that disconnects: the handler waits for it. */
+let beforeHandler: ((closed: Promise<unknown>) => Promise<unknown>) | undefined
+let runs = 0
+const handlers: Readonly<Record<string, Handlers>> = {
+  ...replayable,
+  ...unreplayable,
+  echo: {
+    hono: async (c) => c.text(await c.req.raw.text()),
+    express: async (request, r) => r.send(await new Response(web(request)).text()),
+    fastify: (request) => text(request.raw),
+  },
+}
+
+/** What middleware before `idempotent` sets. The request id differs between attempts. */
+const earlier = (id: unknown) => ({
+  'access-control-allow-origin': `https://${id}.example`,
+  'cache-control': 'no-store',
+  'x-frame-options': 'DENY',
+})
+
+type Compression = 'none' | 'before' | 'after'
+
+function honoApp(require: NodeJS.Require, name: string, compression: Compression): RequestListener {
+  const app: Hono<{ Bindings: HttpBindings }> = new (require(name).Hono)()
+  app.onError((_, c) => c.text('handled', 500))
+  app.use(async (c, next) => {
+    for (const [header, value] of Object.entries(earlier(c.req.header('x-id')))) c.header(header, value)
+    c.header('set-cookie', `visit=${c.req.header('x-id')}`)
+    await next()
+  })
+  app.use('/parsed/*', async (c, next) => c.req.parseBody().then(next))
+  app.use('/consumed/*', async (c, next) => c.req.raw.text().then(next))
+  if (compression === 'before') app.use(require(`${name}/compress`).compress())
+  app.use(forHono(dure))
+  if (compression === 'after') app.use(require(`${name}/compress`).compress())
+  app.post('/:stage/form', async (c) => c.text(String((await c.req.parseBody()).n)))
+  app.post('/:stage/:kind', async (c) => {
+    runs++
+    await beforeHandler?.(once(c.env.outgoing, 'close'))
+    return handlers[c.req.param('kind')]!.hono!(c) as Response
+  })
+  return getRequestListener(app.fetch, { overrideGlobalObjects: false })
+}
+
+function expressApp(framework: typeof express, compression: Compression): RequestListener {
+  const app = framework().set('env', 'test')
+  app.use((request, response, next) => {
+    response.set(earlier(request.get('x-id'))).append('set-cookie', `visit=${request.get('x-id')}`)
+    next()
+  })
+  const parsers = (options: object) => [
+    framework.urlencoded({ extended: false }),
+    ...(extra ? [extra('multer')(options).any()] : []),
+  ]
+  app.use(framework.json())
+  app.use('/parsed', parsers({}))
+  app.use('/disk', parsers({ dest: uploads }))
+  app.use('/consumed', (request, _, next) => void text(request).then(() => next()))
+  if (compression === 'before') app.use(extra!('compression')())
+  app.use(forExpress(dure, { bodyBytesMax: 1 << 20 }))
+  if (compression === 'after') app.use(extra!('compression')())
+  app.post('/late/form', parsers({}))
+  app.post('/:stage/form', (request, response) => void response.send(String(request.body?.n)))
+  app.post('/:stage/:kind', (request, response, next) => {
+    runs++
+    Promise.resolve(beforeHandler?.(once(response, 'close')))
+      .then(() => handlers[request.params.kind]!.express!(request, response))
+      .catch(next)
+  })
+  const onError: express.ErrorRequestHandler = (error, _, response, next) =>
+    response.headersSent ? next(error) : void response.status(500).send('handled')
+  return app.use(onError)
+}
+
+async function fastifyApp(framework: typeof fastify, compression: Compression): Promise<RequestListener> {
+  const app = framework()
+  app.setErrorHandler((_error, _request, reply) => reply.code(500).send('handled'))
+  app.addHook('onRequest', async ({ headers }, reply) => {
+    reply.headers(earlier(headers['x-id'])).header('set-cookie', `visit=${headers['x-id']}`)
+  })
+  app.addContentTypeParser('*', async (request: FastifyRequest) => {
+    if (request.url.startsWith('/parsed')) return new URLSearchParams(await text(request.raw))
+    if (request.url.startsWith('/consumed')) await text(request.raw)
+    return undefined
+  })
+  if (compression === 'before') await app.register(extra!('@fastify/compress'))
+  await app.register(forFastify(dure, { bodyBytesMax: 1 << 20 }))
+  if (compression === 'after') await app.register(extra!('@fastify/compress'))
+  // A hook that must not be applied twice to a replay.
+  app.addHook('onSend', async (request, _, payload) =>
+    request.url.endsWith('/string') ? `<${payload}>` : payload,
+  )
+  await app.register(async (forms) => {
+    if (extra && framework === fastify) await forms.register(extra('@fastify/multipart'), { attachFieldsToBody: true })
+    forms.post('/:stage/form', async () => '1')
+  })
+  app.post<{ Params: { kind: string } }>(
+    '/:stage/:kind',
+    { preHandler: async (_, reply) => void (await beforeHandler?.(once(reply.raw, 'close'))) },
+    (request, reply) => {
+      runs++
+      return handlers[request.params.kind]!.fastify!(request, reply)
+    },
+  )
+  await app.ready()
+  return app.routing
+}
+
+type Application = readonly [
+  string,
+  keyof Handlers,
+  Compression,
+  () => RequestListener | Promise<RequestListener>,
+]
+
+const applications = (['none', 'before', 'after'] as const).flatMap((compression): Application[] => {
+  const hono4: Application = ['Hono 4', 'hono', compression, () => honoApp(load, 'hono', compression)]
+  if (extra === undefined && compression !== 'none') return [hono4]
+  const installed: Application[] = [
+    hono4,
+    ['Express 5', 'express', compression, () => expressApp(load('express'), compression)],
+    ['Fastify 5', 'fastify', compression, () => fastifyApp(fastify, compression)],
+  ]
+  if (extra === undefined) return installed
+  return [
+    ...installed,
+    ...(compression === 'none' ? [['Fastify 4', 'fastify', compression, () => fastifyApp(extra('fastify4'), compression)] as const] : []),
+    ['Hono 5', 'hono', compression, () => honoApp(extra, 'hono5', compression)],
+    ['Express 4', 'express', compression, () => expressApp(extra('express4'), compression)],
+  ]
+})
+
+/** These depend on how a response is transmitted. */
+const VARYING = /^(date|content-length|transfer-encoding|content-encoding|vary|idempotency-replayed)$/
+
+async function seen(response: Response) {
+  const headers = [...response.headers].filter(([name]) => !VARYING.test(name))
+  return {
+    status: response.status,
+    headers,
+    body: Buffer.from(await response.arrayBuffer()).toString('latin1'),
+  }
+}
+
+function form(n: string, content = 'file'): FormData {
+  const data = new FormData()
+  data.set('n', n)
+  data.set('upload', new Blob([content]), 'a.txt')
+  return data
+}
+
+describe.each(applications)('%s (%s), compression: %s', (name, framework, compression, create) => {
+  const server = createServer()
+  beforeAll(async () => {
+    await once(server.on('request', await create()).listen(0, '127.0.0.1'), 'listening')
+  })
+  afterAll(() => server.close().closeAllConnections())
+  const post = (path: string, key: string | undefined, init: RequestInit & { readonly id?: string } = {}) =>
+    fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`, {
+      method: 'POST',
+      redirect: 'manual',
+      ...init,
+      headers: {
+        'x-id': init.id ?? 'first',
+        ...(key !== undefined && {
+          'idempotency-key': `${name}/${compression}${path}/${key}`.replace(' ', ''),
+        }),
+        ...init.headers,
+      },
+    })
+  const kinds = (table: typeof handlers) => Object.keys(table).filter((kind) => table[kind]![framework])
+
+  test.each(kinds(replayable))('sends and replays what it would send without a key: %s', async (kind) => {
+    const path = `/any/${kind}`
+    const expected = [
+      await seen(await post(path, undefined)),
+      await seen(await post(path, undefined, { id: 'second' })),
+    ]
+    expect(expected[0]!.status === 500).toBe(kind === 'error')
+    runs = 0
+    const first = await seen(await post(path, 'k'))
+    const replay = await post(path, 'k', { id: 'second' })
+    expect([first, await seen(replay)]).toEqual(expected)
+    expect([runs, replay.headers.get('idempotency-replayed')]).toEqual([1, 'true'])
+  })
+
+  // Compressed, the large responses are small enough to store. When a stream fails, @fastify/compress sends an
+  // undecodable error response, with or without a key.
+  const skipped = framework === 'fastify' ? /^huge|^failing-stream/ : /^huge/
+  const refused = kinds(unreplayable).filter((kind) => compression === 'none' || !skipped.test(kind))
+  test.each(refused)('refuses the retry of a response that it cannot replay: %s', async (kind) => {
+    const path = `/any/${kind}`
+    const outcome = (key?: string) =>
+      post(path, key)
+        .then(seen)
+        .then(
+          ({ status, body }) => (status === 500 ? 'failed' : body),
+          () => 'failed',
+        )
+    const expected = kind.startsWith('failing') ? 'failed' : await outcome()
+    const logged = logger.entries.length
+    runs = 0
+    expect((await outcome('k')) === expected).toBe(true)
+    await expect
+      .poll(() => post(path, 'k').then((retry) => retry.json()))
+      .toEqual({ status: 409, detail: expect.stringContaining('cannot be replayed') })
+    expect(runs).toBe(1)
+    expect(logger.entries.slice(logged)).toMatchObject([{ event: 'response-not-replayable' }])
+  })
+
+  if (compression !== 'none') return
+
+  const afterDisconnect = framework === 'express' ? ['json'] : ['json', 'response', 'node-stream']
+  test.each(afterDisconnect)(
+    'replays a response whose caller disconnected before it began: %s',
+    async (kind) => {
+      const path = `/any/${kind}`
+      const expected = await seen(await post(path, undefined))
+      const caller = new AbortController()
+      const closed = withResolvers<unknown>()
+      beforeHandler = (closing) => {
+        beforeHandler = undefined
+        caller.abort()
+        closed.resolve(closing)
+        return closing
+      }
+      await expect(post(path, 'gone', { signal: caller.signal })).rejects.toThrow()
+      await closed.promise
+      await expect.poll(() => post(path, 'gone').then(seen)).toEqual(expected)
+    },
+  )
+
+  test('a refusal keeps the headers of earlier middleware', async () => {
+    await seen(await post('/any/empty', 'cors', { body: 'one' }))
+    const { status, headers } = await post('/any/empty', 'cors', { body: 'two', id: 'second' })
+    expect([status, headers.get('access-control-allow-origin'), headers.getSetCookie()]).toEqual([
+      422,
+      'https://second.example',
+      ['visit=second'],
+    ])
+  })
+
+  test.each([0, 1, 300_000])('the raw request stays readable, and is compared: %d bytes', async (size) => {
+    const content = readFileSync(FILE, 'ascii').replace(/\W/g, '').repeat(40).slice(0, size)
+    const send = (body: string) =>
+      post('/any/echo', String(size), {
+        body: web(chunks(body)),
+        duplex: 'half',
+        headers: { 'content-type': 'application/x-raw' },
+      })
+    expect([await (await send(content)).text(), await (await send(content)).text()]).toEqual([
+      content,
+      content,
+    ])
+    expect((await send(`${content}!`)).status).toBe(422)
+  })
+
+  const statuses = async (path: string, key: string, bodies: readonly NonNullable<RequestInit['body']>[]) => {
+    const found: number[] = []
+    for (const body of bodies) found.push((await seen(await post(path, key, { body }))).status)
+    return found
+  }
+
+  test.each(['parsed', 'late'])('compares a form whose parser is mounted: %s', async (stage) => {
+    const bodies = ['1', '1', '2'].map((n) => new URLSearchParams({ n }))
+    expect(await statuses(`/${stage}/form`, 'k', bodies)).toEqual([200, 200, 422])
+    expect(await (await post(`/${stage}/form`, 'k', { body: bodies[0]! })).text()).toBe('1')
+  })
+
+  const stages = ['late', ...(extra || framework === 'hono' ? ['parsed', 'disk'] : [])]
+  test.each(stages)(
+    'ignores the boundary of a multipart body, but not its fields or files: %s',
+    async (stage) => {
+      const bodies = [form('1'), form('1'), form('2'), form('1', 'fila')]
+      expect(await statuses(`/${stage}/form`, 'multipart', bodies)).toEqual([200, 200, 422, 422])
+    },
+  )
+
+  test('does not replay to a request whose body it cannot see', async () => {
+    const bodies = ['1', '2'].map((n) => new Blob([n], { type: 'application/x-raw' }))
+    expect(await statuses('/consumed/empty', 'k', bodies)).toEqual([200, 409])
+  })
+
+  test.skipIf(framework === 'hono')('refuses an unparsed body above bodyBytesMax', async () => {
+    const body = new Blob([LONG.repeat(300)], { type: 'application/x-raw' })
+    expect(await statuses('/any/echo', 'limit', [body])).toEqual([413])
+  })
+})
+
+test('Fastify replays over HTTP/2', async () => {
+  const app = fastify({ http2: true })
+  await app.register(forFastify(dure))
+  app.addContentTypeParser('*', async () => undefined)
+  app.post('/', async (request) => new Response(`${++runs} ${await text(request.raw)}`))
+  const session = connect(await app.listen({ port: 0, host: '127.0.0.1' }))
+  const headers = { ':method': 'POST', 'idempotency-key': 'http2', 'content-type': 'application/x-raw' }
+  const send = (body: string) => text(session.request(headers).end(body))
+  runs = 0
+  expect([await send('a'), await send('a'), await send('b')]).toEqual([
+    '1 a',
+    '1 a',
+    expect.stringContaining('422'),
+  ])
+  session.close()
+  await app.close()
+})
+
+test('Fastify replays to inject()', async () => {
+  const app = fastify()
+  await app.register(forFastify(dure))
+  app.addContentTypeParser('*', async () => undefined)
+  app.post('/', async (request) => new Response(`${++runs} ${await text(request.raw)}`))
+  const headers = { 'idempotency-key': 'inject', 'content-type': 'application/x-raw' }
+  const send = async (body: string) => (await app.inject({ method: 'POST', url: '/', headers, body })).body
+  runs = 0
+  expect([await send('a'), await send('a'), await send('b')]).toEqual([
+    '1 a',
+    '1 a',
+    expect.stringContaining('422'),
+  ])
+})

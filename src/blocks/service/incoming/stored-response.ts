@@ -1,0 +1,84 @@
+import { limits } from '../../../ports/key-value/limits.ts'
+
+/** Names are in lower case, and repeat if a header has several values. */
+export type HeaderList = readonly (readonly [string, string])[]
+
+export interface StoredResponse {
+  readonly status: number
+  readonly headers: HeaderList
+  /** The headers of earlier middleware that the handler removed. */
+  readonly removed?: readonly string[] | undefined
+  readonly body: Uint8Array
+}
+
+/** A response of which no exact copy can be stored. Retries of its request get a 409. */
+export interface Unreplayable {
+  readonly status: number
+  /** Completes the sentence "its response cannot be replayed, because …". */
+  readonly reason: string
+}
+
+export type HandlerResponse = StoredResponse | Unreplayable
+
+/** A larger body cannot be stored, so it is not buffered either. */
+export const RESPONSE_BYTES_MAX = limits.valueBytesMax
+
+export const unreplayableBecause = {
+  tooLarge: 'it was too large to store',
+  interrupted: 'it was interrupted before its end',
+  missing: 'the handler failed to produce one',
+  bypassed: 'it was written directly to the connection',
+  wrongLength: 'its length differs from its content-length header',
+  trailers: 'it has trailers',
+} as const
+
+/** Headers that belong to one transmission of a response, and are therefore not stored. */
+const TRANSMISSION_HEADERS: ReadonlySet<string> = new Set([
+  'connection',
+  'content-length',
+  'date',
+  'keep-alive',
+  'transfer-encoding',
+])
+
+const valuesOf = (headers: HeaderList, wanted: string): string[] =>
+  headers.filter(([name]) => name === wanted).map(([, value]) => value)
+
+/**
+ * Reduces a response to what the handler contributed. The `earlier` headers come from middleware that runs again for a
+ * retry, and may then set other values, such as another CORS origin or request id.
+ */
+export function withoutEarlierHeaders(response: StoredResponse, earlier: HeaderList): StoredResponse {
+  const removed = [...new Set(earlier.map(([name]) => name))].filter((name) => {
+    const values = valuesOf(response.headers, name)
+    return name === 'set-cookie'
+      ? valuesOf(earlier, name).some((cookie) => !values.includes(cookie))
+      : values.length === 0
+  })
+  const headers = response.headers.filter(([name, value]) => {
+    if (TRANSMISSION_HEADERS.has(name)) return false
+    const before = valuesOf(earlier, name)
+    if (name === 'set-cookie') return removed.includes(name) || !before.includes(value)
+    return before.length === 0 || before.join('\n') !== valuesOf(response.headers, name).join('\n')
+  })
+  return { ...response, headers, removed: removed.length === 0 ? undefined : removed }
+}
+
+/** The inverse of `withoutEarlierHeaders`. Cookies are added to the earlier ones; other headers replace them. */
+export function withEarlierHeaders(response: StoredResponse, earlier: HeaderList): StoredResponse {
+  const { status, headers, removed = [], body } = response
+  const kept = earlier.filter(([name, value]) => {
+    const values = valuesOf(headers, name)
+    if (removed.includes(name) || name === 'content-length') return false
+    return name === 'set-cookie' ? !values.includes(value) : values.length === 0
+  })
+  return { status, headers: [...kept, ...headers], body }
+}
+
+/** Converts the result of `getHeaders()` of Node.js or Fastify. */
+export const headerList = (
+  headers: Readonly<Record<string, number | string | readonly string[] | undefined>>,
+): HeaderList =>
+  Object.entries(headers).flatMap(([name, value]) =>
+    [value ?? []].flat().map((each) => [name, String(each)] as const),
+  )

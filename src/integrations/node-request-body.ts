@@ -1,0 +1,130 @@
+import type { IncomingMessage } from 'node:http'
+import {
+  type IncomingBody,
+  parsedDigest,
+  parsedPrint,
+  rawDigest,
+} from '../blocks/service/incoming/incoming-body.ts'
+import { DureError } from '../foundation/errors.ts'
+import { fileChecksum } from '../runtime/node/file-checksum.ts'
+
+const BODY_BYTES_MAX = 64 << 20
+
+/** What body parsers leave on a request. Upload parsers such as multer keep files apart from `body`. */
+interface Parsed {
+  readonly body?: unknown
+  readonly rawBody?: unknown
+  readonly file?: unknown
+  readonly files?: unknown
+}
+
+/** Node.js has no public way to see that all data has arrived before it is consumed, or to reset `readableDidRead`. */
+interface ReadableInternals {
+  readonly _readableState: { readonly ended: boolean; dataEmitted: boolean }
+}
+
+export function bodyLimitOf({ bodyBytesMax = BODY_BYTES_MAX }: { readonly bodyBytesMax?: number }): number {
+  if (typeof bodyBytesMax === 'number' && bodyBytesMax >= 0) return bodyBytesMax
+  throw new DureError(
+    'invalid',
+    `bodyBytesMax must be a number of bytes, 0 or more; got ${String(bodyBytesMax)}`,
+  )
+}
+
+/** Fingerprints the raw body if no parser has read it yet, and else what the parser has made of it. */
+export async function nodeRequestBody(
+  raw: IncomingMessage,
+  parsed: Parsed,
+  bytesMax: number,
+): Promise<IncomingBody | 'too-large'> {
+  const print = parsedPrint(parsed.body)
+  if (raw.readableDidRead || raw.readableEnded || raw.readableFlowing === true)
+    return { print, digest: await consumedDigest(raw, parsed) }
+  const bytes = await peek(raw, bytesMax)
+  if (bytes === undefined) return 'too-large'
+  // Serverless adapters provide a parsed body and an empty stream.
+  const digest =
+    bytes.length === 0 ? parsedDigest(parsed.body) : rawDigest(bytes, raw.headers['content-type'])
+  return { print, digest }
+}
+
+async function consumedDigest(raw: IncomingMessage, parsed: Parsed): Promise<string | undefined> {
+  const { body, rawBody } = parsed
+  const type = raw.headers['content-type'] ?? ''
+  if (rawBody instanceof Uint8Array) return rawDigest(rawBody, type)
+  // On Fastify, `file` and `files` are methods.
+  const uploads = [parsed.file, parsed.files].filter((each) => typeof each === 'object' && each !== null)
+  if (uploads.length > 0) return parsedDigest([body, await withFileContents(uploads)])
+  const wasEmpty = raw.readableEnded && !raw.readableDidRead
+  // Express 4 sets `body` to `{}` even if no parser accepts the content type.
+  const isPlaceholder = !/json|urlencoded/i.test(type) && parsedDigest(body) === parsedDigest({})
+  if (wasEmpty || (body !== undefined && !isPlaceholder)) return parsedDigest(body)
+  return typeof rawBody === 'string' ? parsedDigest(rawBody) : undefined
+}
+
+/** Replaces each uploaded file by its name, type and content, because its temporary path differs between attempts. */
+async function withFileContents(uploads: unknown): Promise<unknown> {
+  if (typeof uploads !== 'object' || uploads === null) return uploads
+  const file = uploads as Readonly<Record<string, unknown>>
+  if (typeof file.size !== 'number')
+    return Promise.all(Object.entries(file).map(async ([name, each]) => [name, await withFileContents(each)]))
+  // The names are those of multer, express-fileupload and formidable.
+  const path = file.path || file.tempFilePath || file.filepath
+  const content =
+    typeof path === 'string' ? await contentAt(path) : (file.buffer ?? file.data ?? NOT_IN_MEMORY)
+  return [
+    file.fieldname,
+    file.originalname ?? file.originalFilename ?? file.name,
+    file.mimetype,
+    file.size,
+    content,
+  ]
+}
+
+/** Stands for a file that went to other storage. `parsedDigest` treats a Blob as not comparable. */
+const NOT_IN_MEMORY = new Blob([])
+
+/** Some storage engines put a URL into `path`. That is not an error: the request is logged as not comparable. */
+const contentAt = (path: string): Promise<number | Blob> => fileChecksum(path).catch(() => NOT_IN_MEMORY)
+
+/** Reads the whole body and puts it back, so that later readers find the stream untouched. Undefined if it is too large. */
+function peek(request: IncomingMessage, bytesMax: number): Promise<Buffer | undefined> {
+  const state = (request as unknown as ReadableInternals)._readableState
+  const encoding = request.readableEncoding ?? undefined
+  const chunks: Buffer[] = []
+  let sizeBytes = 0
+  return new Promise((resolve, reject) => {
+    const stop = (): void => void request.off('readable', pull).off('close', onClose)
+    const onClose = (): void => {
+      stop()
+      reject(new DureError('closed', 'the caller disconnected before it had sent the body of its request'))
+    }
+    const pull = (): boolean => {
+      // Reading exactly the buffered length keeps the stream from emitting `end`.
+      while (request.readableLength > 0 && sizeBytes <= bytesMax) {
+        const chunk = request.read(request.readableLength) as Buffer | string
+        chunks.push(typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk)
+        sizeBytes += chunks.at(-1)!.length
+      }
+      if (sizeBytes > bytesMax) {
+        stop()
+        // The rest is discarded, so that the caller can finish sending and read the refusal.
+        request.on('data', () => {}).resume()
+        resolve(undefined)
+        return true
+      }
+      if (!state.ended) {
+        request.read(0)
+        return false
+      }
+      stop()
+      const body = Buffer.concat(chunks.splice(0))
+      if (body.length > 0) request.unshift(encoding ? body.toString(encoding) : body, encoding)
+      state.dataEmitted = false
+      resolve(body)
+      return true
+    }
+    if (request.destroyed) onClose()
+    else if (!pull()) request.on('readable', pull).on('close', onClose)
+  })
+}
