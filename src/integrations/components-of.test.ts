@@ -8,7 +8,9 @@ test.for(Object.entries({ express, fastify, hono }))(
   ([, middleware]) => {
     for (const call of ['idempotent', 'sessions', 'participant'] as const) {
       for (const wrong of [undefined, Promise.resolve()]) {
-        expect(() => (middleware[call] as (dure: never, holder: never) => unknown)(wrong as never, {} as never)).toThrow(`${call} expects a Dure first`)
+        expect(() =>
+          (middleware[call] as (dure: never, holder: never) => unknown)(wrong as never, {} as never),
+        ).toThrow(`${call} expects a Dure first`)
       }
     }
   },

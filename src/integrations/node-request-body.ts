@@ -52,6 +52,7 @@ async function consumedDigest(raw: IncomingMessage, parsed: Parsed): Promise<str
   const { body, rawBody } = parsed
   const type = raw.headers['content-type'] ?? ''
   if (rawBody instanceof Uint8Array) return rawDigest(rawBody, type)
+  if (body instanceof Uint8Array || typeof body === 'string') return rawDigest(Buffer.from(body), type)
   // On Fastify, `file` and `files` are methods.
   const uploads = [parsed.file, parsed.files].filter((each) => typeof each === 'object' && each !== null)
   if (uploads.length > 0) return parsedDigest([body, await withFileContents(uploads)])

@@ -275,7 +275,10 @@ async function fastifyApp(framework: typeof fastify, compression: Compression): 
     reply.headers(earlier(headers['x-id'])).header('set-cookie', `visit=${headers['x-id']}`)
   })
   app.addContentTypeParser('*', async (request: FastifyRequest) => {
-    if (request.url.startsWith('/parsed')) return new URLSearchParams(await text(request.raw))
+    if (request.url.startsWith('/parsed')) {
+      const body = await text(request.raw)
+      return body.startsWith('--') ? body : new URLSearchParams(body)
+    }
     if (request.url.startsWith('/consumed')) await text(request.raw)
     return undefined
   })
@@ -287,7 +290,8 @@ async function fastifyApp(framework: typeof fastify, compression: Compression): 
     request.url.endsWith('/string') ? `<${payload}>` : payload,
   )
   await app.register(async (forms) => {
-    if (extra && framework === fastify) await forms.register(extra('@fastify/multipart'), { attachFieldsToBody: true })
+    if (extra && framework === fastify)
+      await forms.register(extra('@fastify/multipart'), { attachFieldsToBody: true })
     forms.post('/:stage/form', async () => '1')
   })
   app.post<{ Params: { kind: string } }>(
@@ -320,7 +324,9 @@ const applications = (['none', 'before', 'after'] as const).flatMap((compression
   if (extra === undefined) return installed
   return [
     ...installed,
-    ...(compression === 'none' ? [['Fastify 4', 'fastify', compression, () => fastifyApp(extra('fastify4'), compression)] as const] : []),
+    ...(compression === 'none'
+      ? [['Fastify 4', 'fastify', compression, () => fastifyApp(extra('fastify4'), compression)] as const]
+      : []),
     ['Hono 5', 'hono', compression, () => honoApp(extra, 'hono5', compression)],
     ['Express 4', 'express', compression, () => expressApp(extra('express4'), compression)],
   ]
@@ -463,7 +469,7 @@ describe.each(applications)('%s (%s), compression: %s', (name, framework, compre
     expect(await (await post(`/${stage}/form`, 'k', { body: bodies[0]! })).text()).toBe('1')
   })
 
-  const stages = ['late', ...(extra || framework === 'hono' ? ['parsed', 'disk'] : [])]
+  const stages = ['late', ...(extra || framework !== 'express' ? ['parsed', 'disk'] : [])]
   test.each(stages)(
     'ignores the boundary of a multipart body, but not its fields or files: %s',
     async (stage) => {
