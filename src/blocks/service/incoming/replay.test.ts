@@ -1,18 +1,16 @@
 import { once } from 'node:events'
-import { createReadStream, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type RequestListener } from 'node:http'
 import { connect } from 'node:http2'
 import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { pipeline, Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { getRequestListener, type HttpBindings } from '@hono/node-server'
-import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
 import type express from 'express'
-import { type FastifyReply, type FastifyRequest, fastify } from 'fastify'
-import type { Context, Hono } from 'hono'
+import { type FastifyRequest, fastify } from 'fastify'
+import type { Hono } from 'hono'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../../app/dure.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
@@ -23,6 +21,7 @@ import { ReferenceModel } from '../../../ports/key-value/reference/reference-mod
 import { ReferenceStore } from '../../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../../runtime/node/node-time.ts'
 import { recordingLogger } from '../../core/testing/recording-logger.ts'
+import { chunks, FILE, type Handlers, LONG, replayable, unreplayable, web } from './testing/response-kinds.ts'
 
 // DURE_FRAMEWORKS names a directory that adds the other major versions and third-party middleware to the table:
 //   npm install hono5@npm:hono@5 express4@npm:express@4 fastify4@npm:fastify@4 \
@@ -40,159 +39,6 @@ afterAll(async () => {
   await dure.close()
   rmSync(uploads, { recursive: true })
 })
-
-interface Handlers {
-  readonly hono?: (c: Context<{ Bindings: HttpBindings }>) => unknown
-  readonly express?: (request: express.Request, response: express.Response) => unknown
-  readonly fastify?: (request: FastifyRequest, reply: FastifyReply) => unknown
-}
-
-const FILE = import.meta.filename
-const LONG = 'long '.repeat(1_000)
-const PLAIN = { 'content-type': 'text/plain' }
-const COOKIES = ['a=1; Expires=Wed, 21 Oct 2037 07:28:00 GMT', 'b=2']
-const bytes = () => Uint8Array.of(9, 0, 255, 10, 128, 9).subarray(1, 5)
-const chunks = (...parts: string[]) => Readable.from(parts.map((part) => Buffer.from(part)))
-const web = (stream: Readable) => Readable.toWeb(stream) as ReadableStream
-const huge = () => chunks(...Array.from({ length: 40 }, (_, i) => String(i % 10).repeat(65_536)))
-const failing = () =>
-  Readable.from(
-    (async function* () {
-      yield Buffer.from('half')
-      await new Promise(setImmediate)
-      throw new Error('the disk is gone')
-    })(),
-  )
-const fail = () => {
-  throw new Error('declined')
-}
-const streaming = (stream: () => Readable): Handlers => ({
-  hono: (c) => c.body(web(stream()), 200, PLAIN),
-  express: (_, response) => pipeline(stream(), response.type('text'), () => {}),
-  fastify: (_, reply) => reply.headers(PLAIN).send(stream()),
-})
-
-const replayable: Readonly<Record<string, Handlers>> = {
-  string: {
-    hono: (c) => c.text(`é ${LONG}`),
-    express: (_, r) => r.send(`é ${LONG}`),
-    fastify: async () => `é ${LONG}`,
-  },
-  json: {
-    hono: (c) => c.json({ LONG }, 201),
-    express: (_, r) => r.status(201).json({ LONG }),
-    fastify: (_, r) => r.code(201).send({ LONG }),
-  },
-  buffer: {
-    hono: (c) => c.body(Buffer.from(bytes())),
-    express: (_, r) => r.send(Buffer.from(bytes())),
-    fastify: async () => Buffer.from(bytes()),
-  },
-  'typed-array': {
-    hono: (c) => c.body(bytes()),
-    express: (_, r) => r.end(bytes()),
-    fastify: async () => new Uint16Array([1, 65_535]),
-  },
-  'node-stream': streaming(() => chunks('one', LONG, 'three')),
-  'web-stream': {
-    hono: () => new Response(web(chunks('a', 'b')), { headers: PLAIN }),
-    fastify: async () => web(chunks('a', 'b')),
-  },
-  response: {
-    hono: () => Response.json({ id: 7 }, { status: 201, headers: { 'x-id': '7' } }),
-    fastify: async () => Response.json({ id: 7 }, { status: 201, headers: { 'x-id': '7' } }),
-  },
-  redirect: {
-    hono: (c) => c.redirect('/next', 303),
-    express: (_, r) => r.redirect(303, '/next'),
-    fastify: (_, r) => r.redirect('/next', 303),
-  },
-  'no-content': {
-    hono: (c) => c.body(null, 204),
-    express: (_, r) => r.sendStatus(204),
-    fastify: (_, r) => r.code(204).send(),
-  },
-  empty: { hono: (c) => c.body(null), express: (_, r) => r.end(), fastify: (_, r) => r.send() },
-  file: {
-    ...streaming(() => createReadStream(FILE)),
-    express: (_, r) => r.download(FILE, 'a.txt', { dotfiles: 'allow' }),
-  },
-  cookies: {
-    hono: (c) => {
-      for (const cookie of COOKIES) c.header('set-cookie', cookie, { append: true })
-      return c.text('set')
-    },
-    express: (_, r) => r.append('set-cookie', COOKIES).send('set'),
-    fastify: (_, r) => r.header('set-cookie', COOKIES).send('set'),
-  },
-  'changed-headers': {
-    hono: (c) => {
-      c.header('x-frame-options', undefined)
-      c.header('cache-control', 'private')
-      return c.text('')
-    },
-    express: (_, r) => {
-      r.removeHeader('x-frame-options')
-      r.set('cache-control', 'private').end()
-    },
-    fastify: (_, r) => r.removeHeader('x-frame-options').header('cache-control', 'private').send(),
-  },
-  error: { hono: fail, express: fail, fastify: fail },
-  raw: {
-    express: (_, r) => {
-      r.writeHead(202, PLAIN).flushHeaders()
-      r.write('6869', 'hex')
-      r.end(String(r.headersSent))
-    },
-    fastify: (_, r) => void r.hijack().raw.writeHead(202, PLAIN).end('hijacked'),
-  },
-  'not-returned': { fastify: async (_, r) => void r.code(201).send('sent') },
-  'then-changed': {
-    express: (_, r) => {
-      r.send('sent')
-      r.status(418)
-    },
-  },
-  flushed: {
-    express: (_, r) => {
-      r.flushHeaders()
-      r.end('done')
-    },
-  },
-}
-
-const withTrailer = (response: express.Response | FastifyReply['raw']) => {
-  response.writeHead(200, { trailer: 'x-sum' }).write('a')
-  response.addTrailers({ 'x-sum': '1' })
-  response.end()
-}
-
-const unreplayable: Readonly<Record<string, Handlers>> = {
-  huge: streaming(huge),
-  'huge-string': {
-    hono: (c) => c.text(LONG.repeat(300)),
-    express: (_, r) => r.send(LONG.repeat(300)),
-    fastify: async () => LONG.repeat(300),
-  },
-  'failing-stream': streaming(failing),
-  'failing-after-write': {
-    express: (_, r) => {
-      r.write('half')
-      fail()
-    },
-  },
-  trailers: {
-    express: (_, r) => withTrailer(r),
-    fastify: (_, r) => r.trailer('x-sum', async () => '1').send('a'),
-  },
-  'failing-to-respond': { hono: () => undefined },
-  outgoing: {
-    hono: (c) => {
-      c.env.outgoing.end('direct')
-      return RESPONSE_ALREADY_SENT
-    },
-  },
-}
 
 /** Set by the test of a caller that disconnects: the handler waits for it. */
 let beforeHandler: ((closed: Promise<unknown>) => Promise<unknown>) | undefined
@@ -443,7 +289,7 @@ describe.each(applications)('%s (%s), compression: %s', (name, framework, compre
   })
 
   test.each([0, 1, 300_000])('the raw request stays readable, and is compared: %d bytes', async (size) => {
-    const content = readFileSync(FILE, 'ascii').replace(/\W/g, '').repeat(40).slice(0, size)
+    const content = readFileSync(FILE, 'ascii').replace(/\W/g, '').repeat(200).slice(0, size)
     const send = (body: string) =>
       post('/any/echo', String(size), {
         body: web(chunks(body)),
