@@ -28,7 +28,8 @@ test('README.ko.md has the same sections and tables, and refers to the same page
   const shape = (page: string) => page.match(/^(#+|\|)(?= )/gm)
   expect(shape(korean)).toEqual(shape(english))
   // Another language puts the words of a sentence in another order.
-  expect(links(korean).toSorted()).toEqual(links(english).toSorted())
+  const originals = links(korean).map((link) => link.replace('.ko.md', '.md'))
+  expect(originals.toSorted()).toEqual(links(english).toSorted())
 })
 
 test('docs/README.md, which is the sidebar of the site, lists every page once', async () => {
