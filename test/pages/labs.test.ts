@@ -13,7 +13,7 @@ const root = join(import.meta.dirname, '../..')
 const pages = [...listPages('docs/labs').filter((path) => !path.endsWith('.ko.md')), 'docs/concepts.md']
 // Describing a command uses nothing else of the context.
 const context = { shell: { stdout: {} }, styles: { stderr: (_: unknown, text: string) => text } }
-const program = createProgram(context as unknown as CommandContext, '0.0.0', [])
+const program = await createProgram(context as unknown as CommandContext, '0.0.0', [])
 
 /** The arguments of each `dure` command in a page, from shell blocks and table cells. */
 const commandsOf = (page: string): string[] =>
