@@ -4,7 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { type FaultKind, faultKinds } from '../../proof/chaos/nemesis/cluster-under-test.ts'
 import { type EngineName, engineNames } from '../../proof/clusters/engines/tested-engine.ts'
 import type { FinishedTest } from '../../proof/runs/run-test.ts'
-import { defaults, type TestPlan } from '../../proof/runs/test-plan.ts'
+import { defaultFaultIntervalMs, defaultName, defaults, type TestPlan } from '../../proof/runs/test-plan.ts'
 import type { Verdict } from '../../proof/verify/verdict/verdict.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
@@ -191,9 +191,6 @@ async function test(context: CommandContext, options: TestOptions, command: Comm
 
 async function plansOf(options: TestOptions, command: Command): Promise<readonly TestPlan[]> {
   const { findWorkloads, listWorkloads } = await import('./find-workload.ts')
-  const { defaultFaultIntervalMs: usualFaultIntervalMs, defaultName: usualName } = await import(
-    '../../proof/runs/test-plan.ts'
-  )
   if (options.workload === undefined) {
     throw new DureError('invalid', `test needs --workload, with one of these or all:\n${listWorkloads()}`)
   }
@@ -214,11 +211,11 @@ async function plansOf(options: TestOptions, command: Command): Promise<readonly
   const timeLimitMs = options.timeLimit * 1_000
   const faultIntervalMs =
     options.nemesisInterval === undefined
-      ? usualFaultIntervalMs(timeLimitMs)
+      ? defaultFaultIntervalMs(timeLimitMs)
       : options.nemesisInterval * 1_000
   return findWorkloads(sql?.workload ?? options.workload).flatMap((workload) =>
     Array.from({ length: options.testCount }, (_, i) => ({
-      name: options.name ?? usualName(workload, engine),
+      name: options.name ?? defaultName(workload, engine),
       workload,
       engine,
       ...(endpoints !== undefined && { endpoints }),
