@@ -7,8 +7,11 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { exitCodes } from '../exit-code.ts'
-import { runCommandLine } from '../program.ts'
+import { indexCommands, runCommandLine } from '../program.ts'
 import { formerCaseNames } from './former-case-names.ts'
+
+// Loads every command now, so that the first test does not spend its timeout on it.
+await indexCommands()
 
 let model: ReferenceModel
 let connect: () => KeyValueStore

@@ -1,7 +1,10 @@
 import { PassThrough } from 'node:stream'
 import { expect, test } from 'vitest'
 import { exitCodes } from '../exit-code.ts'
-import { runCommandLine } from '../program.ts'
+import { indexCommands, runCommandLine } from '../program.ts'
+
+// Loads every command now, so that the first test does not spend its timeout on it.
+await indexCommands()
 
 test('Ctrl-C ends the command, and no unfinished table is printed', async () => {
   const shell = {

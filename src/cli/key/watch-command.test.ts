@@ -6,7 +6,10 @@ import { DureError } from '../../foundation/errors.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { exitCodes } from '../exit-code.ts'
-import { runCommandLine } from '../program.ts'
+import { indexCommands, runCommandLine } from '../program.ts'
+
+// Loads every command now, so that the first test does not spend its timeout on it.
+await indexCommands()
 
 let model: ReferenceModel
 let store: ReferenceStore

@@ -1,8 +1,11 @@
 import { PassThrough, Readable } from 'node:stream'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { runCommandLine } from '../program.ts'
+import { indexCommands, runCommandLine } from '../program.ts'
 import type { Shell } from '../shell.ts'
+
+// Loads every command now, so that the first test does not spend its timeout on it.
+await indexCommands()
 
 export interface Ran {
   readonly code: number
