@@ -1,8 +1,10 @@
 import { Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
+import { Dure } from '../../app/dure.ts'
 import { dashboardRoutes } from '../../dashboard/api/dashboard-routes.ts'
 import { membersObserver } from '../../dashboard/api/members-observer.ts'
 import { placementRoutes } from '../../dashboard/api/placement-routes.ts'
+import { apiRouter } from '../api/api-router.ts'
 import { HttpMetrics } from '../metrics/http-metrics.ts'
 import { backupRoute } from './backup-route.ts'
 import { contentsRoute } from './contents-route.ts'
@@ -78,6 +80,9 @@ export function createApplication(
   ]) {
     application.route('/', routes)
   }
+  let dure: Dure | undefined
+  const dureFor = (): Dure => (dure ??= new Dure(dependencies.store))
+  application.route('/', apiRouter({ dureFor, stopping: dependencies.stopping }))
 
   application.notFound((c) =>
     respondNotFound(

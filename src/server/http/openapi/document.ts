@@ -1,3 +1,4 @@
+import { apiPaths } from '../../api/api-paths.ts'
 import { backupPaths } from './backup-paths.ts'
 import { problemSchema } from './builders.ts'
 import { faultPaths } from './fault-paths.ts'
@@ -36,6 +37,13 @@ export function openApiDocument(version: string): Document {
     tags: [
       { name: 'keys', description: 'Read, write, list and watch keys.' },
       { name: 'leases', description: 'Keys that are deleted when their holder stops renewing its lease.' },
+      { name: 'transactions', description: 'Keys, jobs, events and sagas in one commit.' },
+      { name: 'queues', description: 'Add, inspect and process jobs.' },
+      { name: 'schedules', description: 'Recurring jobs.' },
+      { name: 'topics', description: 'Publish events, and consume them as a group.' },
+      { name: 'sagas', description: 'Start, signal and inspect durable workflows.' },
+      { name: 'locks', description: 'Distributed locks with fencing tokens.' },
+      { name: 'limiters', description: 'Rate limits that all callers share.' },
       { name: 'cluster', description: 'Status, health checks, metrics and backups.' },
       { name: 'members', description: 'Online membership changes.' },
       { name: 'traces', description: 'Distributed traces, received over OTLP.' },
@@ -47,6 +55,7 @@ export function openApiDocument(version: string): Document {
       ...keyPaths(),
       ...watchPaths(),
       ...leasePaths(),
+      ...apiPaths(),
       ...backupPaths(),
       ...faultPaths(),
       ...tracePaths(),

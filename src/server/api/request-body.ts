@@ -1,0 +1,40 @@
+import { documentText } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { checkJsonDepth } from '../../foundation/json-depth.ts'
+
+/** Twice the size of a commit, because JSON escapes can be longer than the bytes that they stand for. */
+export const BODY_BYTES_MAX = 4 << 20
+
+/** Skips strings, and captures whole numbers of 16 digits or more. */
+const LONG_INTEGERS = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])(-?\d{16,})(?![\d.eE])/g
+
+/** Parses a JSON body. An empty body is `{}`. */
+export function parseBody(bytes: Uint8Array, contentType: string | undefined): unknown {
+  if (bytes.length === 0) return {}
+  if (contentType?.split(';')[0]?.trim().toLowerCase() !== 'application/json') {
+    const found = contentType === undefined ? 'missing' : JSON.stringify(contentType)
+    throw new DureError('invalid', `the content type is ${found}: send "content-type: application/json"`)
+  }
+  const json = documentText(bytes)
+  checkJsonDepth(json)
+  let body: unknown
+  try {
+    body = JSON.parse(json)
+  } catch (cause) {
+    throw new DureError('invalid', `the body is not JSON: ${(cause as Error).message}`, { cause })
+  }
+  refuseInexactIntegers(json)
+  return body
+}
+
+/** Other languages have 64-bit integers, which `JSON.parse` would round without an error. */
+function refuseInexactIntegers(json: string): void {
+  if (!/\d{16}/.test(json)) return
+  for (const [, digits] of json.matchAll(LONG_INTEGERS)) {
+    if (digits === undefined || String(Number(digits)) === digits) continue
+    throw new DureError(
+      'invalid',
+      `the number ${digits.slice(0, 40)} would be stored as ${Number(digits)}, because JavaScript cannot represent it: send it as a string`,
+    )
+  }
+}
