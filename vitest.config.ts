@@ -48,7 +48,7 @@ export default defineConfig({
       'test/programs/quiet-logger.ts',
     ],
     // The nodes and commands that tests start load one bundled file, and its compiled code is cached.
-    globalSetup: 'test/programs/bundle-programs.ts',
+    globalSetup: ['test/programs/bundle-programs.ts', 'test/suites/run-directory.ts'],
     env: { NODE_COMPILE_CACHE: join(import.meta.dirname, 'node_modules/.cache/compiled') },
   },
 })

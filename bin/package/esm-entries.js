@@ -5,8 +5,8 @@
 // host.cjs, and the other files look there.
 
 const HOST = `'use strict'
-// Set by host.js when the package is loaded with \`import\`.
-exports.require = undefined
+// Set by host.js when the package is loaded with \`import\`. Deno rejects an export named \`require\`.
+exports.nodeRequire = undefined
 exports.url = undefined
 
 // Drivers are CommonJS too, and fail to initialize in such a bundle. They are then loaded from node_modules.
@@ -14,7 +14,7 @@ exports.drivers = new Map()
 exports.loadDriver = (name, failure) => {
   let driver
   try {
-    driver = exports.require(name)
+    driver = exports.nodeRequire(name)
   } catch {
     // The first error says why the driver could not be loaded.
     throw failure
@@ -29,7 +29,7 @@ import host from './host.cjs'
 // A bundle in CommonJS format has no \`import.meta.url\`, and needs no replacements.
 if (import.meta.url) {
   host.url = import.meta.url
-  host.require = createRequire(import.meta.url)
+  host.nodeRequire = createRequire(import.meta.url)
 }
 `
 const OWN_URL = '(dureHost.url ?? require("node:url").pathToFileURL(__filename).href)'
@@ -44,7 +44,7 @@ export const esmEntries = {
   name: 'esm-entries',
   renderChunk(source) {
     const code = source
-      .replace(REQUIRE_BUILTIN, '(dureHost.require?.($1) ?? $&)')
+      .replace(REQUIRE_BUILTIN, '(dureHost.nodeRequire?.($1) ?? $&)')
       .replace(REQUIRE_DRIVER, LOAD_DRIVER)
       .replaceAll('dureHost.url', OWN_URL)
     if (code === source) return undefined

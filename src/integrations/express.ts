@@ -13,7 +13,8 @@ import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
 /** A request after a body parser such as `express.json()` has run. */
 export interface ParsedRequest extends IncomingMessage {
   readonly originalUrl?: string
-  readonly body?: unknown
+  // biome-ignore lint/suspicious/noExplicitAny: Express infers the body type of a route's later handlers from this one.
+  readonly body?: any
 }
 
 /**

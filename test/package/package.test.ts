@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { packedPackage } from './packed.ts'
 
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../..')
@@ -20,19 +21,17 @@ describe('the packed package', { timeout: 300_000 }, () => {
     directory = await mkdtemp(join(tmpdir(), 'dure-package-'))
     project = join(directory, 'project')
     await mkdir(project)
-    const packed = await npm(['pack', '--json', '--pack-destination', directory], root)
-    const json: unknown = JSON.parse(packed.slice(packed.search(/^[[{]/m)))
-    // npm 11 answers with a list, later ones with an object by package name.
-    const [pack] = Object.values(json as Record<string, { filename: string; files: { path: string }[] }>)
-    packedFiles = pack!.files.map(({ path }) => path)
+    const tarball = await packedPackage()
+    const { stdout: listing } = await execute('tar', ['-tzf', tarball])
+    packedFiles = listing
+      .trim()
+      .split(/\r?\n/)
+      .map((path) => path.slice('package/'.length))
     await writeFile(
       join(project, 'package.json'),
       JSON.stringify({ name: 'empty', private: true, type: 'module' }),
     )
-    await npm(
-      ['install', '--no-fund', '--no-audit', '--prefer-offline', join(directory, pack!.filename)],
-      project,
-    )
+    await npm(['install', '--no-fund', '--no-audit', '--prefer-offline', tarball], project)
   }, 300_000)
 
   afterAll(() => rm(directory, { recursive: true, force: true }))

@@ -11,7 +11,7 @@ const KEPT_MS = 24 * 60 * 60_000
 
 /** Test files that start many programs. A run without any of them skips the bundling. */
 const startingMany =
-  /\/(test\/(?!tidy|report|proof|verify|mutants)|src\/(cli|server|proof\/(clusters|maelstrom|runs))\/)/
+  /\/(test\/(?!tidy|report|proof|verify|mutants|stack)|src\/(cli|server|proof\/(clusters|maelstrom|runs))\/)/
 
 /** The programs that tests start hundreds of times, as processes or threads. Any other program runs from its sources. */
 const programs = [

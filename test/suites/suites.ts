@@ -27,7 +27,7 @@ export interface Suite {
 const programSuites: readonly Suite[] = [
   {
     name: 'installation',
-    paths: ['test/package/package.test.ts', 'test/deploy/namespaces.test.ts'],
+    paths: ['test/package/package.test.ts', 'test/stack', 'test/deploy/namespaces.test.ts'],
   },
   {
     name: 'engines',
@@ -172,8 +172,11 @@ const kafkaCluster: Suite = {
   env: { DURE_REQUIRE_ENGINES: '1', DURE_KAFKA_CLUSTER: '1' },
 }
 
+/** Every framework, bundler and runtime that docs/install.md lists. The `installation` suite runs the quick ones. */
+const stacks: Suite = { name: 'stacks', paths: ['test/stack'], env: { DURE_STACKS: 'all' } }
+
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
   ci: [...programSuites, seeds('2', 100), installMethods, mutants, bruteForce(10_000)],
-  long: [chaos, mysql, kafkaCluster, seeds('1-6', 500), bruteForce(100_000)],
+  long: [chaos, mysql, kafkaCluster, stacks, seeds('1-6', 500), bruteForce(100_000)],
 }

@@ -234,6 +234,7 @@ export const programs: readonly string[] = [
   'test/fuzz/longer.ts',
   'test/fuzz/same-input.ts',
   'test/programs/bundle-programs.ts',
+  'test/suites/run-directory.ts',
   'test/programs/quiet-logger.ts',
   'test/proof/write-runs.ts',
   'test/suites/run-tier.ts',

@@ -23,7 +23,8 @@ port.on('message', (request: WriterRequest) => {
     case 'remove-range':
       return respond(request.id, () => removeRange(database, request.from, request.to, request.rowsMax))
     case 'close':
-      void database.close().then(() => port.close())
+      // With the port unreferenced, nothing keeps the thread alive. Deno's `parentPort` has no `close`.
+      void database.close().then(() => port.unref())
       return
   }
 })
