@@ -177,6 +177,6 @@ const stacks: Suite = { name: 'stacks', paths: ['test/stack'], env: { DURE_STACK
 
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
-  ci: [...programSuites, seeds('2', 100), installMethods, mutants, bruteForce(10_000)],
-  long: [chaos, mysql, kafkaCluster, stacks, seeds('1-6', 500), bruteForce(100_000)],
+  ci: [...programSuites, seeds('2', 100), bruteForce(10_000)],
+  long: [chaos, mysql, kafkaCluster, stacks, installMethods, mutants, seeds('1-6', 500), bruteForce(100_000)],
 }

@@ -33,7 +33,7 @@ const mutants = readdirSync(folder)
     }
   })
 
-/** `.ci/run` sets this. Otherwise only the first mutant runs, to show that the mechanism works. */
+/** `npm run test:long` sets this. Otherwise only the first mutant runs, to show that the mechanism works. */
 const isThorough = process.env.DURE_MUTANTS !== undefined
 
 describe('known bugs of blocks, kept as patches', () => {

@@ -33,7 +33,7 @@ describe('known bugs of keyspaces that are kept in another way, as patches', () 
     for (const [path, text] of applyPatch(patch, readSource)) expect(text).not.toBe(readSource(path))
   })
 
-  // `.ci/run` sets DURE_MUTANTS=1. The mutants that start a test runner need DURE_MUTANTS=all.
+  // `npm run test:long` sets DURE_MUTANTS=1. The mutants that start a test runner need DURE_MUTANTS=all.
   const tried = mutants.filter(({ workload }) => workload !== undefined || process.env.DURE_MUTANTS === 'all')
   test
     .runIf(process.env.DURE_MUTANTS !== undefined)
