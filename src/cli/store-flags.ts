@@ -133,7 +133,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     harmless: ['kafka', 'certificates', 'base-port'],
     does: 'works on the directories of stopped nodes',
   },
-  dashboard: anyStore,
+  dashboard: topics,
   postgres: {
     uses: [],
     harmless: ['kafka'],

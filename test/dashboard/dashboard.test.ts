@@ -3,7 +3,6 @@ import type { Browser, Page, Request } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
 import { playOnThread } from '../../src/cli/simulate/play-on-thread.ts'
-import type { DataStore } from '../../src/dashboard/api/data-routes.ts'
 import type { KeyspaceRequester } from '../../src/dashboard/api/placement-routes.ts'
 import { type RunningDashboard, startDashboard } from '../../src/dashboard/api/start-dashboard.ts'
 import { encodeUser, userKey } from '../../src/ports/access/user.ts'
@@ -11,15 +10,12 @@ import { encodeSettings, settingsKey } from '../../src/ports/key-value/keyspace-
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
 import { contentsRoute } from '../../src/server/http/contents-route.ts'
-import type { ServedLeases } from '../../src/server/http/environment.ts'
 import { readLists } from '../../src/server/timeline/read-lists.ts'
 import { launchChromium, requireChromium } from '../report/chromium.ts'
 import { FakeNodes } from './fake-nodes.ts'
 
 const fake = new FakeNodes()
-const store: DataStore = Object.assign(new ReferenceStore(new ReferenceModel()), {
-  manualLeases: {} as ServedLeases,
-})
+const store = new ReferenceStore(new ReferenceModel())
 let dashboard: RunningDashboard
 let url: string
 

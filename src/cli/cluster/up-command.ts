@@ -34,6 +34,7 @@ interface UpOptions {
   readonly tracesTo?: string
   readonly tracesShare?: string
   readonly webhook?: string
+  readonly readOnly?: boolean
 }
 
 const NODES = 5
@@ -71,6 +72,7 @@ export function addUpCommand(program: Command, context: CommandContext): void {
       'sampling rate for traces that are neither failed nor slow (default: 0.05)',
     )
     .option('--webhook <url>', 'URL that receives alerts: lost majority, diverged replicas, dead letters')
+    .option('--read-only', "refuse every change on the dashboard's port; the nodes still accept changes")
     .action((own, command) => up(context, own, command.optsWithGlobals()))
 }
 
@@ -114,6 +116,7 @@ async function run(
         nodes: () => addressesOf(file),
         port: isPortConflict(file, port) ? 0 : port,
         where: whereOption(options),
+        readOnly: own.readOnly,
       })
       await showDashboard(context, `http://127.0.0.1:${dashboard.port}`, options)
     } catch (error) {

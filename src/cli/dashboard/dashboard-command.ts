@@ -3,7 +3,7 @@ import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import { shellQuote } from '../../foundation/shell-quote.ts'
 import { serverNameOf, withoutSecrets } from '../../sql/dialects/postgres/connection/postgres-url.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
@@ -16,29 +16,32 @@ export function addDashboardCommand(program: Command, context: CommandContext): 
     ['dure dashboard --postgres postgres://app@127.0.0.1/shop', ''],
     ['dure dashboard --etcd 127.0.0.1:2379', ''],
   ])
-    .description('serve the web dashboard for PostgreSQL or etcd')
+    .description('serve the web console and the HTTP API for PostgreSQL or etcd')
     .option(
       '--port <port>',
       'port on 127.0.0.1; a free one is chosen if it is in use',
       wholeNumber(0, 65_535),
       PORT,
     )
+    .option('--read-only', 'refuse every change, from the console and from the HTTP API')
     .action((_own, command: Command) => serve(context, command.optsWithGlobals()))
 }
 
 async function serve(
   context: CommandContext,
-  options: GlobalOptions & { readonly port: number },
+  options: GlobalOptions & { readonly port: number; readonly readOnly?: boolean },
 ): Promise<void> {
   const { where, ...shown } = describeStore(options)
   const { startStoreDashboard } = await import('../../dashboard/api/store-dashboard.ts')
   const { interrupted } = context.shell
-  await withStore(context, options, 'dashboard', async (store) => {
+  const { withTopics } = await import('../topic/with-topics.ts')
+  await withTopics(context, options, 'dashboard', async ({ store, dure }) => {
     // Make one request first, so that a wrong address or password is reported in the terminal.
     await store.cursor({ timeoutMs: options.timeoutMs, signal: interrupted })
     const dashboard = await startStoreDashboard({
       ...shown,
-      store,
+      dure,
+      readOnly: options.readOnly,
       port: options.port,
       playStory: playOnThread,
       commands: { program: 'npx dure', where },

@@ -17,6 +17,7 @@ export interface ServedCluster {
   readonly port: number
   /** ` --directory …`, if commands need it to find this cluster. */
   readonly where: string
+  readonly readOnly?: boolean | undefined
 }
 
 const FAULT_TIMEOUT_MS = 2_000
@@ -27,6 +28,7 @@ export async function serveDashboard({
   nodes,
   port,
   where,
+  readOnly,
 }: ServedCluster): Promise<RunningDashboard> {
   // Imported lazily, so that it does not delay the start of the cluster.
   const { startDashboard } = await import('../../dashboard/api/start-dashboard.ts')
@@ -40,6 +42,7 @@ export async function serveDashboard({
     keyspace,
     playStory: playOnThread,
     port,
+    readOnly,
     commands: { program: 'npx dure', where },
     nodes: () => nodes().map(({ node, http }) => observed(node, http, supervisor.nodes)),
     connect: async () => {

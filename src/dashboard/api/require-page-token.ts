@@ -18,7 +18,7 @@ export function requirePageToken(token: string): MiddlewareHandler<NodeEnv> {
     if (isOurs && c.req.header('origin') !== undefined) return next()
     return respondForbidden(
       c,
-      'only the dashboard of this server may make changes here: reload it, or use the HTTP API of a node',
+      'only the dashboard of this server may use this route: reload it, or use the routes in /v1/openapi.json',
     )
   }
 }

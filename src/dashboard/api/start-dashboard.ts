@@ -1,22 +1,30 @@
 import { randomBytes } from 'node:crypto'
 import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { setTimeout as delay } from 'node:timers/promises'
 import { createAdaptorServer } from '@hono/node-server'
 import { Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import * as z from 'zod'
+import { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { describeChange, noteBody, operationOf } from '../../server/api/operation.ts'
 import { refuseCrossSiteRequests } from '../../server/http/cross-site-requests.ts'
 import type { NodeEnv } from '../../server/http/environment.ts'
 import { respondNotFound } from '../../server/http/error-responses.ts'
 import { readJson } from '../../server/http/json-body.ts'
 import { parse } from '../../server/http/parameters.ts'
 import { toProblem } from '../../server/http/problem.ts'
+import { slowClientLimits } from '../../server/http/slow-client-limits.ts'
+import { blockLogger } from '../../server/log/block-logger.ts'
+import { createLog, type Log } from '../../server/log/log.ts'
 import { changeData } from './change-data.ts'
 import { ClusterObserver, type ObserverOptions } from './cluster-observer.ts'
 import { dashboardRoutes } from './dashboard-routes.ts'
 import type { Action, ClusterAction } from './dashboard-state.ts'
-import { DataRoutes, type DataStore } from './data-routes.ts'
+import { dataRoutes } from './data-routes.ts'
+import { operationGuard } from './operation-guard.ts'
 import { type KeyspaceRequester, placementRoutes } from './placement-routes.ts'
 import { requirePageToken } from './require-page-token.ts'
 import { type PlayStory, storyRoutes } from './story-routes.ts'
@@ -27,7 +35,13 @@ export interface DashboardOptions extends ObserverOptions {
   /** Performs a button's action. Resolves to a note for the user, if there is one. */
   readonly act: (action: ClusterAction) => Promise<string | undefined>
   /** Called when the dashboard is first opened or data is first requested, and again after a failure. */
-  readonly connect: () => Promise<DataStore>
+  readonly connect: () => Promise<KeyValueStore | Dure>
+  /** The engine of a store that is not a Dure cluster. */
+  readonly engine?: string
+  /** Refuses every change. */
+  readonly readOnly?: boolean | undefined
+  /** Receives audited changes and errors. By default they go to stderr. */
+  readonly log?: Log | undefined
   /** Queries the replica placement of a keyspace. */
   readonly keyspace: KeyspaceRequester
   readonly playStory: PlayStory
@@ -38,6 +52,8 @@ export interface RunningDashboard {
   close(): Promise<void>
 }
 
+const ACTIONS = '/v1/dashboard/actions'
+const CLOSE_GRACE_MS = 100
 const HOST = '127.0.0.1'
 /** Nodes are polled even while no dashboard is open, so that their history survives their death. */
 const IDLE_ROUND_MS = 5_000
@@ -69,51 +85,92 @@ export async function startDashboard(
   options: DashboardOptions,
   observer = new ClusterObserver(options),
 ): Promise<RunningDashboard> {
-  const data = new DataRoutes(options.connect)
+  const { engine, readOnly = false, log = createLog() } = options
+  const stopping = new AbortController()
+  let connected: Promise<Dure> | undefined
+  const dure = (): Promise<Dure> =>
+    (connected ??= options.connect().then(
+      (found) => (found instanceof Dure ? found : new Dure(found, undefined, { logger: blockLogger(log) })),
+      (error: unknown) => {
+        connected = undefined
+        throw error
+      },
+    ))
+  const guard = operationGuard({
+    readOnlyReason: readOnly ? 'this dashboard was started with --read-only' : undefined,
+    audit({ operation, details, status }, c) {
+      // The writes of workers are too many to log. Those from a browser are an operator's.
+      if (operation.access === 'operate' || c.req.header('origin') !== undefined)
+        log.info('audit', { what: describeChange(operation, details), status })
+    },
+  })
   const token = randomBytes(18).toString('base64url')
   const application = new Hono<NodeEnv>()
   application.use(refuseCrossSiteRequests([]))
-  application.use(requirePageToken(token))
+  application.use(ACTIONS, requirePageToken(token))
   application.use(async (c, next) => {
     c.header('cache-control', 'no-store')
     await next()
   })
   // Connect early: loading the client and connecting takes about 300 ms, as long as the browser needs before it
-  // requests data.
+  // requests data. If it fails, that request connects again and reports the error.
   application.get('/', (c, next) => {
-    c.env.outgoing.once('finish', () => void data.routes().catch(() => undefined))
+    c.env.outgoing.once('finish', () => void dure().catch(() => undefined))
     return next()
   })
-  application.route('/', dashboardRoutes(observer, { token }))
+  application.route(
+    '/',
+    dashboardRoutes(observer, { token: readOnly ? '' : token, stopping: stopping.signal }),
+  )
   application.route('/', placementRoutes(options.keyspace))
   application.route('/', storyRoutes(options.playStory))
-  application.post('/v1/dashboard/actions', async (c) => {
+  const guardAction = guard((c) => operationOf('act', 'operate', c))
+  application.post(ACTIONS, guardAction, async (c) => {
     const action = parse(actionBody, await readJson(c, '{"command":"heal"}'), 'the body')
+    noteBody(c, action)
     const isOfData = 'queue' in action || 'id' in action || 'key' in action
     const note = await (isOfData
-      ? changeData(await data.store(), options.nodes(), action)
+      ? changeData((await dure()).store, options.nodes(), action)
       : options.act(action))
     return c.json({ note: note ?? null })
   })
-  for (const path of ['/v1/keys/*', '/v1/range', '/v1/contents']) {
-    application.all(path, async (c) => (await data.routes()).fetch(c.req.raw, c.env))
+  const isCluster = engine === undefined
+  const capabilities = {
+    engine: engine ?? 'remote',
+    read_only: readOnly,
+    has_cluster: isCluster,
+    has_traces: isCluster,
   }
+  application.route(
+    '/',
+    dataRoutes({ dure, capabilities: () => capabilities, guard, stopping: stopping.signal }),
+  )
   application.notFound((c) => respondNotFound(c, `nothing is served at ${c.req.path}: the dashboard is at /`))
   application.onError((error, c) => {
     const { status, problem, headers } = toProblem(error)
+    if (problem.code === 'internal') log.error('http-bug', { method: c.req.method, path: c.req.path, error })
     return c.json(problem, status as ContentfulStatusCode, headers)
   })
-  const server = createAdaptorServer({ hostname: 'localhost', fetch: application.fetch }) as Server
+  const server = createAdaptorServer({
+    hostname: 'localhost',
+    fetch: application.fetch,
+    serverOptions: slowClientLimits,
+  }) as Server
   await listen(server, options.port).catch(() => listen(server, 0))
   const rounds = setInterval(() => void observer.observeUnwatched(), IDLE_ROUND_MS)
   rounds.unref()
   return {
     port: (server.address() as AddressInfo).port,
-    close() {
+    async close() {
       clearInterval(rounds)
-      server.close()
+      stopping.abort(new DureError('closed', 'the dashboard is stopping', { retryable: true }))
+      const closed = new Promise((resolve) => server.close(resolve))
+      // Long polls get a moment to respond, and to return the jobs that they have claimed.
+      await Promise.race([closed, delay(CLOSE_GRACE_MS, undefined, { ref: false })])
       server.closeAllConnections()
-      return data.close()
+      // A failure to connect was reported to the request that caused it.
+      const client = await connected?.catch(() => undefined)
+      await client?.close({ timeoutMs: isCluster ? 0 : undefined })
     },
   }
 }

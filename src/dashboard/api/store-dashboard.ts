@@ -1,6 +1,6 @@
+import type { Dure } from '../../app/dure.ts'
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { ResponseCache } from '../../server/http/response-cache.ts'
 import { ClusterObserver } from './cluster-observer.ts'
 import type { DashboardState, StoreState } from './dashboard-state.ts'
@@ -11,7 +11,9 @@ const RESPONSE_TIMEOUT_MS = 2_000
 const SHARED_MS = 1_000
 
 interface StoreDashboardOptions extends Pick<DashboardState, 'commands'> {
-  readonly store: KeyValueStore
+  /** The dashboard closes it. */
+  readonly dure: Dure
+  readonly readOnly?: boolean | undefined
   readonly engine: string
   /** Without credentials. */
   readonly address: string
@@ -21,14 +23,13 @@ interface StoreDashboardOptions extends Pick<DashboardState, 'commands'> {
 
 /** Serves the dashboard for a store on PostgreSQL or etcd: its health and its contents. */
 export function startStoreDashboard(options: StoreDashboardOptions): Promise<RunningDashboard> {
-  const { store, engine, port, commands, playStory } = options
+  const { dure, engine, port, commands, playStory, readOnly } = options
   const refuse = (): never => {
     throw new DureError('unsupported', `this needs a Dure cluster, but the store is on ${engine}`)
   }
-  const manualLeases = { grant: refuse, keepAlive: refuse, release: refuse, named: refuse }
-  const connect = async () => Object.assign(store, { manualLeases })
+  const store = { connect: async () => dure, engine: dure.store.guarantees.engine }
   return startDashboard(
-    { port, commands, nodes: () => [], act: refuse, keyspace: refuse, connect, playStory },
+    { ...store, port, commands, nodes: () => [], act: refuse, keyspace: refuse, playStory, readOnly },
     new StoreObserver(options),
   )
 }
@@ -48,7 +49,10 @@ class StoreObserver extends ClusterObserver {
   }
 
   async #probe(): Promise<StoreState> {
-    const { store, engine } = this.#options
+    const {
+      dure: { store },
+      engine,
+    } = this.#options
     const found = await store.get(utf8('+dashboard'), { timeoutMs: RESPONSE_TIMEOUT_MS }).then(
       () => ({}),
       ({ message }: Error) => ({ problem: message }),

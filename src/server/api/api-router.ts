@@ -1,11 +1,12 @@
-import { type Context, Hono } from 'hono'
-import { bodyLimit } from 'hono/body-limit'
+import { setMaxListeners } from 'node:events'
+import { type Context, Hono, type MiddlewareHandler } from 'hono'
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { respondMethodNotAllowed, respondNotFound, respondTooLarge } from '../http/error-responses.ts'
 import { callQuery, parse } from '../http/parameters.ts'
-import { BODY_BYTES_MAX, parseBody } from './request-body.ts'
+import { noteBody } from './operation.ts'
+import { BODY_BYTES_MAX, parseBody, readLimited } from './request-body.ts'
 import { NotFound, type Route } from './route.ts'
 import { apiRoutes } from './routes.ts'
 
@@ -13,23 +14,35 @@ import { apiRoutes } from './routes.ts'
 export interface ApiHost {
   /** Returns the client that serves this request with the caller's permissions, or throws `forbidden`. */
   dureFor(route: Route, c: Context): Dure | Promise<Dure>
+  /** Creates the middleware that authorizes and audits a route. It runs before the body is read. */
+  guard?(route: Route): MiddlewareHandler
   /** Aborts when the server stops, to end long polls. */
   readonly stopping?: AbortSignal | undefined
+}
+
+/** The limit of one router, and so of one user on a node. Each long poll holds a connection and a watch or a timer. */
+export const LONG_POLLS_MAX = 512
+
+/** The state that the requests of one router share. */
+interface Served {
+  readonly host: ApiHost
+  longPolls: number
 }
 
 /** Creates the router for the routes of the blocks. The host converts errors with `toProblem`. */
 export function apiRouter(host: ApiHost): Hono {
   const router = new Hono()
-  const limit = bodyLimit({
-    maxSize: BODY_BYTES_MAX,
-    onError: (c) => respondTooLarge(c, `the body must be at most ${BODY_BYTES_MAX >> 20} MiB`),
-  })
+  const served: Served = { host, longPolls: 0 }
+  // Every request in flight listens to this signal.
+  if (host.stopping !== undefined) setMaxListeners(0, host.stopping)
   const methodsByPath = new Map<string, string[]>()
   for (const route of apiRoutes) {
     const path = route.path.replace(/\{(\w+)\}/g, ':$1')
     const query = z.strictObject({ ...route.query?.shape, ...callQuery.shape })
-    router.on(route.method, path, limit, (c) => serve(c, host, route, query))
-    methodsByPath.set(path, [...(methodsByPath.get(path) ?? []), route.method])
+    if (host.guard !== undefined) router.on(route.method, path, host.guard(route))
+    router.on(route.method, path, (c) => serve(c, served, route, query))
+    const methods = route.method === 'GET' ? ['GET', 'HEAD'] : [route.method]
+    methodsByPath.set(path, [...(methodsByPath.get(path) ?? []), ...methods])
   }
   for (const [path, methods] of methodsByPath)
     router.all(path, (c) => respondMethodNotAllowed(c, methods.join(', ')))
@@ -38,13 +51,22 @@ export function apiRouter(host: ApiHost): Hono {
 
 const NOTHING = z.strictObject({})
 
-async function serve(c: Context, host: ApiHost, route: Route, querySchema: z.ZodObject): Promise<Response> {
+async function serve(c: Context, served: Served, route: Route, querySchema: z.ZodObject): Promise<Response> {
+  const { host } = served
   const dure = await host.dureFor(route, c)
   const params = parse(route.params ?? NOTHING, c.req.param(), 'the path')
   const { timeout_ms, ...query } = parse(querySchema, queryOf(c), 'the query')
   const idempotencyKey = idempotencyKeyOf(c, route)
-  const bytes = new Uint8Array(route.method === 'GET' ? [] : await c.req.arrayBuffer())
+  const bytes = route.method === 'GET' ? new Uint8Array() : await readLimited(c.req.raw)
+  if (bytes === undefined) return respondTooLarge(c, `the body must be at most ${BODY_BYTES_MAX >> 20} MiB`)
   const body = parse(route.body ?? NOTHING, parseBody(bytes, c.req.header('content-type')), 'the body')
+  if (route.access === 'operate') noteBody(c, body)
+  const isLongPoll = waits(query) || waits(body)
+  if (isLongPoll && served.longPolls >= LONG_POLLS_MAX) {
+    const message = `${LONG_POLLS_MAX} long polls are already waiting: retry later, or request more items with fewer polls`
+    throw new DureError('overloaded', message)
+  }
+  if (isLongPoll) served.longPolls++
   // `AbortSignal.any` would keep every request's signal alive for as long as the server runs.
   const ended = new AbortController()
   const sources = [c.req.raw.signal, ...(host.stopping === undefined ? [] : [host.stopping])]
@@ -58,9 +80,12 @@ async function serve(c: Context, host: ApiHost, route: Route, querySchema: z.Zod
     if (error instanceof NotFound) return respondNotFound(c, error.message)
     throw error
   } finally {
+    if (isLongPoll) served.longPolls--
     for (const source of sources) source.removeEventListener('abort', abort)
   }
 }
+
+const waits = (input: unknown): boolean => ((input as { wait_ms?: number } | null)?.wait_ms ?? 0) > 0
 
 function queryOf(c: Context): Record<string, string> {
   const repeated = Object.entries(c.req.queries()).find(([, values]) => values.length > 1)?.[0]

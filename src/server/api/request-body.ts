@@ -8,6 +8,31 @@ export const BODY_BYTES_MAX = 4 << 20
 /** Skips strings, and captures whole numbers of 16 digits or more. */
 const LONG_INTEGERS = /"[^"\\]*(?:\\.[^"\\]*)*"|(?<![\d.eE+-])(-?\d{16,})(?![\d.eE])/g
 
+/**
+ * Reads a body, or resolves to `undefined` as soon as it exceeds `BODY_BYTES_MAX`. Errors: `aborted` if the client
+ * disconnects partway.
+ */
+export async function readLimited(request: Request): Promise<Uint8Array | undefined> {
+  const length = request.headers.has('transfer-encoding') ? null : request.headers.get('content-length')
+  if (Number(length) > BODY_BYTES_MAX) return undefined
+  try {
+    // The HTTP parser enforces a declared length, and reading at once is faster than a stream.
+    if (length !== null) return new Uint8Array(await request.arrayBuffer())
+    const chunks: Uint8Array[] = []
+    let sizeBytes = 0
+    // Cancelling the stream would close the connection before the response is sent.
+    for await (const chunk of request.body?.values({ preventCancel: true }) ?? []) {
+      sizeBytes += chunk.length
+      if (sizeBytes > BODY_BYTES_MAX) return undefined
+      chunks.push(chunk)
+    }
+    return Buffer.concat(chunks)
+  } catch (cause) {
+    const message = 'the request ended before its body was complete: nothing was done'
+    throw new DureError('aborted', message, { cause })
+  }
+}
+
 /** Parses a JSON body. An empty body is `{}`. */
 export function parseBody(bytes: Uint8Array, contentType: string | undefined): unknown {
   if (bytes.length === 0) return {}

@@ -1,6 +1,7 @@
 import { Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
 import { Dure } from '../../app/dure.ts'
+import { consoleRoute } from '../../dashboard/api/console-route.ts'
 import { dashboardRoutes } from '../../dashboard/api/dashboard-routes.ts'
 import { membersObserver } from '../../dashboard/api/members-observer.ts'
 import { placementRoutes } from '../../dashboard/api/placement-routes.ts'
@@ -75,10 +76,16 @@ export function createApplication(
     timelineRoute(dependencies),
     traceRoutes(dependencies),
     contentsRoute(dependencies),
+    consoleRoute(() => ({
+      engine: dependencies.store.guarantees.engine,
+      read_only: false,
+      has_cluster: true,
+      has_traces: true,
+    })),
     placementRoutes((request, timeoutMs) => dependencies.members.keyspace(request, timeoutMs)),
     dashboardRoutes(membersObserver(dependencies), dependencies),
   ]) {
-    application.route('/', routes)
+    application.route('/', routes as Hono<NodeEnv>)
   }
   let dure: Dure | undefined
   const dureFor = (): Dure => (dure ??= new Dure(dependencies.store))

@@ -14,6 +14,7 @@ const OPERATIONS: Readonly<Record<string, ByMethod>> = {
   '/metrics': VIEW,
   '/v1/backup': { GET: 'backup' },
   '/v1/cluster': VIEW,
+  '/v1/console': VIEW,
   '/v1/contents': VIEW,
   '/v1/dashboard': VIEW,
   '/v1/dashboard/copies': VIEW,

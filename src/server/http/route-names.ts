@@ -5,6 +5,7 @@ export const PATHS = [
   '/readyz',
   '/metrics',
   '/v1/cluster',
+  '/v1/console',
   '/v1/contents',
   '/v1/dashboard',
   '/v1/dashboard/copies',

@@ -77,6 +77,14 @@ export const nodePaths = (): Paths => ({
       responses: { 200: text('A self-contained HTML page.', 'text/html'), ...localProblems() },
     },
   },
+  '/v1/console': {
+    get: {
+      tags,
+      operationId: 'getConsole',
+      summary: 'Tells the console what this server can do.',
+      responses: { 200: json('The capabilities.', schemas.capabilities), ...localProblems() },
+    },
+  },
   '/v1/contents': {
     get: {
       tags,

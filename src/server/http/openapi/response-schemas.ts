@@ -151,6 +151,13 @@ export const copies = z.object({
   ),
 })
 
+export const capabilities = z.object({
+  engine: z.string(),
+  read_only: z.boolean(),
+  has_cluster: z.boolean(),
+  has_traces: z.boolean(),
+})
+
 export const contents = z.object({
   items: z.array(z.record(z.string(), z.unknown())),
   hasMore: z.boolean(),

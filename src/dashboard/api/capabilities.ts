@@ -1,0 +1,10 @@
+/** The response of `GET /v1/console`: what the server that serves the console can do. */
+export interface Capabilities {
+  /** As in `store.guarantees.engine`. */
+  readonly engine: string
+  /** Every change is refused. */
+  readonly read_only: boolean
+  /** The server observes the nodes of a Dure cluster. */
+  readonly has_cluster: boolean
+  readonly has_traces: boolean
+}
