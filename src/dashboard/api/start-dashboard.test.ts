@@ -1,17 +1,69 @@
+import { Validator } from '@seriousme/openapi-schema-validator'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { startDashboard } from './start-dashboard.ts'
+import { Dure } from '../../app/dure.ts'
+import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
+import { createLog } from '../../server/log/log.ts'
+import { type DashboardOptions, startDashboard } from './start-dashboard.ts'
+
+const refuse = () => Promise.reject(new Error('this test has no cluster'))
+
+async function start(options: Partial<DashboardOptions> = {}) {
+  const logged: Record<string, unknown>[] = []
+  const dure = new Dure(new ReferenceStore(new ReferenceModel()))
+  const dashboard = await startDashboard({
+    ...{ port: 0, commands: null, nodes: () => [], act: refuse, keyspace: refuse, playStory: refuse },
+    connect: async () => dure,
+    log: createLog({ write: (line) => logged.push(JSON.parse(line)) }),
+    ...options,
+  })
+  onTestFinished(() => dashboard.close())
+  const send = (path: string, init?: RequestInit) => fetch(`http://127.0.0.1:${dashboard.port}${path}`, init)
+  return { dure, logged, send }
+}
 
 test('the server connects to the cluster when the page is opened, and again if that has failed', async () => {
-  const refuse = () => Promise.reject(new Error('this test has no cluster'))
   const connect = vi.fn(refuse)
-  const options = { port: 0, commands: null, nodes: () => [], act: refuse, keyspace: refuse, connect }
-  const dashboard = await startDashboard({ ...options, playStory: refuse })
-  onTestFinished(() => dashboard.close())
-  const statusOf = async (path: string) => (await fetch(`http://127.0.0.1:${dashboard.port}${path}`)).status
+  const { send } = await start({ connect })
+  const statusOf = async (path: string) => (await send(path)).status
 
   expect([await statusOf('/v1/dashboard'), connect.mock.calls.length]).toEqual([200, 0])
   expect(await statusOf('/')).toBe(200)
   await expect.poll(() => connect.mock.calls.length).toBe(1)
   await statusOf('/v1/range')
   expect(connect).toHaveBeenCalledTimes(2)
+})
+
+test('a client that is not a browser can use the API, and the changes of an operator are logged', async () => {
+  const { dure, logged, send } = await start()
+  expect((await send('/v1/keys/a', { method: 'PUT', body: '1' })).status).toBe(200)
+  expect(await dure.keyspace('default').get('a')).toMatchObject({ value: 1 })
+  expect(await (await send('/v1/queues/mails/pause', { method: 'POST' })).json()).toEqual({ paused: true })
+  expect(logged).toMatchObject([{ event: 'audit', what: 'pauseQueue queue="mails"', status: 200 }])
+})
+
+test.each([{ origin: 'http://other.example' }, { 'sec-fetch-site': 'same-site' }])(
+  'a change with %o is refused',
+  async (headers) => {
+    const { send } = await start()
+    expect((await send('/v1/queues/mails/pause', { method: 'POST', headers: headers as never })).status).toBe(
+      403,
+    )
+  },
+)
+
+test('the read-only mode refuses changes and serves reads', async () => {
+  const { send } = await start({ readOnly: true })
+  for (const path of ['/v1/queues/mails/pause', '/v1/keys/a'])
+    expect(await (await send(path, { method: 'POST' })).text()).toContain('--read-only')
+  expect((await send('/v1/range')).status).toBe(200)
+  expect(await (await send('/v1/console')).json()).toMatchObject({ read_only: true, has_cluster: true })
+})
+
+test('the OpenAPI document is valid, and has only routes that are served', async () => {
+  const { send } = await start()
+  const document = (await (await send('/v1/openapi.json')).json()) as { paths: object }
+  expect(await new Validator().validate(structuredClone(document))).toEqual({ valid: true })
+  for (const path of Object.keys(document.paths))
+    expect((await send(path.replace(/\{\w+\}/g, 'a'), { method: 'PATCH' })).status, path).toBe(405)
 })
