@@ -80,6 +80,7 @@ export function deadLetterOf(
     group,
     failures,
     keepMs,
+    trace: job.trace,
   }
   const value = Buffer.concat([utf8(`${JSON.stringify(metadata)}\n`), job.data])
   return { kind: 'put', key: rowKey(queue, 'dead', id), value }
@@ -246,6 +247,16 @@ export async function replayDeadLetter(
 ): Promise<boolean> {
   const { comparison, operations } = changeOf(context, queue, row, 'replay')
   return (await context.store.commit({ comparisons: [comparison], operations }, options)).committed
+}
+
+/** Deletes a dead letter by its id. Returns false if the job is not a dead letter. */
+export async function discardDeadLetter(
+  { store }: BlockContext,
+  queue: string,
+  id: string,
+  options?: CallOptions,
+): Promise<boolean> {
+  return (await store.delete(rowKey(queue, 'dead', id), options)).existed
 }
 
 function letterOf<Data>(

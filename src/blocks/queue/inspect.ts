@@ -1,9 +1,16 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
-import type { KeyRange, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import type {
+  CallOptions,
+  KeyRange,
+  KeyValueStore,
+  ReadOptions,
+} from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
+import { findJob } from './handle/find-job.ts'
+import { type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
 import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './job-counts.ts'
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
@@ -24,6 +31,8 @@ interface CountOptions extends ReadOptions {
   readonly limit: number
   /** Starts with the queue after the one of this name. */
   readonly after?: string | undefined
+  /** Counts only the queue of this name. */
+  readonly only?: string | undefined
   readonly pageSize?: number
 }
 
@@ -38,9 +47,10 @@ const PAGE_ROWS = 256
 /** Counts the queues in name order. Small queues share a page, so a hundred of them cost little more than one. */
 export async function* countQueues(
   { store, runtime }: BlockContext,
-  { limit, after, pageSize = PAGE_ROWS, ...readOptions }: CountOptions,
+  { limit, after, only, pageSize = PAGE_ROWS, ...readOptions }: CountOptions,
 ): AsyncGenerator<CountedQueue> {
-  let from = after === undefined ? QUEUES.from : partRange(after, LAST_ROW_KIND).to
+  const all = only === undefined ? QUEUES : prefixRange(utf8(`+queue\0${only}\0`))
+  let from = after === undefined ? all.from : partRange(after, LAST_ROW_KIND).to
   let queue:
     | { readonly name: string; readonly tally: JobTally; isPart: boolean; isPaused: boolean }
     | undefined
@@ -56,7 +66,7 @@ export async function* countQueues(
   while (from !== undefined) {
     let next: Uint8Array | undefined
     for await (const row of store.range(
-      { from, to: QUEUES.to },
+      { from, to: all.to },
       { ...readOptions, pageSize, valueBytesMax: LABEL_BYTES_MAX },
     )) {
       const [, name = '', kind = ''] = text(row.key).split('\0')
@@ -107,6 +117,26 @@ export async function readPerKey(
 ): Promise<PerKey | undefined> {
   const { concurrency, perSecond } = await readLimits({ store }, queue, options)
   return concurrency === undefined && perSecond === undefined ? undefined : { concurrency, perSecond }
+}
+
+/** Reads the jobs of a queue whose options this process does not know. */
+export const readerOf = (context: BlockContext, queue: string): QueueReader<unknown> => ({
+  context,
+  queue,
+  keepMs: undefined,
+  read: async (bytes) => JSON.parse(text(bytes)),
+})
+
+/** The state of a job, and whether it is a dead letter. Returns undefined if there is no such job. */
+export async function readJob(
+  context: BlockContext,
+  queue: string,
+  id: string,
+  options?: CallOptions,
+): Promise<(JobState & { readonly isDeadLetter: boolean }) | undefined> {
+  const rows = await findJob(context, queue, id, options)
+  const state = await stateOf(readerOf(context, queue), id, rows, options)
+  return state && { ...state, isDeadLetter: rows.live === undefined && rows.dead !== undefined }
 }
 
 interface SampleLimits {

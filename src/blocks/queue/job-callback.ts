@@ -17,7 +17,7 @@ const PAGE_BYTES = DATA_BYTES_MAX / 2
 /** The internal interface through which transactions and sagas use a queue. */
 export interface JobSource<Data = unknown> extends Participant<Data, JobOptions | undefined> {
   /** Validates a job and builds its rows. It captures `data` before it returns. */
-  create(data: Data, options: JobOptions, callback: string): Promise<NewJob>
+  create(data: Data, options: JobOptions, callback?: string): Promise<NewJob>
   /** `queue` is where the job was added, which new code may no longer use. */
   cancel(queue: string, id: string, reason: string): Promise<unknown>
 }

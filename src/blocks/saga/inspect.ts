@@ -2,6 +2,7 @@ import { text } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { type ErrorDetails, errorDetails } from '../../foundation/error-details.ts'
+import { getMany } from '../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
   KeyValueStore,
@@ -14,6 +15,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { traceIdOf } from '../../tracing/trace-parent.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
+import { readDeadLetterData } from '../core/dead-letter.ts'
 import { errorText } from '../core/error-text.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { countJobs } from '../queue/job-counts.ts'
@@ -25,6 +27,7 @@ import {
   type Phase,
   parseQueueName,
   type RunRecord,
+  readEnd,
   readRun,
   readStep,
   rowKey,
@@ -89,6 +92,7 @@ export const SAGA_STATES: readonly SagaSummary['state'][] = [
   'stuck',
 ]
 const PAGE_ROWS = 500
+const SCANNED_ROWS_MAX = 5_000
 
 /** Selects a page of sagas, which are sorted by id. */
 export interface ListSagasOptions extends CallOptions {
@@ -132,14 +136,37 @@ export async function* listSagas(
     for (const row of page) {
       const id = text(row.key).split('\0')[3]!
       const summary = summaryOf(saga, id, readOrStuck(row, `the saga ${saga}/${id}`), nowMs)
-      if ((state !== undefined && summary.state !== state) || (key !== undefined && summary.key !== key))
-        continue
+      if (!matches(summary, options)) continue
       yield summary
       if (--left === 0) return
     }
     if (page.length < pageRows) return
     range = { ...range, from: Uint8Array.of(...page.at(-1)!.key, 0) }
   }
+}
+
+const matches = (saga: SagaSummary, { state, key }: ListSagasOptions): boolean =>
+  (state === undefined || saga.state === state) && (key === undefined || saga.key === key)
+
+/** Reads one page with bounded work. If a filter rejects many sagas, the page is short or empty, but has `next`. */
+export async function readSagaPage(
+  context: BlockContext,
+  saga: string,
+  options: ListSagasOptions & { readonly limit: number },
+): Promise<{ readonly sagas: readonly SagaSummary[]; readonly next: string | undefined }> {
+  checkListOptions(context, options)
+  const { state, key, limit, ...rest } = options
+  const rowsMax = state === undefined && key === undefined ? limit + 1 : SCANNED_ROWS_MAX
+  const sagas: SagaSummary[] = []
+  let rows = 0
+  for await (const summary of listSagas(context, saga, { ...rest, limit: rowsMax })) {
+    if (matches(summary, options)) {
+      if (sagas.length === limit) return { sagas, next: sagas.at(-1)!.id }
+      sagas.push(summary)
+    }
+    if (++rows === rowsMax) return { sagas, next: summary.id }
+  }
+  return { sagas, next: undefined }
 }
 
 function checkListOptions(context: BlockContext, options: ListSagasOptions): void {
@@ -164,8 +191,11 @@ function readOrStuck(row: StoredRow, what: string): RunRecord {
   }
 }
 
-export const sagaNames = (store: KeyValueStore, options?: CallOptions): AsyncIterable<string> =>
-  listNames(store, '+saga\0', options)
+export const sagaNames = (
+  store: KeyValueStore,
+  options?: CallOptions,
+  after?: string,
+): AsyncIterable<string> => listNames(store, '+saga\0', options, after)
 
 /** Counts of the sagas with one name that have not ended. */
 export interface OpenSagas {
@@ -180,6 +210,8 @@ export interface OpenSagas {
 }
 
 interface SampleLimits {
+  /** Counts only the sagas with these names. */
+  readonly only?: readonly string[]
   readonly queuesMax: number
   readonly perQueue: { readonly limit: number; readonly bytesMax: number }
 }
@@ -187,14 +219,14 @@ interface SampleLimits {
 /** Counts open sagas by name. Each saga has one internal queue per version, and one for stuck runs. */
 export async function countOpenSagas(
   context: BlockContext,
-  { queuesMax, perQueue }: SampleLimits,
+  { only, queuesMax, perQueue }: SampleLimits,
   options: ReadOptions,
 ): Promise<Map<string, OpenSagas>> {
   const sagas = new Map<string, OpenSagas>()
   let queues = 0
   for await (const name of listNames(context.store, '+queue\0+', options)) {
     const parts = parseQueueName(`+${name}`)
-    if (parts === undefined) continue
+    if (parts === undefined || only?.includes(parts.saga) === false) continue
     const sum = sagas.get(parts.saga) ?? { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
     sagas.set(parts.saga, sum)
     const counts = await countJobs(context, `+${name}`, options, perQueue)
@@ -248,6 +280,27 @@ export async function readSaga(
   }
   return { ...summaryOf(saga, id, record, nowMs), steps: states }
 }
+
+/** The input of a saga, and its result if it is done. */
+export async function readSagaValues(
+  { store }: BlockContext,
+  saga: string,
+  id: string,
+  options?: CallOptions,
+): Promise<{ readonly input?: unknown; readonly result?: unknown }> {
+  const [start, stored] = await getMany(
+    store,
+    [rowKey(saga, 'log', id, ''), rowKey(saga, 'end', id)],
+    options,
+  )
+  const end = stored!.value && readEnd({ value: stored!.value }, `${saga}/${id}`)
+  // A malformed input makes the saga stuck with that error, and must not hide its state.
+  const started =
+    start!.value && (await readDeadLetterData<{ input?: unknown } | null>(start!.value, parseJson))
+  return { input: started?.input, result: end === undefined || 'failed' in end ? undefined : end.result }
+}
+
+const parseJson = (bytes: Uint8Array) => JSON.parse(text(bytes))
 
 function summaryOf(saga: string, id: string, record: RunRecord, nowMs: number): SagaSummary {
   const { version, phase, startedAt, endedAt, dueAt, waitsFor = [], stuck, group, generation } = record

@@ -1,11 +1,89 @@
 import * as z from 'zod'
+import { type CountedQueue, countQueues, readPerKey } from '../../blocks/queue/inspect.ts'
+import { contextOf, snakeCased } from './conversions.ts'
 import { type Route, route } from './route.ts'
-import { queueParams } from './schemas.ts'
+import { nameCursor, pageOf, pageQuery, queueParams } from './schemas.ts'
 
 const tag = 'queues'
 const pauseState = z.object({ paused: z.boolean() })
 
+/** Per queue and kind of row. */
+const counting = { limit: 10_000, pageSize: 1_000 }
+/** A page of queues ends once it has counted this many jobs. */
+const PAGE_JOBS_MAX = 30_000
+
+const queueSummary = z.object({
+  name: z.string(),
+  waiting: z.int(),
+  delayed: z.int(),
+  running: z.int(),
+  failed: z.int().meta({ description: 'Dead letters.' }),
+  oldest_wait_ms: z.number().meta({ description: 'How long the oldest waiting job has been due.' }),
+  paused: z.boolean(),
+  is_lower_bound: z.boolean().meta({ description: 'True if the queue has more jobs than were counted.' }),
+})
+const queuePage = pageOf(queueSummary)
+const queueDetails = queueSummary.extend({
+  per_key: z.object({ concurrency: z.number().optional(), per_second: z.number().optional() }).optional(),
+})
+export type QueueSummary = z.output<typeof queueSummary>
+export type QueuePage = z.output<typeof queuePage>
+export type QueueDetails = z.output<typeof queueDetails>
+
+const summaryOf = ({ isPaused, isPart, ...counts }: CountedQueue): QueueSummary => ({
+  ...snakeCased(counts),
+  paused: isPaused,
+  is_lower_bound: isPart,
+})
+
+const EMPTY = {
+  waiting: 0,
+  delayed: 0,
+  running: 0,
+  failed: 0,
+  oldestWaitMs: 0,
+  isPaused: false,
+  isPart: false,
+}
+
 export const queueRoutes: readonly Route[] = [
+  route({
+    operationId: 'listQueues',
+    method: 'GET',
+    path: '/v1/queues',
+    tag,
+    summary: 'Lists the queues by name, with the number of jobs in each state.',
+    access: 'view',
+    query: pageQuery.extend({ cursor: nameCursor }),
+    response: queuePage,
+    async handle({ dure, query, call }) {
+      const items: QueueSummary[] = []
+      let jobs = 0
+      for await (const queue of countQueues(contextOf(dure), { ...call, ...counting, after: query.cursor })) {
+        if (items.length === query.limit || jobs >= PAGE_JOBS_MAX) return { items, next: items.at(-1)!.name }
+        items.push(summaryOf(queue))
+        jobs += queue.waiting + queue.delayed + queue.running + queue.failed
+      }
+      return { items, next: null }
+    },
+  }),
+  route({
+    operationId: 'getQueue',
+    method: 'GET',
+    path: '/v1/queues/{queue}',
+    tag,
+    summary: 'Counts the jobs of a queue. A queue that has never been used is empty.',
+    access: 'view',
+    params: queueParams,
+    response: queueDetails,
+    async handle({ dure, params: { queue }, call }) {
+      let counted: CountedQueue = { name: queue, ...EMPTY }
+      for await (const found of countQueues(contextOf(dure), { ...call, ...counting, only: queue }))
+        counted = found
+      const perKey = await readPerKey(dure.store, queue, call)
+      return { ...summaryOf(counted), per_key: perKey && snakeCased(perKey) }
+    },
+  }),
   route({
     operationId: 'pauseQueue',
     method: 'POST',

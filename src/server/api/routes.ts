@@ -1,5 +1,7 @@
+import { jobRoutes } from './job-routes.ts'
 import { queueRoutes } from './queue-routes.ts'
 import type { Route } from './route.ts'
+import { sagaRoutes } from './saga-routes.ts'
 
 /** Every operation of the API of the blocks. */
-export const apiRoutes: readonly Route[] = [...queueRoutes]
+export const apiRoutes: readonly Route[] = [...queueRoutes, ...jobRoutes, ...sagaRoutes]

@@ -1,5 +1,6 @@
 import * as z from 'zod'
 import { NAME_PATTERN } from '../../foundation/resource-name.ts'
+import { limits } from '../../ports/key-value/limits.ts'
 
 /** The name of a queue, topic or other block. */
 export const resourceName = (description: string): z.ZodString =>
@@ -12,3 +13,91 @@ export const resourceName = (description: string): z.ZodString =>
     .meta({ description })
 
 export const queueParams = z.strictObject({ queue: resourceName('The name of the queue.') })
+export const topicParams = z.strictObject({ topic: resourceName('The name of the topic.') })
+
+/** An id or an idempotency key. */
+export const identifier = (description: string): z.ZodString =>
+  z
+    .string()
+    .min(1)
+    .max(limits.idempotencyKeyCharactersMax)
+    .refine((id) => !id.includes('\0') && id.isWellFormed(), 'use valid Unicode without the character U+0000')
+    .meta({ description })
+
+/** A whole number in a query. */
+export function queryNumber(
+  minimum: number,
+  maximum: number,
+  description: string,
+): z.ZodType<number, string> {
+  const expected = `use a whole number from ${minimum} to ${maximum}`
+  return z
+    .string()
+    .regex(/^\d{1,16}$/, expected)
+    .transform(Number)
+    .refine((value) => value >= minimum && value <= maximum, expected)
+    .meta({ type: 'integer', minimum, maximum, description })
+}
+
+export const waitQuery = z.strictObject({
+  wait_ms: queryNumber(
+    0,
+    60_000,
+    'Waits up to this long for it to end, and then responds with its state.',
+  ).optional(),
+})
+
+export const pageQuery = z.strictObject({
+  cursor: z
+    .string()
+    .min(1)
+    .max(2_000)
+    .optional()
+    .meta({ description: 'The `next` value of the previous page.' }),
+  limit: queryNumber(1, 500, 'Maximum number of items (default 50).').default(50),
+})
+
+/** The cursor of a list that is sorted by the names of blocks. */
+export const nameCursor = resourceName('The `next` value of the previous page.').optional()
+
+export const pageOf = <Item extends z.ZodType>(item: Item) =>
+  z.object({
+    items: z.array(item),
+    next: z.string().nullable().meta({
+      description:
+        'The `cursor` of the next page, or null after the last one. A page before the last may be short or empty.',
+    }),
+  })
+
+export const durationMs = (description: string): z.ZodNumber => z.number().min(0).meta({ description })
+
+/** Any JSON value. Unlike `z.unknown()`, the field is required. */
+export const jsonValue = (description: string): z.ZodType =>
+  z
+    .unknown()
+    .refine((value) => value !== undefined, 'it is missing: send any JSON value')
+    .meta({ description })
+
+export const changed = z.object({
+  changed: z
+    .boolean()
+    .meta({
+      description: 'False if it does not exist, or is in a state to which the action does not apply.',
+    }),
+})
+export type Changed = z.output<typeof changed>
+
+const errorFields = {
+  name: z.string(),
+  message: z.string(),
+  code: z.string().optional(),
+  stack: z.string().optional(),
+}
+/** Not recursive, because a schema that refers to itself cannot be inlined into the OpenAPI document. */
+export const errorDetails = z
+  .object({
+    ...errorFields,
+    causes: z.array(z.object(errorFields)).meta({ description: 'Outermost first.' }),
+  })
+  .meta({ description: 'An error with its stack and its causes.' })
+export type ErrorDetailsBody = z.output<typeof errorDetails>

@@ -10,9 +10,10 @@ export async function* listNames(
   store: KeyValueStore,
   prefix: string,
   options?: ReadOptions,
+  after?: string,
 ): AsyncGenerator<string> {
   const { from, to } = prefixRange(utf8(prefix))
-  let next: Uint8Array | undefined = from
+  let next: Uint8Array | undefined = after === undefined ? from : prefixRange(utf8(`${prefix}${after}\0`)).to
   while (next !== undefined) {
     let name: string | undefined
     for await (const { key } of store.range({ from: next, to }, { ...options, limit: 1 })) {

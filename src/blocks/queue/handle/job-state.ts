@@ -1,6 +1,7 @@
 import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { ErrorDetails } from '../../../foundation/error-details.ts'
 import type { CallOptions, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { traceIdOf } from '../../../tracing/trace-parent.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { readDeadLetterData } from '../../core/dead-letter.ts'
 import { readDebounced } from '../debounce.ts'
@@ -60,6 +61,8 @@ export interface JobState<Data = unknown, Result = unknown> {
   readonly addedAtMs?: number
   readonly dueAtMs?: number
   readonly endedAtMs?: number
+  /** The id of the trace in which the job was added. Kept as long as `data`. */
+  readonly trace?: string
 }
 
 /** What is needed to read the jobs of a queue. */
@@ -176,6 +179,7 @@ async function commonState<Data>(
     error: errors?.[1],
     errorDetails,
     addedAtMs,
+    trace: traceIdOf(job.trace),
   }
 }
 

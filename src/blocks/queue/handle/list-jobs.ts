@@ -1,4 +1,4 @@
-import { text } from '../../../foundation/bytes.ts'
+import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import { checkNames, type Names } from '../../../foundation/check-names.ts'
 import { described } from '../../../foundation/described.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
@@ -9,7 +9,7 @@ import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
-import { kindOf, partRange, positionOf, type RowKind, rowKey } from '../job-rows.ts'
+import { encodePosition, kindOf, partRange, positionOf, type RowKind, rankOf, rowKey } from '../job-rows.ts'
 import { groupKey, hashOf } from '../keys/group-rows.ts'
 import { keyOf } from '../keys/key-limits.ts'
 import { JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } from './job-state.ts'
@@ -17,6 +17,12 @@ import { JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } f
 const KEYS_PER_PAGE = 500
 /** Bounds the memory for job data. */
 const JOBS_PER_READ = 32
+/** The work of one `readJobPage`. Scanning a row key costs 1. */
+const PAGE_COST_MAX = 20_000
+const COST_PER_JOB_READ = 20
+const BYTES_PER_COST = 500
+/** Allows for clocks that differ. The state of the job decides. */
+const CLOCK_MARGIN_MS = 1_000
 
 export interface ListJobsOptions extends CallOptions {
   /** By default, jobs in all states are listed. */
@@ -47,50 +53,104 @@ export async function* listJobs<Data, Result>(
   reader: QueueReader<Data>,
   options: ListJobsOptions,
 ): AsyncGenerator<ListedJob<Data, Result>, void> {
-  const { context, queue } = reader
   checkNames('the options of queue.list', options, listNames, {
     status: { meant: 'state' },
     cursor: { meant: 'after' },
   })
-  const { state, key, limit = Number.POSITIVE_INFINITY, after, signal, timeoutMs } = options
+  const { state, limit = Number.POSITIVE_INFINITY } = options
   if (state !== undefined && !JOB_PHASES.includes(state))
     refuseArgument(`state is ${described(state)}`, `use one of ${JOB_PHASES.join(', ')}`)
   if (options.limit !== undefined && !(Number.isInteger(limit) && limit >= 0))
     refuseArgument(`limit is ${described(limit)}`, 'use an integer from 0')
+  let remaining = limit
+  for await (const { jobs } of scanJobs<Data, Result>(reader, options)) {
+    for (const job of jobs) {
+      if (remaining-- === 0) return
+      yield job
+      if (remaining === 0) return
+    }
+  }
+}
+
+interface ScanOptions extends Omit<ListJobsOptions, 'state' | 'limit'> {
+  /** `dead` selects the failed jobs that are dead letters. */
+  readonly state?: JobPhase | 'dead' | undefined
+}
+
+export interface JobPage {
+  readonly jobs: readonly (ListedJob & { readonly isDeadLetter: boolean })[]
+  /** The `after` of the next page, or undefined if this is the last one. */
+  readonly next: string | undefined
+}
+
+/** Reads one page with bounded work. If a filter rejects many jobs, the page is short or empty, but has `next`. */
+export async function readJobPage(
+  reader: QueueReader<unknown>,
+  { limit, ...options }: ScanOptions & { readonly limit: number },
+): Promise<JobPage> {
+  const jobs: JobPage['jobs'][number][] = []
+  let cost = 0
+  for await (const step of scanJobs(reader, options)) {
+    for (const job of step.jobs) {
+      if (jobs.length === limit) return { jobs, next: jobs.at(-1)!.cursor }
+      jobs.push({ ...job, isDeadLetter: kindOf(step.lastKey) === 'dead' })
+    }
+    cost += step.cost
+    if (cost >= PAGE_COST_MAX) return { jobs, next: encodeCursor(reader.queue, step.lastKey) }
+  }
+  return { jobs, next: undefined }
+}
+
+/** The matching jobs among some rows of one kind. Every row up to `lastKey` has been examined. */
+interface ScanStep<Data, Result> {
+  readonly jobs: readonly ListedJob<Data, Result>[]
+  readonly lastKey: Uint8Array
+  readonly cost: number
+}
+
+async function* scanJobs<Data, Result>(
+  reader: QueueReader<Data>,
+  { state: selected, key, after, signal, timeoutMs }: ScanOptions,
+): AsyncGenerator<ScanStep<Data, Result>, void> {
+  const { context, queue } = reader
+  const { clock } = context.runtime
+  const state = selected === 'dead' ? 'failed' : selected
   const group = keyOf({}, undefined, key)
   const call = { signal, timeoutMs }
   const start = after === undefined ? undefined : decodeCursor(queue, after)
   // Later adds postpone a debounced job without moving its row, so its key does not show that it is delayed.
   const keysShow = state === 'delayed' && (await hasDebouncedJobs(reader, call)) ? undefined : state
-  let remaining = limit
+  const matches = (job: JobState): boolean =>
+    (state === undefined || job.state === state) && (group === undefined || job.key === group)
   for (const [kind, phases] of KINDS.slice(start?.at ?? 0)) {
     if ((state !== undefined && !phases.includes(state)) || (group !== undefined && kind === 'job')) continue
+    if (selected === 'dead' && kind !== 'dead') continue
     const whole =
       group !== undefined && kind === 'group'
         ? prefixRange(groupKey(queue, hashOf(group)))
         : partRange(queue, kind)
     const range = start !== undefined && kindOf(start.from) === kind ? { ...whole, from: start.from } : whole
-    for await (const page of pagesOfKeys(context, range, call)) {
-      const nowMs = context.runtime.clock.wallMs()
+    const seek = (last: Uint8Array) => nextCandidate(last, kind, keysShow, clock.wallMs())
+    for await (const page of pagesOfKeys(context, range, call, seek)) {
+      const nowMs = clock.wallMs()
       const keys = page.filter((each) => mayMatch(each, kind, keysShow, nowMs))
       for (let at = 0; at < keys.length; at += JOBS_PER_READ) {
-        for (const job of await readJobs<Data, Result>(reader, keys.slice(at, at + JOBS_PER_READ), call)) {
-          if ((state !== undefined && job.state !== state) || (group !== undefined && job.key !== group))
-            continue
-          if (remaining-- === 0) return
-          yield job
-          if (remaining === 0) return
-        }
+        const some = keys.slice(at, at + JOBS_PER_READ)
+        const { jobs, sizeBytes } = await readJobs<Data, Result>(reader, some, call)
+        const cost = some.length * COST_PER_JOB_READ + sizeBytes / BYTES_PER_COST
+        yield { jobs: jobs.filter(matches), lastKey: some.at(-1)!, cost }
       }
+      if (page.length > 0) yield { jobs: [], lastKey: page.at(-1)!, cost: page.length }
     }
   }
 }
 
-/** Reads the keys of a range in pages that share no snapshot. */
+/** Reads the keys of a range in pages that share no snapshot. `seek` may return a later key for the next page to start at. */
 export async function* pagesOfKeys(
   { store }: Pick<BlockContext, 'store'>,
   { from: first, to }: KeyRange,
   call: CallOptions | undefined,
+  seek?: (last: Uint8Array) => Uint8Array | undefined,
 ): AsyncGenerator<Uint8Array[]> {
   const options = { ...call, limit: KEYS_PER_PAGE, pageSize: KEYS_PER_PAGE, valueBytesMax: 0 }
   for (let from = first; ; ) {
@@ -98,8 +158,23 @@ export async function* pagesOfKeys(
     for await (const { key } of store.range({ from, to }, options)) keys.push(key)
     yield keys
     if (keys.length < KEYS_PER_PAGE) return
-    from = Buffer.concat([keys.at(-1)!, Buffer.of(0)])
+    from = seek?.(keys.at(-1)!) ?? Buffer.concat([keys.at(-1)!, Buffer.of(0)])
   }
+}
+
+/** The jobs of one priority are sorted by due time, so a scan can skip those that are due, or those that are not. */
+function nextCandidate(
+  last: Uint8Array,
+  kind: RowKind,
+  state: JobPhase | undefined,
+  nowMs: number,
+): Uint8Array | undefined {
+  const position = positionOf(last)
+  if (position === undefined || mayMatch(last, kind, state, nowMs)) return undefined
+  const prefix = last.subarray(0, -utf8(encodePosition(position)).length)
+  const firstDelayed = { id: '', priority: position.priority, dueAt: Math.floor(nowMs) + 1 }
+  const rest = state === 'delayed' ? encodePosition(firstDelayed) : `${rankOf(position.priority)}\x01`
+  return concatBytes([prefix, utf8(rest)])
 }
 
 async function hasDebouncedJobs(
@@ -116,16 +191,15 @@ function mayMatch(key: Uint8Array, kind: RowKind, state: JobPhase | undefined, n
   if (kind !== 'job' && kind !== 'group') return true
   const position = positionOf(key)
   if (position === undefined) return kind === 'job' && state !== 'delayed'
-  // A second of margin allows for clocks that differ. The state of the job decides.
   if (state === 'delayed') return position.dueAt > nowMs
-  return state === undefined || position.dueAt <= nowMs + 1_000
+  return state === undefined || position.dueAt <= nowMs + CLOCK_MARGIN_MS
 }
 
 async function readJobs<Data, Result>(
   reader: QueueReader<Data>,
   keys: readonly Uint8Array[],
   call: CallOptions,
-): Promise<ListedJob<Data, Result>[]> {
+): Promise<{ readonly jobs: ListedJob<Data, Result>[]; readonly sizeBytes: number }> {
   const { context, queue } = reader
   const ids = keys.map((key) => text(key).split('\0').at(-1)!)
   const related = (kind: RowKind): Uint8Array[] => ids.map((id) => rowKey(queue, kind, id))
@@ -142,7 +216,7 @@ async function readJobs<Data, Result>(
     const row: StoredRow = { key, value, version }
     const [dead, end] = [kind === 'dead' ? row : undefined, kind === 'end' ? row : undefined]
     const rows = { live: dead || end ? undefined : row, dead, end, checkpoint: stored[keys.length + at]! }
-    const cursor = Buffer.from(key.subarray(queuePrefix(queue).length)).toString('base64url')
+    const cursor = encodeCursor(queue, key)
     try {
       return [{ ...(await stateOf<Data, Result>(reader, ids[at]!, rows, call))!, cursor }]
     } catch (error) {
@@ -160,10 +234,14 @@ async function readJobs<Data, Result>(
       ]
     }
   })
-  return (await Promise.all(jobs)).flat()
+  const sizeBytes = stored.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
+  return { jobs: (await Promise.all(jobs)).flat(), sizeBytes }
 }
 
 const queuePrefix = (queue: string): Uint8Array => Buffer.from(`+queue\0${queue}\0`)
+
+const encodeCursor = (queue: string, key: Uint8Array): string =>
+  Buffer.from(key.subarray(queuePrefix(queue).length)).toString('base64url')
 
 function decodeCursor(queue: string, cursor: string): { readonly at: number; readonly from: Uint8Array } {
   const rest = typeof cursor === 'string' ? Buffer.from(cursor, 'base64url') : Buffer.of()

@@ -1,0 +1,54 @@
+import type { Dure } from '../../app/dure.ts'
+import type { BlockContext } from '../../blocks/core/block-context.ts'
+import type { ErrorDetails } from '../../foundation/error-details.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { ErrorDetailsBody } from './schemas.ts'
+
+const PREVIEW_CHARACTERS_MAX = 200
+
+export const contextOf = (dure: Dure): BlockContext => dure[internal].context
+
+type SnakeCase<Name> = Name extends `${infer First}${infer Rest}`
+  ? `${First extends Lowercase<First> ? First : `_${Lowercase<First>}`}${SnakeCase<Rest>}`
+  : Name
+
+/** Renames the fields of a library object. Nested objects, which may be a user's data, are left as they are. */
+export const snakeCased = <Fields extends object>(
+  fields: Fields,
+): { -readonly [Name in keyof Fields as SnakeCase<Name>]: Fields[Name] } =>
+  Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [
+      name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
+      value,
+    ]),
+  ) as never
+
+/** The beginning of a value as JSON, which ends with `…` if it is truncated. */
+export function previewOf(value: unknown): string | undefined {
+  const json = JSON.stringify(value) as string | undefined
+  if (json === undefined || json.length <= PREVIEW_CHARACTERS_MAX) return json
+  return `${json.slice(0, PREVIEW_CHARACTERS_MAX).toWellFormed()}…`
+}
+
+export function errorBodyOf(details: ErrorDetails | undefined): ErrorDetailsBody | undefined {
+  if (details === undefined) return undefined
+  const { cause, ...own } = details
+  const inner = errorBodyOf(cause)
+  if (inner === undefined) return { ...own, causes: [] }
+  const { causes, ...first } = inner
+  return { ...own, causes: [first, ...causes] }
+}
+
+/** Reads a page of a sorted list. It reads one more item, to know whether there is a next page. */
+export async function takePage<Item>(
+  all: AsyncIterable<Item> | Iterable<Item>,
+  limit: number,
+  cursorOf: (item: Item) => string,
+): Promise<{ items: Item[]; next: string | null }> {
+  const items: Item[] = []
+  for await (const item of all) {
+    if (items.length === limit) return { items, next: cursorOf(items.at(-1)!) }
+    items.push(item)
+  }
+  return { items, next: null }
+}

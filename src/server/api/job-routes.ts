@@ -1,0 +1,242 @@
+import * as z from 'zod'
+import type { Dure } from '../../app/dure.ts'
+import { discardDeadLetter } from '../../blocks/queue/dead-letters.ts'
+import { hasEnded } from '../../blocks/queue/handle/job-state.ts'
+import { readJobPage } from '../../blocks/queue/handle/list-jobs.ts'
+import { readerOf, readJob } from '../../blocks/queue/inspect.ts'
+import { addJobs } from '../../blocks/queue/new-jobs.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { problem } from '../http/openapi/response-schemas.ts'
+import { toProblem } from '../http/problem.ts'
+import { contextOf } from './conversions.ts'
+import {
+  addedJob,
+  jobDetails,
+  jobDetailsOf,
+  jobFilter,
+  jobKey,
+  jobOptionsOf,
+  jobPage,
+  jobSummaryOf,
+  newJob,
+  newJobWithKey,
+} from './job-schemas.ts'
+import { NotFound, type Route, route } from './route.ts'
+import { changed, identifier, pageQuery, queueParams, waitQuery } from './schemas.ts'
+import { waitForEnd } from './wait-for-end.ts'
+
+const tag = 'queues'
+const BATCH_JOBS_MAX = 1_000
+const BULK_JOBS_MAX = 500
+/** Concurrent changes share commits. */
+const BULK_CONCURRENCY = 25
+
+const jobId = identifier('The id of the job.')
+const jobParams = queueParams.extend({ id: jobId })
+const reason = z
+  .string()
+  .max(2_000)
+  .optional()
+  .meta({ description: 'Stored as the error of a cancelled job.' })
+const action = z.enum(['cancel', 'retry', 'discard'])
+
+const bulkRequest = z
+  .strictObject({
+    action,
+    reason,
+    ids: z.array(jobId).min(1).max(BULK_JOBS_MAX).optional(),
+    state: z
+      .enum(['waiting', 'delayed', 'running', 'failed', 'dead'])
+      .optional()
+      .meta({
+        description: `Instead of \`ids\`: the next ${BULK_JOBS_MAX} jobs in this state. Both \`failed\` and \`dead\` select the dead letters.`,
+      }),
+    key: jobKey.optional().meta({ description: 'With `state`: only the jobs with this key.' }),
+    cursor: pageQuery.shape.cursor,
+  })
+  .refine(({ ids, state }) => (ids === undefined) !== (state === undefined), 'send either ids or state')
+  .refine(
+    ({ ids, key, cursor }) => ids === undefined || (key ?? cursor) === undefined,
+    'key and cursor need state, not ids',
+  )
+
+const bulkResult = z.object({
+  results: z.array(changed.extend({ id: z.string(), error: problem.optional() })),
+  next: z
+    .string()
+    .nullable()
+    .meta({ description: 'With `state`: repeat the request with this `cursor` until it is null.' }),
+})
+export type BulkRequest = z.input<typeof bulkRequest>
+export type BulkResult = z.output<typeof bulkResult>
+
+interface Change {
+  readonly action: z.output<typeof action>
+  readonly queue: string
+  readonly id: string
+  readonly reason?: string | undefined
+}
+
+function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: CallOptions): Promise<boolean> {
+  switch (action) {
+    case 'cancel':
+      return dure.queue(queue).get(id).cancel(reason, call)
+    case 'retry':
+      return dure.queue(queue).get(id).retry(call)
+    case 'discard':
+      return discardDeadLetter(contextOf(dure), queue, id, call)
+  }
+}
+
+/** The error of one job does not hide what happened to the others. A missing role applies to all of them. */
+async function changeOneOfMany(
+  dure: Dure,
+  change: Change,
+  call: CallOptions,
+): Promise<BulkResult['results'][number]> {
+  try {
+    return { id: change.id, changed: await changeJob(dure, change, call) }
+  } catch (error) {
+    if (!(error instanceof DureError) || error.code === 'forbidden') throw error
+    return { id: change.id, changed: false, error: toProblem(error).problem }
+  }
+}
+
+const actionRoute = (name: Change['action'], summary: string): Route =>
+  route({
+    operationId: `${name}Job`,
+    method: 'POST',
+    path: `/v1/queues/{queue}/jobs/{id}/${name}`,
+    tag,
+    summary,
+    access: name === 'cancel' ? 'write' : 'operate',
+    params: jobParams,
+    ...(name === 'cancel' && { body: z.strictObject({ reason }) }),
+    response: changed,
+    handle: async ({ dure, params, body, call }) => ({
+      changed: await changeJob(dure, { ...params, ...body, action: name }, call),
+    }),
+  })
+
+export const jobRoutes: readonly Route[] = [
+  route({
+    operationId: 'addJob',
+    method: 'POST',
+    path: '/v1/queues/{queue}/jobs',
+    tag,
+    summary: 'Adds a job. An `Idempotency-Key` deduplicates it, and becomes its id.',
+    access: 'write',
+    params: queueParams,
+    body: newJob,
+    acceptsIdempotencyKey: true,
+    response: addedJob,
+    async handle({ dure, params, body, call, idempotencyKey }) {
+      const job = await dure
+        .queue(params.queue)
+        .add(body.data, { ...jobOptionsOf(body), idempotencyKey, ...call })
+      return { id: job.id, is_duplicate: job.isDuplicate }
+    },
+  }),
+  route({
+    operationId: 'addJobs',
+    method: 'POST',
+    path: '/v1/queues/{queue}/jobs-batch',
+    tag,
+    summary: 'Adds many jobs, about a hundred per commit.',
+    description:
+      'If one job is invalid, none is added. After any other error some of the jobs may exist: give each an `idempotency_key`, and repeat the request.',
+    access: 'write',
+    params: queueParams,
+    body: z.strictObject({
+      jobs: z
+        .array(newJobWithKey.omit({ debounce: true }))
+        .min(1)
+        .max(BATCH_JOBS_MAX),
+    }),
+    response: z.object({ jobs: z.array(addedJob) }),
+    async handle({ dure, params, body, call }) {
+      const { create } = dure.queue(params.queue)[internal]
+      const jobs = await Promise.all(body.jobs.map((job) => create(job.data, jobOptionsOf(job))))
+      const duplicates = await addJobs(contextOf(dure), jobs, call)
+      return { jobs: jobs.map((job) => ({ id: job.id, is_duplicate: duplicates.has(job) })) }
+    },
+  }),
+  route({
+    operationId: 'listJobs',
+    method: 'GET',
+    path: '/v1/queues/{queue}/jobs',
+    tag,
+    summary:
+      'Lists jobs: running ones first, then waiting and delayed ones in queue order, then those that have ended.',
+    access: 'read',
+    params: queueParams,
+    query: pageQuery.extend({
+      state: jobFilter.optional(),
+      key: jobKey.optional().meta({ description: 'Only the jobs with this key.' }),
+    }),
+    response: jobPage,
+    async handle({ dure, params, query: { cursor, ...filter }, call }) {
+      const page = await readJobPage(readerOf(contextOf(dure), params.queue), {
+        ...filter,
+        after: cursor,
+        ...call,
+      })
+      return { items: page.jobs.map(jobSummaryOf), next: page.next ?? null }
+    },
+  }),
+  route({
+    operationId: 'getJob',
+    method: 'GET',
+    path: '/v1/queues/{queue}/jobs/{id}',
+    tag,
+    summary: 'Returns a job with its data, progress, failed attempts and result.',
+    access: 'read',
+    params: jobParams,
+    query: waitQuery,
+    response: jobDetails,
+    problems: [404],
+    async handle({ dure, params: { queue, id }, query, call }) {
+      let job = await readJob(contextOf(dure), queue, id, call)
+      if (job !== undefined && !hasEnded(job.state) && query.wait_ms) {
+        await waitForEnd(dure.queue(queue).get(id), query.wait_ms, call.signal)
+        job = await readJob(contextOf(dure), queue, id, call)
+      }
+      if (job !== undefined) return jobDetailsOf(job)
+      throw new NotFound(
+        `the queue ${queue} has no job ${JSON.stringify(id)}: it was never added, or it ended longer ago than the queue's keepMs`,
+      )
+    },
+  }),
+  actionRoute('cancel', 'Cancels a job that has not ended. A running job has its signal aborted.'),
+  actionRoute('retry', 'Enqueues a dead letter again, or makes a delayed job due now.'),
+  actionRoute('discard', 'Deletes a dead letter.'),
+  route({
+    operationId: 'changeJobs',
+    method: 'POST',
+    path: '/v1/queues/{queue}/bulk',
+    tag,
+    summary: 'Cancels, retries or discards many jobs, with a result for each.',
+    access: 'operate',
+    params: queueParams,
+    body: bulkRequest,
+    response: bulkResult,
+    async handle({ dure, params: { queue }, body: { action, reason, state, key, cursor, ...body }, call }) {
+      const selection = {
+        state: state === 'failed' ? 'dead' : state,
+        key,
+        after: cursor,
+        limit: BULK_JOBS_MAX,
+      } as const
+      const page = state && (await readJobPage(readerOf(contextOf(dure), queue), { ...selection, ...call }))
+      const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
+      const results: BulkResult['results'] = []
+      for (let at = 0; at < ids.length; at += BULK_CONCURRENCY) {
+        const changes = ids.slice(at, at + BULK_CONCURRENCY).map((id) => ({ action, queue, id, reason }))
+        results.push(...(await Promise.all(changes.map((change) => changeOneOfMany(dure, change, call)))))
+      }
+      return { results, next: page?.next ?? null }
+    },
+  }),
+]

@@ -1,0 +1,39 @@
+import { expect, test } from 'vitest'
+import { testDure } from '../../entries/testing.ts'
+import { callApi } from './testing/call-api.ts'
+
+const RUNS = '/v1/sagas/trip/runs'
+
+test('a saga is started, signalled, skipped, awaited and cancelled without its function', async () => {
+  await using dure = await testDure()
+  const call = callApi(dure)
+  const start = (id: string) =>
+    call(`POST ${RUNS}`, { id, input: { cityName: 'Seoul' }, key: id, version: 2 })
+  expect((await start('a')).body).toEqual({ id: 'a', is_duplicate: false })
+  expect((await start('a')).body).toEqual({ id: 'a', is_duplicate: true })
+  await start('b')
+  expect((await call('GET /v1/sagas')).body).toMatchObject({ items: [{ name: 'trip', due: 2 }], next: null })
+  expect((await call(`GET ${RUNS}?limit=1`)).body).toMatchObject({ items: [{ id: 'a' }], next: 'a' })
+  expect((await call(`GET ${RUNS}?key=b`)).body).toMatchObject({ items: [{ id: 'b' }], next: null })
+
+  const trip = dure.saga(
+    'trip',
+    async (steps) => [await steps.receive('payment'), await steps.receive('seat')],
+    { version: 2 },
+  )
+  await using _worker = await trip.work({ onTrouble() {} })
+  expect((await call(`POST ${RUNS}/a/signal`, { name: 'payment', data: 7 })).status).toBe(200)
+  await expect.poll(async () => (await call(`GET ${RUNS}/a`)).body.waits_for).toEqual(['seat'])
+  expect((await call(`POST ${RUNS}/a/retry`)).body).toEqual({ changed: false })
+  expect((await call(`POST ${RUNS}/a/skip`, { step: 'seat', result: '3A' })).body).toEqual({ changed: true })
+  expect((await call(`GET ${RUNS}/a?wait_ms=60000`)).body).toMatchObject({
+    state: 'done',
+    input: { cityName: 'Seoul' },
+    result: [7, '3A'],
+    steps: [{ name: 'payment', began_at_ms: expect.any(Number) }, { name: 'seat' }],
+  })
+  expect((await call(`POST ${RUNS}/a/signal`, { name: 'payment' })).status).toBe(400)
+  expect((await call(`POST ${RUNS}/b/cancel`, { reason: 'rain' })).body).toEqual({ changed: true })
+  expect((await call(`GET ${RUNS}/b?wait_ms=60000`)).body).toMatchObject({ state: 'undone', error: 'rain' })
+  expect((await call(`GET ${RUNS}/c`)).status).toBe(404)
+})

@@ -1,0 +1,273 @@
+import * as z from 'zod'
+import type { Dure } from '../../app/dure.ts'
+import { countOpenSagas, readSagaPage, readSagaValues, sagaNames } from '../../blocks/saga/inspect.ts'
+import type { Saga } from '../../blocks/saga/saga.ts'
+import { assert } from '../../foundation/assert.ts'
+import { contextOf, errorBodyOf, snakeCased, takePage } from './conversions.ts'
+import { NotFound, type Route, route } from './route.ts'
+import {
+  changed,
+  errorDetails,
+  identifier,
+  nameCursor,
+  pageOf,
+  pageQuery,
+  resourceName,
+  waitQuery,
+} from './schemas.ts'
+import { waitForEnd } from './wait-for-end.ts'
+
+const tag = 'sagas'
+/** Shared by the sagas of a page. */
+const COUNTED_RUNS_MAX = 20_000
+const QUEUES_PER_SAGA_MAX = 20
+
+export const sagaParams = z.strictObject({ saga: resourceName('The name of the saga.') })
+const runId = identifier(
+  'The id of the run. Starting it again with the same id does not create a second one.',
+)
+const runParams = sagaParams.extend({ id: identifier('The id of the run.') })
+
+export const newRun = z.strictObject({
+  id: runId,
+  input: z
+    .unknown()
+    .optional()
+    .meta({ description: "Workers validate it, because the server does not have the saga's schema." }),
+  key: z.string().min(1).optional().meta({ description: 'The key for round-robin and the per-key limits.' }),
+  version: z
+    .int()
+    .min(1)
+    .default(1)
+    .meta({ description: 'Only workers of this version of the saga function run it.' }),
+})
+
+const sagaCounts = z.object({
+  name: z.string(),
+  due: z.int().meta({ description: 'Ready to continue, and not yet claimed by a worker.' }),
+  running: z.int(),
+  waiting: z.int().meta({ description: 'Waiting for a time or a signal.' }),
+  stuck: z.int(),
+  oldest_wait_ms: z.number(),
+  is_lower_bound: z.boolean().meta({ description: 'True if there may be more runs than were counted.' }),
+})
+const sagaPage = pageOf(sagaCounts)
+
+const runState = z.enum(['running', 'waiting', 'undoing', 'done', 'undone', 'stuck'])
+const runSummary = z.object({
+  saga: z.string(),
+  id: z.string(),
+  version: z.int(),
+  key: z.string().optional(),
+  generation: z.int().optional().meta({ description: 'How often the run has continued as new.' }),
+  state: runState.meta({ description: '`undoing` and `undone`: being compensated, and compensated.' }),
+  started_at_ms: z.number(),
+  ended_at_ms: z.number().optional(),
+  due_at_ms: z.number().optional(),
+  waits_for: z
+    .array(z.string())
+    .readonly()
+    .meta({ description: 'The steps that a suspended run waits for.' }),
+  error: z.string().optional(),
+  trace: z.string().optional(),
+})
+const runPage = pageOf(runSummary)
+const step = z.object({
+  name: z.string(),
+  state: z.enum(['done', 'failed', 'running', 'undone', 'waiting']),
+  began_at_ms: z.number(),
+  ended_at_ms: z.number().optional(),
+  due_at_ms: z.number().optional().meta({ description: 'When the step is retried, or its wait ends.' }),
+  failures: z.int(),
+  error: z.string().optional(),
+  error_details: errorDetails.optional(),
+  jobs: z.object({ queue: z.string(), count: z.int(), ended: z.int().optional() }).optional(),
+})
+const runDetails = runSummary.extend({
+  input: z.unknown().optional(),
+  result: z.unknown().optional(),
+  error_details: errorDetails.optional(),
+  steps: z.array(step).meta({ description: 'In the order in which they began.' }),
+})
+
+export type SagaCounts = z.output<typeof sagaCounts>
+export type SagaPage = z.output<typeof sagaPage>
+export type RunState = z.output<typeof runState>
+export type RunSummary = z.output<typeof runSummary>
+export type RunPage = z.output<typeof runPage>
+export type RunStep = z.output<typeof step>
+export type RunDetails = z.output<typeof runDetails>
+
+/** A saga whose function is in other processes. Only a worker calls the function, and the API starts none. */
+export const remoteSaga = (dure: Dure, name: string, version?: number): Saga =>
+  dure.saga(name, () => assert(false, 'the API runs no saga'), { version })
+
+const NO_RUNS = { due: 0, running: 0, waiting: 0, stuck: 0, oldestWaitMs: 0 }
+
+export const sagaRoutes: readonly Route[] = [
+  route({
+    operationId: 'listSagas',
+    method: 'GET',
+    path: '/v1/sagas',
+    tag,
+    summary: 'Lists the sagas by name, with the number of runs that have not ended.',
+    access: 'view',
+    query: pageQuery.extend({ cursor: nameCursor }),
+    response: sagaPage,
+    async handle({ dure, query, call }) {
+      const { items: only, next } = await takePage(
+        sagaNames(dure.store, call, query.cursor),
+        query.limit,
+        String,
+      )
+      if (only.length === 0) return { items: [], next }
+      const perQueue = {
+        limit: Math.ceil(COUNTED_RUNS_MAX / Math.max(2, only.length)),
+        bytesMax: Number.POSITIVE_INFINITY,
+      }
+      const open = await countOpenSagas(
+        contextOf(dure),
+        { only, queuesMax: QUEUES_PER_SAGA_MAX * only.length, perQueue },
+        call,
+      )
+      const items = only.map((name) => {
+        const counts = open.get(name) ?? NO_RUNS
+        const total = counts.due + counts.running + counts.waiting + counts.stuck
+        return { name, ...snakeCased(counts), is_lower_bound: total >= perQueue.limit }
+      })
+      return { items, next }
+    },
+  }),
+  route({
+    operationId: 'startSaga',
+    method: 'POST',
+    path: '/v1/sagas/{saga}/runs',
+    tag,
+    summary: 'Starts a run of a saga, unless one with this id exists.',
+    access: 'write',
+    params: sagaParams,
+    body: newRun,
+    response: z.object({ id: z.string(), is_duplicate: z.boolean() }),
+    async handle({ dure, params, body: { id, input, key, version }, call }) {
+      const run = await remoteSaga(dure, params.saga, version).start(input, { id, key, ...call })
+      return { id, is_duplicate: run.isDuplicate }
+    },
+  }),
+  route({
+    operationId: 'listSagaRuns',
+    method: 'GET',
+    path: '/v1/sagas/{saga}/runs',
+    tag,
+    summary: 'Lists the runs of a saga by id, including ended ones that are still kept.',
+    access: 'read',
+    params: sagaParams,
+    query: pageQuery.extend({
+      state: runState.optional(),
+      key: newRun.shape.key.meta({ description: 'Only the runs with this key.' }),
+    }),
+    response: runPage,
+    async handle({ dure, params, query: { cursor, ...filter }, call }) {
+      const page = await readSagaPage(contextOf(dure), params.saga, { ...filter, after: cursor, ...call })
+      return {
+        items: page.sagas.map(({ errorDetails: _, ...run }) => snakeCased(run)),
+        next: page.next ?? null,
+      }
+    },
+  }),
+  route({
+    operationId: 'getSagaRun',
+    method: 'GET',
+    path: '/v1/sagas/{saga}/runs/{id}',
+    tag,
+    summary: 'Returns a run with its input, its steps and its result.',
+    access: 'read',
+    params: runParams,
+    query: waitQuery,
+    response: runDetails,
+    problems: [404],
+    async handle({ dure, params: { saga, id }, query, call }) {
+      const handle = remoteSaga(dure, saga).get(id)
+      let run = await handle.state(call)
+      if (run !== undefined && run.endedAtMs === undefined && query.wait_ms) {
+        await waitForEnd(handle, query.wait_ms, call.signal)
+        run = await handle.state(call)
+      }
+      if (run === undefined) throw unknownRun(saga, id)
+      return {
+        ...snakeCased(run),
+        ...(await readSagaValues(contextOf(dure), saga, id, call)),
+        error_details: errorBodyOf(run.errorDetails),
+        steps: run.steps.map((each) => ({
+          ...snakeCased(each),
+          error_details: errorBodyOf(each.errorDetails),
+        })),
+      }
+    },
+  }),
+  route({
+    operationId: 'signalSagaRun',
+    method: 'POST',
+    path: '/v1/sagas/{saga}/runs/{id}/signal',
+    tag,
+    summary: 'Sends a message to `steps.receive(name)`. It is buffered until the run gets there.',
+    description: 'Responds with 400 if the run does not exist or has ended.',
+    access: 'write',
+    params: runParams,
+    body: z.strictObject({ name: z.string().min(1).max(128), data: z.unknown().optional() }),
+    acceptsIdempotencyKey: true,
+    response: z.object({ sent: z.literal(true) }),
+    async handle({ dure, params, body, call, idempotencyKey }) {
+      await remoteSaga(dure, params.saga)
+        .get(params.id)
+        .send(body.name, body.data, { idempotencyKey, ...call })
+      return { sent: true as const }
+    },
+  }),
+  route({
+    operationId: 'cancelSagaRun',
+    method: 'POST',
+    path: '/v1/sagas/{saga}/runs/{id}/cancel',
+    tag,
+    summary: 'Cancels a run and compensates its steps, even if it has completed.',
+    access: 'write',
+    params: runParams,
+    body: z.strictObject({ reason: z.string().max(2_000).optional() }),
+    response: changed,
+    handle: async ({ dure, params, body, call }) => ({
+      changed: await remoteSaga(dure, params.saga).get(params.id).cancel(body.reason, call),
+    }),
+  }),
+  route({
+    operationId: 'retrySagaRun',
+    method: 'POST',
+    path: '/v1/sagas/{saga}/runs/{id}/retry',
+    tag,
+    summary: 'Resumes a stuck run.',
+    access: 'operate',
+    params: runParams,
+    response: changed,
+    handle: async ({ dure, params, call }) => ({
+      changed: await remoteSaga(dure, params.saga).get(params.id).retry(call),
+    }),
+  }),
+  route({
+    operationId: 'skipSagaStep',
+    method: 'POST',
+    path: '/v1/sagas/{saga}/runs/{id}/skip',
+    tag,
+    summary:
+      'Completes a waiting step with a result, or marks it as compensated if the run is being compensated.',
+    access: 'operate',
+    params: runParams,
+    body: z.strictObject({ step: z.string().min(1).max(1_000), result: z.unknown().optional() }),
+    response: changed,
+    handle: async ({ dure, params, body, call }) => ({
+      changed: await remoteSaga(dure, params.saga).get(params.id).skip(body.step, body.result, call),
+    }),
+  }),
+]
+
+const unknownRun = (saga: string, id: string): NotFound =>
+  new NotFound(
+    `the saga ${saga} has no run ${JSON.stringify(id)}: it was never started, or it ended longer ago than the saga's keepMs`,
+  )

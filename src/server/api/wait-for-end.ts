@@ -1,0 +1,24 @@
+import type { AwaitOptions } from '../../blocks/core/rows/await-row.ts'
+import { DureError, type ErrorCode } from '../../foundation/errors.ts'
+
+const STATE_CODES: readonly ErrorCode[] = [
+  'not-acquired',
+  'job-failed',
+  'job-cancelled',
+  'job-expired',
+  'undone',
+]
+
+/** Waits until a job or a saga has ended in any way, or for `waitMs`. */
+export async function waitForEnd(
+  handle: { result(options: AwaitOptions): Promise<unknown> },
+  waitMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  try {
+    await handle.result({ waitMs, signal })
+  } catch (error) {
+    // These describe the state of the job or the saga, which the caller reads next.
+    if (!(error instanceof DureError && STATE_CODES.includes(error.code))) throw error
+  }
+}
