@@ -110,7 +110,7 @@ describe.runIf(requireChromium())('in a browser', () => {
     await expect.poll(() => colleague.getByRole('heading', { level: 1 }).textContent()).toBe(await heading())
     await page.getByRole('slider').press('Escape')
     await expect.poll(heading).toBe('Node 3 is stopped')
-    expect(page.url()).toBe(`${url}/`)
+    expect(page.url()).toBe(`${url}/#/cluster`)
   })
 
   test('partitions without a leader are told before and after the script runs', async () => {

@@ -62,8 +62,8 @@ function initialHeadline(dashboardState: DashboardState, messages: Messages) {
     ? storeCondition(dashboardState.store, messages)
     : conditionOf(momentsOf(histories, now_ms), voters, messages, outageOf(histories, now_ms))
   const since = conditionSince(histories, voters, now_ms)
-  return html`<div class="page"><header class="top"><p class="cluster"><b>Dure</b> <span>${cluster_id}</span></p></header>
-<main><section class="verdict ${level}"><svg class="sign" width="40" height="40" viewBox="0 0 24 24" aria-hidden="true"><circle cx="12" cy="12" r="11"/></svg>
+  return html`<header class="bar"><div><p class="brand"><b>Dure</b></p></div></header>
+<main class="page"><div class="top"><p class="cluster"><span>${cluster_id}</span></p></div><section class="verdict ${level}"><svg class="sign" width="40" height="40" viewBox="0 0 24 24" aria-hidden="true"><circle cx="12" cy="12" r="11"/></svg>
 <div><h1>${headline}</h1><p class="age">${since === undefined ? '' : messages.headline.lasted(age(now_ms - since, messages.units))}</p></div>
-<div class="meaning"><p>${meaning}</p></div></section></main></div>`
+<div class="meaning"><p>${meaning}</p></div></section></main>`
 }

@@ -5,7 +5,8 @@ import { formatCount } from '../common/scale.ts'
 import { type KeyRow, markChanged } from '../view/key-rows.ts'
 import { messages, Text } from './language.tsx'
 import { putValue, urlOf } from './server.ts'
-import { hasNodes, moments, offersChanges, selectedAt } from './state.ts'
+import { isReadOnly } from './shell/console-info.ts'
+import { hasNodes, moments, selectedAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 import { useRoute } from './use-polled.ts'
 
@@ -185,7 +186,11 @@ function Value({ keyspace, row, close }: ValueProps) {
   const [said, setSaid] = useState<{ readonly text: string; readonly isError: boolean } | undefined>(
     undefined,
   )
-  const mayChange = offersChanges.value && row.value_encoding === undefined && row.key_encoding === undefined
+  const mayChange =
+    !isReadOnly.value &&
+    selectedAt.value === undefined &&
+    row.value_encoding === undefined &&
+    row.key_encoding === undefined
   const isChangedElsewhere = row.version !== read.version
   const names = messages.value.keys
   const take = (newest: KeyRow): void => {

@@ -1,11 +1,17 @@
-import { computed, signal } from '@preact/signals'
+import { computed, type ReadonlySignal, signal } from '@preact/signals'
 import { age as ageIn } from '../view/age.ts'
+import { shellMessages } from '../view/messages/shell-messages.ts'
 import { type Language, languageOf, translations } from '../view/messages/translations.ts'
 
 const KEY = 'dure-language'
 
 export const language = signal<Language>(languageOf(remembered() ?? navigator.language))
 export const messages = computed(() => translations[language.value])
+
+/** The messages of a section in the current language. */
+export const localized = <Texts,>(all: Readonly<Record<Language, Texts>>): ReadonlySignal<Texts> =>
+  computed(() => all[language.value])
+export const shellText = localized(shellMessages)
 
 export function setLanguage(chosen: Language): void {
   language.value = chosen

@@ -1,7 +1,9 @@
-import { computed, effect, signal } from '@preact/signals'
+import { batch, computed, signal } from '@preact/signals'
 import type { TimeRange } from '../common/scale.ts'
+import { href } from '../view/address.ts'
 import { KEPT_MS } from '../view/histories.ts'
 import { windowFor } from '../view/series.ts'
+import { address, replaceAddress } from './shell/location.ts'
 import { histories, now, selectedAt } from './state.ts'
 
 /** The time range when a time was selected. The axis stays frozen until the dashboard is live again. */
@@ -23,23 +25,25 @@ export function goLive(): void {
   frozen.value = undefined
 }
 
-/** Keeps the selection in the URL as `#at=…&from=…&to=…`, so that a link shows the same time and range. */
+/**
+ * Keeps the selection in the address of the cluster page (`#/cluster?at=…&from=…&to=…`), so that a link shows the same
+ * time and range. The other sections always show the present.
+ */
 export function keepTimeInAddress(): void {
-  const read = (): void => {
-    const given = new URLSearchParams(location.hash.slice(1))
-    const [at, from, to] = ['at', 'from', 'to'].map((name) => Date.parse(given.get(name) ?? ''))
+  address.subscribe(({ path, query }) => {
+    const [at, from, to] = ['at', 'from', 'to'].map((name) => Date.parse(query[name] ?? ''))
     const isAxis = from! <= at! && at! <= to! && to! - from! <= KEPT_MS
-    if (!isAxis) return goLive()
-    frozen.value = { from: from!, to: to! }
-    selectedAt.value = at
-  }
-  read()
-  addEventListener('hashchange', read)
-  effect(() => {
+    batch(() => {
+      if (path[0] !== 'cluster' || !isAxis) return goLive()
+      frozen.value = { from: from!, to: to! }
+      selectedAt.value = at
+    })
+  })
+  selectedAt.subscribe((at) => {
+    const { path, query } = address.value
     const text = (ms: number): string => new Date(ms).toISOString()
     const { from, to } = range.value
-    const hash =
-      selectedAt.value === undefined ? '' : `#at=${text(selectedAt.value)}&from=${text(from)}&to=${text(to)}`
-    if (hash !== location.hash) history.replaceState(null, '', hash === '' ? location.pathname : hash)
+    if (at !== undefined) replaceAddress(href(['cluster'], { at: text(at), from: text(from), to: text(to) }))
+    else if (query.at !== undefined) replaceAddress(href(path))
   })
 }

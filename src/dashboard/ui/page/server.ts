@@ -1,5 +1,6 @@
 import { batch } from '@preact/signals'
 import type { Action, DashboardState } from '../../api/dashboard-state.ts'
+import { type Query, searchOf } from '../view/address.ts'
 import { applyState, type NodeHistory } from '../view/histories.ts'
 import { type Poll, poll } from './poll.ts'
 import { range } from './selected-time.ts'
@@ -92,12 +93,10 @@ const load = async (after: number): Promise<StateUpdate> => ({
   news: await get('/v1/dashboard', { after: String(after) }),
 })
 
-export type Query = Readonly<Record<string, string | undefined>>
+/** The directory that the page is served from. An application may mount it under any path. */
+const BASE_URL = location.origin + location.pathname.replace(/\/+$/, '')
 
-export function urlOf(path: string, query: Query): string {
-  const given = Object.entries(query).filter((entry): entry is [string, string] => entry[1] !== undefined)
-  return `${path}?${new URLSearchParams(given)}`
-}
+export const urlOf = (path: string, query: Query): string => `${BASE_URL}${path}${searchOf(query)}`
 
 /** Receives the age of a response that came from the server's cache. */
 export type OnAge = (ageMs: number) => void
@@ -149,18 +148,37 @@ export async function putValue(
   return ((await response.json()) as { version: number }).version
 }
 
-async function change(
+/** A change that was refused, or whose response did not arrive. */
+export class RequestError extends Error {
+  readonly isOutcomeUnknown: boolean
+
+  constructor(message: string, isOutcomeUnknown: boolean) {
+    super(message)
+    this.isOutcomeUnknown = isOutcomeUnknown
+  }
+}
+
+export async function change(
   path: string,
   method: string,
   body: string,
   headers: Record<string, string>,
 ): Promise<Response> {
-  const response = await fetch(path, { method, headers: { 'x-dure-token': token, ...headers }, body })
-  if (!response.ok) throw new Error(await errorMessage(response))
-  return response
+  const request = { method, headers: { 'x-dure-token': token, ...headers }, body }
+  const response = await fetch(urlOf(path, {}), request).catch(({ message }: Error) => {
+    throw new RequestError(message, true)
+  })
+  if (response.ok) return response
+  const { message, outcome } = await problemOf(response)
+  throw new RequestError(message, outcome === undefined ? response.status >= 500 : outcome === 'unknown')
 }
 
-async function errorMessage(response: Response): Promise<string> {
-  const problem = (await response.json().catch(() => undefined)) as { message?: string } | undefined
-  return problem?.message ?? `the server answered ${response.status}`
+const errorMessage = async (response: Response): Promise<string> => (await problemOf(response)).message
+
+async function problemOf(
+  response: Response,
+): Promise<{ readonly message: string; readonly outcome?: string }> {
+  // A proxy's error page is not JSON, and then the status is all that is known.
+  const problem = await response.json().catch(() => undefined)
+  return { message: `the server answered ${response.status}`, ...problem }
 }

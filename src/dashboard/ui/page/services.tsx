@@ -4,14 +4,24 @@ import { formatCount, formatDuration } from '../common/scale.ts'
 import { type ArrowShape, arrowsOf, BOX_HEIGHT, BOX_WIDTH, COLUMN, ROW } from '../view/service-arrows.ts'
 import { type GridPosition, layOutServices } from '../view/service-layout.ts'
 import { timeOfDay } from './clock.ts'
-import { age, messages } from './language.tsx'
+import { age, messages, shellText } from './language.tsx'
 import { List } from './list.tsx'
-import { hasNodes, selectedAt, shownAt } from './state.ts'
+import { hasTraces } from './shell/console-info.ts'
+import { PageHead } from './shell/parts.tsx'
+import { selectedAt, shownAt } from './state.ts'
 import { rangeBefore } from './traces.tsx'
 import { useContents } from './use-contents.ts'
 import { useRoute } from './use-polled.ts'
 
 type Call = ServiceGraphJson['calls'][number]
+
+/** `#/services`. */
+export const ServicesSection = () => (
+  <>
+    <PageHead title={shellText.value.sections.services} />
+    <Services />
+  </>
+)
 
 /** The service instances, the open circuit breakers, and the calls between services. */
 export function Services() {
@@ -21,7 +31,7 @@ export function Services() {
     <>
       {(looked.items === undefined
         ? looked.error !== undefined
-        : looked.items.length > 0 || !hasNodes.value) && (
+        : looked.items.length > 0 || !hasTraces.value) && (
         <List
           looked={looked}
           columns={[names.service, names.process, names.address, names.breakers]}
@@ -54,7 +64,7 @@ export function Services() {
           )}
         />
       )}
-      {hasNodes.value && <Calls />}
+      {hasTraces.value && <Calls />}
     </>
   )
 }

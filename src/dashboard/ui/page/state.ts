@@ -5,6 +5,7 @@ import { momentsOf, type NodeHistory } from '../view/histories.ts'
 import { outageOf, partitionsOf } from '../view/partitions.ts'
 import { storeCondition } from '../view/store-condition.ts'
 import { messages } from './language.tsx'
+import { consoleInfo } from './shell/console-info.ts'
 
 /** The latest state from the server. Undefined before the first response. */
 export const dashboardState = signal<DashboardState | undefined>(undefined)
@@ -31,8 +32,8 @@ const outage = computed(() =>
 )
 
 const voters = computed(() => dashboardState.value?.voters ?? [])
-/** False for a store on PostgreSQL or etcd. */
-export const hasNodes = computed(() => dashboardState.value?.store === undefined)
+/** False for a store on PostgreSQL or etcd, and for a console that is mounted in an application. */
+export const hasNodes = computed(() => consoleInfo.value?.has_cluster ?? false)
 export const condition = computed(() => ({
   ...conditionOf(moments.value, voters.value, messages.value, outage.value),
   ...(dashboardState.value?.store && storeCondition(dashboardState.value.store, messages.value)),

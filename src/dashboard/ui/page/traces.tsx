@@ -2,9 +2,11 @@ import { useState } from 'preact/hooks'
 import type { TraceOrder } from '../../../server/traces/merge-responses.ts'
 import type { TracesJson } from '../../../server/traces/traces-json.ts'
 import { formatDuration } from '../common/scale.ts'
+import { href } from '../view/address.ts'
 import { timeOfDay } from './clock.ts'
 import { Details, ExpandableTitle, type Expansion, useExpansion } from './expandable-row.tsx'
-import { messages, Text } from './language.tsx'
+import { messages, shellText, Text } from './language.tsx'
+import { PageHead, type SectionProps } from './shell/parts.tsx'
 import { selectedAt } from './state.ts'
 import { useRoute } from './use-polled.ts'
 import { Waterfall } from './waterfall.tsx'
@@ -12,6 +14,22 @@ import { Waterfall } from './waterfall.tsx'
 const LIMIT = 30
 /** With a selected time, only traces that started within this long before it are shown. */
 const BEFORE_MS = 60_000
+
+/** `#/traces`, and `#/traces/ID` for one trace. */
+export function TracesSection({ path: [id] }: SectionProps) {
+  const title = shellText.value.sections.traces
+  return id === undefined ? (
+    <>
+      <PageHead title={title} />
+      <Traces />
+    </>
+  ) : (
+    <>
+      <PageHead title={id} crumbs={[[title, href(['traces'])]]} />
+      <Waterfall key={id} id={id} />
+    </>
+  )
+}
 
 /** Lists traces with their findings: by default failed ones first, then the slowest. */
 export function Traces() {

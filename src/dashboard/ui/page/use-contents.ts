@@ -8,7 +8,7 @@ import { selectedAt } from './state.ts'
 import { type PolledOptions, usePolled } from './use-polled.ts'
 
 /** Incremented after each action of the user, so that the lists reload immediately. */
-const changes = signal(0)
+export const changes = signal(0)
 export const refreshContents = (): void => {
   changes.value++
 }

@@ -1,6 +1,7 @@
 import { useLayoutEffect, useState } from 'preact/hooks'
+import type { Query } from '../view/address.ts'
 import { poll } from './poll.ts'
-import { Forbidden, get, type OnAge, type Query, urlOf } from './server.ts'
+import { Forbidden, get, type OnAge, urlOf } from './server.ts'
 import { dashboardState } from './state.ts'
 import { isLogQuiet, logEnds } from './writes.ts'
 
@@ -18,7 +19,7 @@ const QUIET_PAUSE_MS = 15_000
 export interface Polled<Result> {
   readonly found: Result | undefined
   readonly error: string | undefined
-  /** The query that `found` belongs to. It stays until a new query has its response. */
+  /** The query that `found` or `error` belongs to. It stays until a new query has its response. */
   readonly question?: string
 }
 
@@ -43,7 +44,7 @@ export function usePolled<Result>(
     let hasFailed = false
     let ageMs = 0
     const { stop, shortenPause } = poll({
-      key: question,
+      key: `${location.pathname} ${question}`,
       pauseMs(tookMs) {
         const { commands, store } = dashboardState.peek() ?? {}
         const usualMs =
@@ -63,7 +64,7 @@ export function usePolled<Result>(
         hasFailed = true
         // The result of an earlier query must not be shown as a stale result of this one.
         setState((before) => ({
-          ...(before.question === question ? before : { found: undefined }),
+          ...(before.question === question ? before : { found: undefined, question }),
           error: error.message,
         }))
         // Stop, because each refusal adds an audit record and a dashboard may stay open for days.

@@ -11,7 +11,7 @@ const DEPTH_MAX = 12
 /** A waterfall chart of one trace, with each span below its parent. */
 export function Waterfall({ id }: { readonly id: string }) {
   const [isWhole, setWhole] = useState(false)
-  const { found, error } = useRoute<TraceJson>(`/v1/dashboard/traces/${id}`, {})
+  const { found, error } = useRoute<TraceJson>(`/v1/dashboard/traces/${encodeURIComponent(id)}`, {})
   if (found === undefined) return <p class="quiet">{error ?? messages.value.contents.looking}</p>
   const { parts, found_in } = found
   const from = Math.min(...parts.map(({ started_ms }) => started_ms))

@@ -16,7 +16,9 @@ const nameOf = (element: object): string | undefined =>
 
 test('the page has no text of its own: all of it stands in the words, where each language has it', () => {
   const found: string[] = []
-  for (const file of readdirSync(page).filter((name) => name.endsWith('.tsx'))) {
+  for (const file of readdirSync(page, { recursive: true, encoding: 'utf8' }).filter((name) =>
+    name.endsWith('.tsx'),
+  )) {
     const walk = (node: unknown): void => {
       if (typeof node !== 'object' || node === null) return
       const { type, name, value } = node as { type?: string; name?: { name?: string }; value?: unknown }
@@ -34,7 +36,7 @@ test('the page has no text of its own: all of it stands in the words, where each
   expect(found).toEqual([])
 })
 
-test('each text is there in Korean', () => {
+test('each text is there in Korean', async () => {
   /** Messages that only combine other Korean text, or are the same in both languages. */
   const asInEnglish = [
     'condition.missing',
@@ -53,4 +55,11 @@ test('each text is there in Korean', () => {
     return /[가-힣]/.test(String(korean)) || asInEnglish.includes(path) ? [] : [path]
   }
   expect(missing(en, ko, '')).toEqual([])
+  const sections = readdirSync(import.meta.dirname).filter((name) => name.endsWith('-messages.ts'))
+  for (const file of sections) {
+    const exported = Object.values<{ en?: unknown; ko?: unknown }>(
+      await import(join(import.meta.dirname, file)),
+    )
+    for (const { en, ko } of exported) if (en !== undefined) expect(missing(en, ko, ''), file).toEqual([])
+  }
 })

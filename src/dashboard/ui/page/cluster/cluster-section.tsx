@@ -1,0 +1,83 @@
+import { useEffect, useState } from 'preact/hooks'
+import { ActionButton, CommandBar } from '../commands.tsx'
+import { ContentsSection } from '../contents.tsx'
+import { Headline, LiveMark } from '../headline.tsx'
+import { Lanes } from '../lanes.tsx'
+import { messages } from '../language.tsx'
+import { NodesTable } from '../nodes-table.tsx'
+import { Ring } from '../ring.tsx'
+import { dashboardState, lostSince, moments } from '../state.ts'
+import { Tour, TourButton } from '../tour.tsx'
+
+/** `#/cluster`: the health of the nodes, their timeline, and the tour. */
+export function ClusterSection() {
+  if (dashboardState.value === undefined) return <p class="quiet">{messages.value.headline.asking}</p>
+  return (
+    <>
+      <div class="top">
+        <p class="cluster">
+          <span>{dashboardState.value.cluster_id}</span>
+        </p>
+        <LiveMark />
+        <TourButton />
+      </div>
+      <Cluster />
+      <Tour />
+    </>
+  )
+}
+
+/** Renders the headline and the nodes first, and the rest after the first paint. */
+function Cluster() {
+  const [isWhole, setWhole] = useState(false)
+  useEffect(() => setWhole(true), [])
+  return (
+    <>
+      <Headline />
+      {moments.value.length > 0 && <Nodes />}
+      {isWhole && <Lanes />}
+      {isWhole && <ContentsSection />}
+    </>
+  )
+}
+
+function Nodes() {
+  const hasButtons = dashboardState.value!.commands !== null
+  return (
+    <section
+      class={`cluster-now ${lostSince.value === undefined ? '' : 'lost'}`}
+      aria-label={messages.value.nodes.title}
+    >
+      <figure>
+        <Ring />
+        {hasButtons && moments.value.length > 1 && <Cuts />}
+      </figure>
+      <div>
+        {/* biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable. */}
+        <div class="scroll" tabIndex={0}>
+          <NodesTable />
+        </div>
+        <CommandBar />
+      </div>
+    </section>
+  )
+}
+
+/** Buttons that partition and heal the network, as an alternative to drawing a line. */
+function Cuts() {
+  const nodes = moments.value.map(({ node }) => node)
+  const fewer = nodes.slice(0, Math.ceil(nodes.length / 2) - 1)
+  const more = nodes.slice(fewer.length)
+  const names = messages.value.nodes
+  return (
+    <figcaption>
+      <span class="quiet">{names.draw}</span>
+      {fewer.length > 0 && (
+        <ActionButton action={{ command: 'partition', split: `${fewer.join(',')}|${more.join(',')}` }}>
+          {names.cutInTwo}
+        </ActionButton>
+      )}
+      <ActionButton action={{ command: 'heal' }}>{names.heal}</ActionButton>
+    </figcaption>
+  )
+}

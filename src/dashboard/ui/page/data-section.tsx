@@ -1,0 +1,35 @@
+import { href } from '../view/address.ts'
+import { Locks } from './blocks.tsx'
+import { Databases } from './databases.tsx'
+import { Keys } from './keys.tsx'
+import { Keyspaces } from './keyspaces.tsx'
+import { messages, shellText } from './language.tsx'
+import { LinkTabs, NotFound, PageHead, type SectionProps } from './shell/parts.tsx'
+import { hasNodes } from './state.ts'
+
+const tabs = { Keys, Keyspaces, Locks, Databases }
+
+/** `#/data/keys`, `#/data/keyspaces`, `#/data/locks` and `#/data/databases`. */
+export function DataSection({ path: [segment = 'keys'] }: SectionProps) {
+  const names = (Object.keys(tabs) as (keyof typeof tabs)[]).filter(
+    (name) => hasNodes.value || name !== 'Keyspaces',
+  )
+  const current = names.find((name) => name.toLowerCase() === segment)
+  if (current === undefined) return <NotFound />
+  const Shown = tabs[current]
+  const { contents } = messages.value
+  return (
+    <>
+      <PageHead title={shellText.value.sections.data} />
+      <LinkTabs
+        label={contents.whatIsIn}
+        tabs={names.map((name) => ({
+          text: contents.tabs[name],
+          href: href(['data', name.toLowerCase()]),
+          isCurrent: name === current,
+        }))}
+      />
+      <Shown />
+    </>
+  )
+}

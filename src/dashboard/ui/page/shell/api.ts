@@ -1,0 +1,43 @@
+import type { Query } from '../../view/address.ts'
+import { change, get, urlOf } from '../server.ts'
+import { changes, refreshContents } from '../use-contents.ts'
+import { type Polled, usePolled } from '../use-polled.ts'
+
+/** A list of the API. `next` is the cursor of the following page. */
+export interface Page<Item> {
+  readonly items: readonly Item[]
+  readonly next?: string | null | undefined
+}
+
+/** Builds a path with escaped parameters: apiPath`/v1/queues/${queue}/jobs/${id}`. */
+export const apiPath = (parts: TemplateStringsArray, ...parameters: readonly string[]): string =>
+  String.raw({ raw: parts }, ...parameters.map(encodeURIComponent))
+
+/** The server's own timeout is shorter, so that its explanation arrives first. */
+const TIMEOUT_MS = 15_000
+
+/**
+ * Polls a route while the tab is visible, and again after each change that the user makes. `Result` is a type from
+ * `src/server/api`. Render the result with `Loaded`.
+ */
+export function useApi<Result>(path: string, query: Query = {}, intervalMs?: number): Polled<Result> {
+  const url = urlOf(path, query)
+  const load = () => get<Result>(path, query, { cache: 'no-store', timeoutMs: TIMEOUT_MS })
+  const polled = usePolled(url, load, { intervalMs, revision: changes.value })
+  // The rows of the previous address must not appear, with their buttons, under the title of this one.
+  return polled.question === url ? polled : { found: undefined, error: undefined }
+}
+
+/** Makes a change, and reloads what is shown. Rejects with a `RequestError` that has the server's message. */
+export async function send<Result = unknown>(
+  method: 'POST' | 'PUT' | 'DELETE',
+  path: string,
+  body: unknown = {},
+): Promise<Result> {
+  try {
+    const response = await change(path, method, JSON.stringify(body), { 'content-type': 'application/json' })
+    return await response.json()
+  } finally {
+    refreshContents()
+  }
+}

@@ -1,0 +1,72 @@
+import { computed } from '@preact/signals'
+import type { FunctionComponent } from 'preact'
+import { href } from '../../view/address.ts'
+import { tourMessages } from '../../view/tour-messages.ts'
+import { ClusterSection } from '../cluster/cluster-section.tsx'
+import { DataSection } from '../data-section.tsx'
+import { language, setLanguage, shellText } from '../language.tsx'
+import { QueuesSection } from '../queues/queues-section.tsx'
+import { ServicesSection } from '../services.tsx'
+import { hasNodes } from '../state.ts'
+import { TracesSection } from '../traces.tsx'
+import { ChangeOverlays } from './change-button.tsx'
+import { consoleInfo, hasTraces, isReadOnly } from './console-info.ts'
+import { address } from './location.ts'
+import { Badge, NotFound, type SectionProps } from './parts.tsx'
+
+const sections = {
+  queues: QueuesSection,
+  data: DataSection,
+  services: ServicesSection,
+  traces: TracesSection,
+  cluster: ClusterSection,
+} satisfies Record<string, FunctionComponent<SectionProps>>
+type Section = keyof typeof sections
+
+const offered = computed(() =>
+  (Object.keys(sections) as Section[]).filter(
+    (name) => (name !== 'cluster' || hasNodes.value) && (name !== 'traces' || hasTraces.value),
+  ),
+)
+
+/** The section of the address. Without one, a cluster opens on its own page, and any other store on the first. */
+export const currentSection = computed(() => {
+  const [name = hasNodes.value ? 'cluster' : offered.value[0]] = address.value.path
+  return offered.value.find((section) => section === name)
+})
+
+/** The header, the navigation and the current section. */
+export function App() {
+  const text = shellText.value
+  const section = currentSection.value
+  const Shown: FunctionComponent<SectionProps> = section === undefined ? NotFound : sections[section]
+  const other = language.value === 'en' ? 'ko' : 'en'
+  return (
+    <>
+      <header class="bar">
+        <div>
+          <p class="brand">
+            <b>Dure</b> <span>{consoleInfo.value?.engine}</span>
+          </p>
+          <nav aria-label={text.navigation}>
+            {offered.value.map((name) => (
+              <a key={name} href={href([name])} aria-current={name === section ? 'page' : undefined}>
+                {text.sections[name]}
+              </a>
+            ))}
+          </nav>
+          {isReadOnly.value && <Badge tone="neutral">{text.readOnly}</Badge>}
+          <button type="button" lang={other} onClick={() => setLanguage(other)}>
+            {tourMessages[other].name}
+          </button>
+          {/* `listenToTheme` sets its label. */}
+          <button type="button" id="theme" />
+        </div>
+      </header>
+      <main class={section === 'cluster' ? 'page' : 'page console contents'}>
+        <Shown path={address.value.path.slice(1)} />
+      </main>
+      <ChangeOverlays />
+    </>
+  )
+}

@@ -1,0 +1,151 @@
+import { signal } from '@preact/signals'
+import type { ComponentChildren } from 'preact'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { shellText } from '../language.tsx'
+import { RequestError } from '../server.ts'
+import { isReadOnly } from './console-info.ts'
+import { address } from './location.ts'
+
+export interface Confirmation {
+  /** A question that names the object, such as "Discard 3 jobs?". */
+  readonly title: string
+  /** The consequence. */
+  readonly detail: string
+  /** The text of the confirming button. */
+  readonly verb: string
+  readonly isDestructive?: boolean
+  /** Inputs with a `name`, whose values `run` receives. */
+  readonly fields?: ComponentChildren
+}
+
+/** Makes the change, and resolves to a sentence that reports it. A rejection is shown as an error. */
+type Run = (fields: FormData) => Promise<string>
+
+interface ChangeButtonProps {
+  readonly run: Run
+  readonly confirm?: Confirmation
+  /** The accessible name, if the text is ambiguous without its row. */
+  readonly label?: string
+  readonly isPrimary?: boolean
+  readonly disabled?: boolean
+  readonly children: ComponentChildren
+}
+
+const asked = signal<(Confirmation & { readonly run: Run }) | undefined>(undefined)
+const notice = signal<{ readonly text: string; readonly isError: boolean } | undefined>(undefined)
+const NOTICE_MS = 6_000
+
+/** A button that makes a change, after a confirmation if `confirm` is given. A read-only console omits it. */
+export function ChangeButton({ run, confirm, label, isPrimary, disabled, children }: ChangeButtonProps) {
+  const [isBusy, setBusy] = useState(false)
+  if (isReadOnly.value) return null
+  const click = async (): Promise<void> => {
+    if (confirm !== undefined) {
+      asked.value = { ...confirm, run }
+      return
+    }
+    if (isBusy) return
+    setBusy(true)
+    notice.value = await run(new FormData()).then(
+      (text) => ({ text, isError: false }),
+      (error: Error) => ({ text: explain(error), isError: true }),
+    )
+    setBusy(false)
+  }
+  return (
+    <button
+      type="button"
+      class={isPrimary ? 'primary' : confirm?.isDestructive ? 'destructive' : undefined}
+      disabled={disabled}
+      aria-busy={isBusy}
+      aria-label={label}
+      onClick={click}
+    >
+      {children}
+    </button>
+  )
+}
+
+const explain = (error: Error): string =>
+  error instanceof RequestError && error.isOutcomeUnknown
+    ? shellText.value.outcomeUnknown(error.message)
+    : error.message
+
+/** The confirmation dialog and the result of the last change. They outlive the row whose button was pressed. */
+export function ChangeOverlays() {
+  const shown = notice.value
+  useEffect(() => {
+    if (shown === undefined || shown.isError) return undefined
+    const timer = setTimeout(() => (notice.value = undefined), NOTICE_MS)
+    return () => clearTimeout(timer)
+  }, [shown])
+  useLayoutEffect(() => {
+    asked.value = undefined
+  }, [address.value])
+  return (
+    <>
+      {asked.value !== undefined && <Dialog {...asked.value} />}
+      <div role="status" class="notices">
+        {shown !== undefined && (
+          <p class={`banner ${shown.isError ? 'bad' : 'good'}`}>
+            <span>{shown.text}</span>
+            <button type="button" onClick={() => (notice.value = undefined)}>
+              {shellText.value.dismiss}
+            </button>
+          </p>
+        )}
+      </div>
+    </>
+  )
+}
+
+function Dialog({ title, detail, verb, isDestructive, fields, run }: Confirmation & { readonly run: Run }) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const [isBusy, setBusy] = useState(false)
+  const [error, setError] = useState<string | undefined>(undefined)
+  useLayoutEffect(() => dialog.current!.showModal(), [])
+  const submit = async (form: HTMLFormElement): Promise<void> => {
+    setBusy(true)
+    try {
+      notice.value = { text: await run(new FormData(form)), isError: false }
+      dialog.current?.close()
+    } catch (failure) {
+      // If the user has closed the dialog meanwhile, the error must still be seen.
+      if (dialog.current?.open) setError(explain(failure as Error))
+      else notice.value = { text: explain(failure as Error), isError: true }
+      setBusy(false)
+    }
+  }
+  return (
+    <dialog
+      ref={dialog}
+      class="confirm"
+      aria-labelledby="confirm-title"
+      onClose={() => (asked.value = undefined)}
+    >
+      <form
+        onSubmit={(event) => {
+          event.preventDefault()
+          void submit(event.currentTarget)
+        }}
+      >
+        <h2 id="confirm-title">{title}</h2>
+        <p>{detail}</p>
+        {fields}
+        {error !== undefined && (
+          <p class="banner bad" role="alert">
+            {error}
+          </p>
+        )}
+        <div class="buttons">
+          <button type="button" onClick={() => dialog.current!.close()}>
+            {shellText.value.goBack}
+          </button>
+          <button type="submit" class={isDestructive ? 'primary destructive' : 'primary'} disabled={isBusy}>
+            {verb}
+          </button>
+        </div>
+      </form>
+    </dialog>
+  )
+}

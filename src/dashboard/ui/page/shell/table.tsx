@@ -1,0 +1,96 @@
+import type { ComponentChildren } from 'preact'
+import type { Query } from '../../view/address.ts'
+import { shellText } from '../language.tsx'
+import { type Page, useApi } from './api.ts'
+import { Empty, Loaded } from './loaded.tsx'
+import { address, hrefWith } from './location.ts'
+
+export interface Column<Item> {
+  readonly title: string
+  /** Replaces the title in the header, for example with a checkbox. */
+  readonly header?: ComponentChildren
+  /** `name` is the row's header, `text` is an application's data, and `select` holds a checkbox. */
+  readonly kind?: 'name' | 'number' | 'text' | 'actions' | 'select'
+  readonly cell: (item: Item) => ComponentChildren
+}
+
+interface Shape<Item> {
+  readonly columns: readonly Column<Item>[]
+  readonly keyOf: (item: Item) => string
+  /** Shown instead of an empty table. */
+  readonly empty: string
+}
+
+/** A table whose rows become cards on a phone. */
+export function Table<Item>({
+  items,
+  columns,
+  keyOf,
+  empty,
+}: Shape<Item> & { readonly items: readonly Item[] }) {
+  if (items.length === 0) return <Empty text={empty} />
+  return (
+    // biome-ignore lint/a11y/noNoninteractiveTabindex: a scrollable region must be focusable.
+    <div class="scroll card" tabIndex={0}>
+      <table class="grid">
+        <thead>
+          <tr>
+            {columns.map(({ title, header, kind }) => (
+              <th key={title} scope="col" class={kind}>
+                {header ?? (kind === 'actions' ? <span class="unseen">{title}</span> : title)}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {items.map((item) => (
+            <tr key={keyOf(item)}>
+              {columns.map(({ title, kind, cell }) =>
+                kind === 'name' ? (
+                  <th key={title} scope="row" class={kind}>
+                    {cell(item)}
+                  </th>
+                ) : (
+                  <td key={title} class={kind} data-title={title}>
+                    {cell(item)}
+                  </td>
+                ),
+              )}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  )
+}
+
+const PAGE_SIZE = '50'
+
+/** Polls the page of a list whose cursor is in the address. */
+export const usePage = <Item,>(path: string, query: Query = {}) =>
+  useApi<Page<Item>>(path, { limit: PAGE_SIZE, cursor: address.value.query.cursor, ...query })
+
+/** The result of `usePage` as a table, with links to the first and the next page. */
+export function PagedTable<Item>({
+  of,
+  ...shape
+}: Shape<Item> & { readonly of: ReturnType<typeof usePage<Item>> }) {
+  const { firstPage, nextPage, emptyPage } = shellText.value
+  const isFirst = address.value.query.cursor === undefined
+  const next = of.found?.next ?? undefined
+  return (
+    <>
+      <Loaded of={of}>
+        {({ items }) => (
+          <Table {...shape} items={items} empty={isFirst && next === undefined ? shape.empty : emptyPage} />
+        )}
+      </Loaded>
+      {(!isFirst || next !== undefined) && (
+        <p class="pager">
+          {!isFirst && <a href={hrefWith({})}>{firstPage}</a>}
+          {next !== undefined && <a href={hrefWith({ cursor: next })}>{nextPage}</a>}
+        </p>
+      )}
+    </>
+  )
+}
