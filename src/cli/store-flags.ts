@@ -106,7 +106,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
     schedule pause, schedule resume, schedule run-now, limiter list, limiter reset,
-    queue clear, queue remove, job list, job show, job cancel, job retry,
+    queue activity, queue clear, queue remove, job list, job show, job cancel, job retry,
     dead-letter list, dead-letter replay, dead-letter discard, dead-letter discard-all,
     saga list, saga show, saga retry, saga skip, saga undo`,
   ),

@@ -16,6 +16,11 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
   readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number) => Timer
   /** Replaces `timer` for a wait that only saves work, such as a backoff after a conflict. A clock that stands still fires it at once. */
   readonly backoffTimer?: Runtime['timer']
+  /**
+   * The timer for writing statistics, which does not keep the process alive. Without it no statistics are recorded, so
+   * that they add no writes to a simulation or a crash test.
+   */
+  readonly statisticsTimer?: Runtime['timer']
   /** The name of this process, shown to operators as the holder of a lock. */
   readonly name?: string
   /** The default logger. A simulated runtime has none. */

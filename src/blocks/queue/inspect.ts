@@ -15,6 +15,7 @@ import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './j
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 
+export { type ActivitySummary, type Latency, readActivity } from './activity/read-activity.ts'
 export type { PerKey }
 
 export interface QueueSummary extends JobCounts {

@@ -11,6 +11,7 @@ import { errorText } from '../core/error-text.ts'
 import { checkDelay, FailurePolicy } from '../core/failure-policy.ts'
 import { HandlerRun } from '../core/handler-run.ts'
 import { logOf } from '../core/monitor.ts'
+import { recordAttempt } from './activity/record-activity.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
 import { startDebounced } from './debounce.ts'
 import { JobCompleter } from './job-completer.ts'
@@ -153,6 +154,7 @@ export class JobExecutor<Data, Result> {
       isRetry: claimed.failures !== undefined || claimed.begun > 1,
       startTimeout: () => run.startTimeout(options.timeoutMs),
     }
+    const startedAtMs = this.#context.runtime.clock.wallMs()
     let outcome: Outcome
     try {
       this.#refuseIfExhausted(claimed)
@@ -173,6 +175,7 @@ export class JobExecutor<Data, Result> {
     this.#running.delete(name)
     attempt.hasEnded = true
     attempt.progress?.end()
+    if (task.keepsResults) this.#count(attempt, outcome, startedAtMs)
     const completion =
       'value' in outcome
         ? !attempt.isConfirmed && {
@@ -182,6 +185,18 @@ export class JobExecutor<Data, Result> {
     freeSlot()
     if (completion === undefined || (completion && (await this.#store(claimed, completion)))) return
     if (task.keepsResults) await this.#completeConfirmed(latest(attempt), outcome)
+  }
+
+  /** An attempt that was snoozed, cancelled or released is neither done nor failed. */
+  #count({ claimed, isConfirmed, ended }: Attempt, outcome: Outcome, startedAtMs: number): void {
+    const isFailed = 'error' in outcome && !isConfirmed
+    if (isFailed && (ended !== undefined || outcome.error instanceof Snooze)) return
+    recordAttempt(this.#context, this.#dependencies.task.queue, {
+      key: claimed.group,
+      isFailed,
+      waitMs: startedAtMs - claimed.dueAt,
+      runMs: this.#context.runtime.clock.wallMs() - startedAtMs,
+    })
   }
 
   #jobOf(attempt: Attempt): Job<Data> & { data: Data; progress: unknown } {

@@ -7,6 +7,7 @@ import type { Version } from '../../ports/key-value/version.ts'
 
 /** The key part that gives the kind of a row. `DESIGN.md` describes each kind. */
 export type RowKind =
+  | 'activity'
   | 'callback'
   | 'cancel'
   | 'checkpoint'

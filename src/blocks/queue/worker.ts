@@ -14,6 +14,7 @@ import { checkFailureOptions, DEFAULT_ATTEMPTS } from '../core/failure-policy.ts
 import { logOf, reportTrouble } from '../core/monitor.ts'
 import { afterMicrotasks } from '../core/scheduling.ts'
 import { runSchedules } from '../stored-schedule/schedule-runner.ts'
+import { flushActivity } from './activity/record-activity.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
 import { type AddOutcome, JobClaimer } from './claim/job-claimer.ts'
 import type { MalformedRow } from './claim/job-scanner.ts'
@@ -117,6 +118,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
     await this.#claimer.close()
     await Promise.all(this.#inFlight)
     this.#executor.close()
+    const flushing = flushActivity(this.#context, this.#task.queue)
+    if (flushing !== undefined) await flushing
   }
 
   /** Aborts the signals of the running handlers, and requeues their jobs without using an attempt. */

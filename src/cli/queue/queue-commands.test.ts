@@ -101,3 +101,21 @@ test('keyed dead letters are listed in pages by id, and replayed and discarded i
   expect((await run('dead-letter', 'discard-all', 'hooks')).stderr).toContain('3 removed')
   expect(await queue.count()).toMatchObject({ waiting: 0, failed: 0 })
 })
+
+test('queue activity shows the attempts of the last hour, and the keys', async () => {
+  const model = new ReferenceModel()
+  const activity = (...args: string[]) =>
+    runInProcess(['--connect', '127.0.0.1:7001', 'queue', 'activity', ...args], {
+      store: () => new ReferenceStore(model),
+    })
+  expect((await activity('sms')).stderr).toContain('no attempt of a job of sms has ended')
+  expect((await activity('No Name')).code).not.toBe(0)
+  await using dure = new Dure(new ReferenceStore(model))
+  const sms = dure.queue('sms')
+  const worker = await sms.work(() => undefined)
+  await (await sms.add(1, { key: 'alice' })).result()
+  await worker.close()
+  await sms.addMany([2, 3], { key: 'bob' })
+  expect((await activity('sms')).stdout).toMatch(/\nlast hour +1 +0 .*\nalice +1 +0\n.*\nbob +2\n$/s)
+  expect(JSON.parse((await activity('sms', '--json')).stdout).total).toMatchObject({ done: 1, failed: 0 })
+})

@@ -7,6 +7,7 @@ import { fromTo } from '../parse/arguments.ts'
 import { runQueueWorkers } from '../worker/run-workers.ts'
 import { clearQueue, removeQueue } from './clear-queue.ts'
 import { listQueues } from './list-queues.ts'
+import { showActivity } from './show-activity.ts'
 
 export function addQueueCommands(program: Command, context: CommandContext): void {
   const queue = withExamples(program.command('queue'), [
@@ -17,11 +18,15 @@ export function addQueueCommands(program: Command, context: CommandContext): voi
       'dure queue run mails --processes 1-8 -- node worker.js',
       'runs 1 to 8 worker processes, depending on the backlog',
     ],
-  ]).description('job queues: list, pause, resume, clear, remove, run')
+  ]).description('job queues: list, activity, pause, resume, clear, remove, run')
   queue
     .command('list')
     .description('show the job counts of each queue, its longest wait, and its perKey limits')
     .action((_own, command) => listQueues(context, command.optsWithGlobals()))
+  queue
+    .command('activity <queue>')
+    .description('show the throughput, failures, wait and run times, and busiest keys of the last hour')
+    .action((name, _own, command) => showActivity(context, name, command.optsWithGlobals()))
   queue
     .command('pause <queue>')
     .description('stop workers from claiming jobs; running jobs continue')

@@ -15,6 +15,7 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   readonly name: string
   readonly logger: Logger
   readonly fetch: typeof nodeFetch
+  readonly statisticsTimer: Runtime['timer']
 } = {
   name: `${hostname()} (process ${process.pid})`,
   logger: stderrLogger(),
@@ -23,4 +24,8 @@ export const nodeTime: Pick<Runtime, 'clock' | 'random' | 'soon' | 'timer'> & {
   timer: (delayMs, fire) => new NodeTimer(delayMs, fire, timers),
   soon: (run, isQuiet) => void (isQuiet ? process.nextTick(run) : setImmediate(run)),
   fetch: nodeFetch,
+  statisticsTimer(delayMs, fire) {
+    const timeout = setTimeout(fire, delayMs).unref()
+    return { cancel: () => clearTimeout(timeout) }
+  },
 }

@@ -1,0 +1,89 @@
+import { text } from '../../../foundation/bytes.ts'
+import type { KeyRange, KeyValueStore, ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { decodeJobOrError, partRange, positionOf } from '../job-rows.ts'
+import { groupKey, Section } from '../keys/group-rows.ts'
+
+const ROWS_MAX = 5_000
+/** The scan skips the rest of a key after this many jobs, so that one key does not hide all others. */
+const JOBS_PER_KEY_MAX = 1_000
+/** More than the metadata of any job. */
+const METADATA_BYTES_MAX = 65_536
+
+export interface KeyBacklog {
+  readonly key: string
+  /** Its waiting and delayed jobs. */
+  readonly jobs: number
+  /** True if `jobs` is a lower bound. */
+  readonly isPartial: boolean
+}
+
+export interface KeyBacklogs {
+  /** The largest first. */
+  readonly keys: readonly KeyBacklog[]
+  /** True if the scan did not reach all keys, so that another key may have a larger backlog. */
+  readonly isPartial: boolean
+}
+
+interface Counted {
+  readonly hash: string
+  jobs: number
+  isPartial: boolean
+}
+
+/** Finds the `count` keys with the most waiting and delayed jobs, among the first 5,000 rows of all keys. */
+export async function readKeyBacklogs(
+  store: KeyValueStore,
+  queue: string,
+  count: number,
+  options?: ReadOptions,
+): Promise<KeyBacklogs> {
+  const all = partRange(queue, 'group')
+  const counted: Counted[] = []
+  let rows = 0
+  for (let from: Uint8Array | undefined = all.from; from !== undefined && rows < ROWS_MAX; ) {
+    const scan = { ...options, valueBytesMax: 0, limit: ROWS_MAX - rows, pageSize: JOBS_PER_KEY_MAX }
+    const range: KeyRange = { from, to: all.to }
+    from = undefined
+    for await (const { key } of store.range(range, scan)) {
+      const hash = text(key).split('\0')[3]!
+      if (counted.at(-1)?.hash !== hash) counted.push({ hash, jobs: 0, isPartial: false })
+      const current = counted.at(-1)!
+      if (positionOf(key) !== undefined) current.jobs++
+      if (++rows < ROWS_MAX && current.jobs < JOBS_PER_KEY_MAX) continue
+      current.isPartial = true
+      from = prefixRange(groupKey(queue, hash)).to
+      break
+    }
+  }
+  const largest = counted
+    .filter(({ jobs }) => jobs > 0)
+    .sort((left, right) => right.jobs - left.jobs)
+    .slice(0, count)
+  const named = await Promise.all(
+    largest.map(async ({ hash, ...counts }) => {
+      const key = await keyOfHash(store, queue, hash, options)
+      return key === undefined ? [] : [{ key, ...counts }]
+    }),
+  )
+  return { keys: named.flat(), isPartial: rows === ROWS_MAX }
+}
+
+/** Only the jobs of a key contain its name. Returns undefined if it has none left. */
+async function keyOfHash(
+  store: KeyValueStore,
+  queue: string,
+  hash: string,
+  options: ReadOptions | undefined,
+): Promise<string | undefined> {
+  const range = {
+    from: groupKey(queue, hash, Section.retriesWithSlot),
+    to: prefixRange(groupKey(queue, hash)).to,
+  }
+  for await (const row of store.range(range, { ...options, limit: 1, valueBytesMax: METADATA_BYTES_MAX })) {
+    const job = decodeJobOrError(row)
+    // A worker reports a malformed row, and dead-letters it.
+    if (!(job instanceof Error)) return job.group
+  }
+  return undefined
+}

@@ -1,0 +1,78 @@
+import { checkResourceName } from '../../../foundation/resource-name.ts'
+import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import {
+  ActivityTally,
+  activityKey,
+  type KeyActivity,
+  MINUTE_MS,
+  MINUTES,
+  minuteOfKey,
+} from './activity-tally.ts'
+import { type Histogram, quantileMs } from './histogram.ts'
+import { type KeyBacklogs, readKeyBacklogs } from './key-backlogs.ts'
+
+const KEYS_SHOWN = 10
+
+/** Each is within 10% of the true value, and 0 if that is under a millisecond. */
+export interface Latency {
+  readonly medianMs: number
+  readonly p95Ms: number
+}
+
+export interface ActivitySummary {
+  /** Attempts that succeeded. */
+  readonly done: number
+  /** Attempts that threw or timed out, whether or not the job is retried. */
+  readonly failed: number
+  /** From the time at which a job was due until its attempt started. Undefined without attempts. */
+  readonly wait: Latency | undefined
+  readonly run: Latency | undefined
+}
+
+export interface QueueActivity {
+  /** The last 60 minutes, oldest first. An attempt belongs to the minute in which it ended. */
+  readonly minutes: readonly (ActivitySummary & { readonly startAtMs: number })[]
+  readonly total: ActivitySummary
+  /** The keys with the most attempts, with lower bounds of their counts. */
+  readonly busiestKeys: readonly KeyActivity[]
+  readonly backlogs: KeyBacklogs
+}
+
+/** Reads what all workers of a queue have done in the last hour. Its cost is bounded, whatever their number and the backlog. */
+export async function readActivity(
+  { store, runtime }: BlockContext,
+  queue: string,
+  options?: ReadOptions,
+): Promise<QueueActivity> {
+  checkResourceName('queue', queue)
+  const first = Math.floor(runtime.clock.wallMs() / MINUTE_MS) - MINUTES + 1
+  const minutes = Array.from({ length: MINUTES }, () => new ActivityTally())
+  const total = new ActivityTally()
+  const range = {
+    from: activityKey(queue, Math.max(first, 0), 0),
+    to: activityKey(queue, first + MINUTES, 0),
+  }
+  for await (const { key, value } of store.range(range, options)) {
+    minutes[minuteOfKey(key) - first]?.merge(value)
+    total.merge(value)
+  }
+  return {
+    minutes: minutes.map((tally, at) => ({ startAtMs: (first + at) * MINUTE_MS, ...summaryOf(tally) })),
+    total: summaryOf(total),
+    busiestKeys: total.busiestKeys(KEYS_SHOWN),
+    backlogs: await readKeyBacklogs(store, queue, KEYS_SHOWN, options),
+  }
+}
+
+const summaryOf = ({ done, failed, wait, run }: ActivityTally): ActivitySummary => ({
+  done,
+  failed,
+  wait: latencyOf(wait),
+  run: latencyOf(run),
+})
+
+function latencyOf(histogram: Histogram): Latency | undefined {
+  const medianMs = quantileMs(histogram, 0.5)
+  return medianMs === undefined ? undefined : { medianMs, p95Ms: quantileMs(histogram, 0.95)! }
+}

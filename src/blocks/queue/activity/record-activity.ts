@@ -1,0 +1,136 @@
+import type { Timer } from '../../../runtime/runtime.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { hasCode, isTransient } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf, type Monitor, monitorOf } from '../../core/monitor.ts'
+import {
+  ActivityTally,
+  activityKey,
+  type EndedAttempt,
+  MINUTE_MS,
+  MINUTES,
+  SHARDS,
+} from './activity-tally.ts'
+
+/** The jitter keeps workers that started together from writing together. */
+const FLUSH_DELAY_MS = { min: 5_000, max: 10_000 } as const
+/** Statistics may delay a shutdown by no more than this. */
+const CLOSE_TIMEOUT_MS = 1_000
+
+/** The recorders of each client that have something to write, by queue. */
+const recorders = new WeakMap<Monitor, Map<string, ActivityRecorder>>()
+
+/** Counts an attempt in memory. It is stored within 10 seconds, by `flushActivity`, or when the client closes. */
+export function recordAttempt(context: BlockContext, queue: string, attempt: EndedAttempt): void {
+  if (context.runtime.statisticsTimer === undefined) return
+  const monitor = monitorOf(context)
+  const byQueue = recorders.get(monitor) ?? new Map<string, ActivityRecorder>()
+  let recorder = byQueue.get(queue)
+  if (recorder === undefined) {
+    const created = new ActivityRecorder(context, queue, () => {
+      if (monitor.closables.delete(created)) byQueue.delete(queue)
+    })
+    recorders.set(monitor, byQueue.set(queue, created))
+    monitor.closables.add(created)
+    recorder = created
+  }
+  recorder.add(attempt)
+}
+
+/** Stores what this client has counted for the queue. Never rejects. */
+export const flushActivity = (context: BlockContext, queue: string): Promise<void> | undefined =>
+  recorders.get(monitorOf(context))?.get(queue)?.close()
+
+/** Sums the attempts of one client on one queue, and adds the sums to the rows that all clients share. */
+class ActivityRecorder {
+  readonly #context: BlockContext
+  readonly #queue: string
+  readonly #onIdle: () => void
+  /** The sums that are not stored yet, by minute. */
+  readonly #pending = new Map<number, ActivityTally>()
+  #timer: Timer | undefined
+  #flushing: Promise<void> = Promise.resolve()
+  #shard = 0
+
+  constructor(context: BlockContext, queue: string, onIdle: () => void) {
+    this.#context = context
+    this.#queue = queue
+    this.#onIdle = onIdle
+  }
+
+  add(attempt: EndedAttempt): void {
+    this.#tallyOf(Math.floor(this.#context.runtime.clock.wallMs() / MINUTE_MS)).add(attempt)
+    this.#schedule()
+  }
+
+  /** Stores the pending sums, and waits a second at most. Never rejects. */
+  close({ timeoutMs = CLOSE_TIMEOUT_MS }: { readonly timeoutMs?: number } = {}): Promise<void> {
+    const waitMs = Math.min(timeoutMs, CLOSE_TIMEOUT_MS)
+    return new Promise((resolve) => {
+      const timer = this.#context.runtime.timer(waitMs, resolve)
+      void this.#flush(waitMs).then(() => {
+        timer.cancel()
+        resolve()
+      })
+    })
+  }
+
+  #tallyOf(minute: number): ActivityTally {
+    let tally = this.#pending.get(minute)
+    if (tally === undefined) this.#pending.set(minute, (tally = new ActivityTally()))
+    return tally
+  }
+
+  #schedule(): void {
+    const { runtime } = this.#context
+    this.#timer ??= runtime.statisticsTimer!(
+      runtime.random.integer(FLUSH_DELAY_MS.min, FLUSH_DELAY_MS.max),
+      () => void this.#flush(FLUSH_DELAY_MS.min),
+    )
+  }
+
+  #flush(timeoutMs: number): Promise<void> {
+    this.#flushing = this.#flushing.then(async () => {
+      this.#timer?.cancel()
+      this.#timer = undefined
+      const tallies = [...this.#pending]
+      this.#pending.clear()
+      await Promise.all(tallies.map(([minute, tally]) => this.#store(minute, tally.encode(), timeoutMs)))
+      if (this.#pending.size === 0) this.#onIdle()
+      else this.#schedule()
+    })
+    return this.#flushing
+  }
+
+  /** Sums that were certainly not stored return to `#pending`. Others are dropped, so that nothing counts twice. */
+  async #store(minute: number, sums: Uint8Array, timeoutMs: number): Promise<void> {
+    const { store, runtime } = this.#context
+    const ttlMs = Math.ceil((minute + MINUTES) * MINUTE_MS - runtime.clock.wallMs())
+    if (ttlMs <= 0) return
+    let mayBeStored = false
+    try {
+      for (let attempt = 0; attempt < SHARDS; attempt++) {
+        const key = activityKey(this.#queue, minute, this.#shard)
+        const { value: stored, version } = await store.get(key, { timeoutMs })
+        const value = stored === undefined ? sums : new ActivityTally().merge(stored).merge(sums).encode()
+        mayBeStored = true
+        const { committed } = await store.commit(
+          { comparisons: [{ key, version }], operations: [{ kind: 'put', key, value, ttlMs }] },
+          { timeoutMs },
+        )
+        if (committed) return
+        mayBeStored = false
+        this.#shard = runtime.random.integer(0, SHARDS - 1)
+      }
+    } catch (err) {
+      const where = `queue ${this.#queue}`
+      // Workers report an outage themselves.
+      logOf(this.#context)[isTransient(err) || hasCode(err, 'closed') ? 'debug' : 'warn'](
+        { event: 'activity-not-stored', where, err },
+        `${where}: its activity statistics could not be stored: ${errorText(err)}`,
+      )
+      if (mayBeStored || !isTransient(err)) return
+    }
+    this.#tallyOf(minute).merge(sums)
+  }
+}
