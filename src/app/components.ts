@@ -8,6 +8,7 @@ import { Outbox } from '../blocks/outbox/outbox.ts'
 import { Reservations } from '../blocks/reservation/reservations.ts'
 import { IncomingRequests } from '../blocks/service/incoming/incoming-requests.ts'
 import { Service, type ServiceOptions } from '../blocks/service/service.ts'
+import { RemoteConsumers } from '../blocks/topic/remote/remote-consumers.ts'
 import { StoredEventLog } from '../blocks/topic/stored-log/stored-event-log.ts'
 import type { TopicContext } from '../blocks/topic/topic-context.ts'
 import { Transactions } from '../blocks/transaction/transact.ts'
@@ -38,6 +39,7 @@ export class Components {
   readonly #outbox: Outbox | undefined
   readonly #services = new Map<string, Service>()
   #reservations: Reservations | undefined
+  #remoteConsumers: RemoteConsumers | undefined
 
   /** `externalLog` holds the topics instead of the store, and is closed with it. */
   constructor(context: BlockContext, externalLog: ExternalLog | undefined) {
@@ -77,6 +79,11 @@ export class Components {
   get reservations(): Reservations {
     this.#reservations ??= new Reservations(this.context, this.session)
     return this.#reservations
+  }
+
+  get remoteConsumers(): RemoteConsumers {
+    this.#remoteConsumers ??= new RemoteConsumers(this.topicContext())
+    return this.#remoteConsumers
   }
 
   /** Creates the deadline and idempotency handling for one middleware. */

@@ -3,7 +3,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { type Dure, open } from '../../src/entries/index.ts'
+import { callApi } from '../../src/server/api/testing/call-api.ts'
 import { type SecuredNode, startSecuredNode } from '../access/secured-node.ts'
+import { consumerOf, remoteSuite } from './remote-suite.ts'
 import { topicSuite } from './topic-suite.ts'
 
 const PATIENT = { timeout: 60_000 }
@@ -19,6 +21,7 @@ describe('topics in a directory', PATIENT, () => {
     rmSync(directory, { recursive: true })
   })
   topicSuite(() => dure)
+  remoteSuite(() => dure)
 })
 
 describe('topics on a cluster', PATIENT, () => {
@@ -28,6 +31,29 @@ describe('topics on a cluster', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => node.stop())
   topicSuite(() => node.admin)
+  remoteSuite(
+    () => node.admin,
+    async () =>
+      (await node.user(['consumer:remote-two', 'consumer:remote-death', 'locker:remote-death'])).dure,
+  )
+
+  test('remote locks and consumers are refused without their roles', async () => {
+    await node.admin.topic('private').publish(1)
+    const { receipt } = await consumerOf(callApi(node.admin), 'private').next()
+    const { token } = (await callApi(node.admin)('POST /v1/locks/private/acquire')).body
+    const call = callApi((await node.user(['consumer:other', 'locker:other'])).dure)
+    for (const [path, body] of [
+      ['locks/private/acquire', {}],
+      ['locks/private/heartbeat', { token }],
+      ['locks/private/release', { token }],
+      ['topics/private/groups/g/receive', {}],
+      ['topics/private/groups/g/heartbeat', { events: [{ receipt }] }],
+      ['topics/private/groups/g/ack', { events: [{ receipt }] }],
+      ['topics/private/groups/g/fail', { events: [{ receipt, error: 'no' }] }],
+    ] as const)
+      expect((await call(`POST /v1/${path}`, body)).status, path).toBe(403)
+    expect(await consumerOf(callApi(node.admin), 'private').end('ack', { receipt })).toBe('ok')
+  })
 
   test('removing a topic takes the role writer:+topic/NAME', async () => {
     const topic = node.admin.topic('guarded')

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, type Event, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { remoteSuite } from '../blocks/remote-suite.ts'
 import { never, topicSuite } from '../blocks/topic-suite.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
@@ -19,6 +20,10 @@ describe.runIf(requirePostgres())('topics on PostgreSQL', PATIENT, () => {
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   topicSuite(() => dure)
+  remoteSuite(
+    () => dure,
+    () => open({ engine: postgres({ url: server.url }) }),
+  )
 
   test('an SQL transaction that confirmed an event cannot commit after the timeout', async () => {
     await using stack = new AsyncDisposableStack()
@@ -45,11 +50,17 @@ describe.runIf(requirePostgres())('topics on PostgreSQL', PATIENT, () => {
 describe.runIf(requireEtcd())('topics on etcd', PATIENT, () => {
   const cleanup = new AsyncDisposableStack()
   let dure: Dure
+  let connect: () => Promise<Dure>
   beforeAll(async () => {
     const cluster = cleanup.use(new EtcdCluster({ program: etcdPrograms[0]!, size: 1 }))
     await cluster.start()
-    dure = cleanup.use(await open({ engine: etcd({ endpoints: cluster.endpoints }) }))
+    connect = () => open({ engine: etcd({ endpoints: cluster.endpoints }) })
+    dure = cleanup.use(await connect())
   }, PATIENT.timeout)
   afterAll(() => cleanup.disposeAsync())
   topicSuite(() => dure)
+  remoteSuite(
+    () => dure,
+    () => connect(),
+  )
 })

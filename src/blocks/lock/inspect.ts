@@ -1,6 +1,6 @@
 import { groupBy } from '../../foundation/group-by.ts'
-import type { KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
-import { decodeWaiter, inQueueOrder, namespaceRange, type Waiter } from './waiter.ts'
+import type { CallOptions, KeyValueStore, RangeOptions } from '../../ports/key-value/key-value-store.ts'
+import { decodeWaiter, inQueueOrder, namespaceRange, queueRange, type Waiter } from './waiter.ts'
 
 /** An election is a lock in a namespace of its own. */
 export type LockKind = 'lock' | 'election'
@@ -31,12 +31,41 @@ export async function listLocks(
 ): Promise<LockSummary[]> {
   const all: Waiter[] = []
   for await (const row of store.range(namespaceRange(`+${kind}`), options)) all.push(decodeWaiter(row))
+  return summarize(all)
+}
+
+/** A page ends after this many holders and waiters, even inside the queue of one lock. */
+const PAGE_ROWS_MAX = 5_000
+
+/** Up to `limit` locks whose names follow `after`. `next` is the `after` of the next page, if there may be one. */
+export async function listLockPage(
+  store: KeyValueStore,
+  { after, limit }: { readonly after: string | undefined; readonly limit: number },
+  options: CallOptions,
+): Promise<{ readonly locks: LockSummary[]; readonly next: string | undefined }> {
+  const all = namespaceRange('+lock')
+  const range = after === undefined ? all : { ...all, from: queueRange('+lock', after).to! }
+  const waiters: Waiter[] = []
+  const names = new Set<string>()
+  for await (const row of store.range(range, options)) {
+    const waiter = decodeWaiter(row)
+    if (names.add(waiter.name).size > limit || waiters.length === PAGE_ROWS_MAX) {
+      // A lock whose queue was read in part starts the next page, unless it fills this one.
+      const complete = names.size === 1 ? waiters : waiters.filter(({ name }) => name !== waiter.name)
+      return { locks: summarize(complete), next: complete.at(-1)!.name }
+    }
+    waiters.push(waiter)
+  }
+  return { locks: summarize(waiters), next: undefined }
+}
+
+function summarize(all: readonly Waiter[]): LockSummary[] {
   return [...groupBy(all, ({ name }) => name)].map(([name, unordered]) => {
     const queue = inQueueOrder(unordered)
     const contenders = (state: Waiter['state']): Contender[] =>
       queue
         .filter((waiter) => waiter.state === state)
-        .map(({ by, since, version }) => ({ by, since, token: version }))
+        .map(({ by, since, version, token = version }) => ({ by, since, token }))
     return { name, permits: queue[0]!.permits, holders: contenders('holds'), waiters: contenders('waits') }
   })
 }

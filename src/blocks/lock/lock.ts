@@ -3,7 +3,7 @@ import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
-import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
+import { checkTtl, limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { writeObstacleOf } from '../../ports/key-value/sql-transaction.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import { inSpan } from '../../tracing/in-span.ts'
@@ -16,6 +16,7 @@ import { errorText } from '../core/error-text.ts'
 import { LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
 import { LossSignal } from './loss-signal.ts'
+import { RemoteHolders } from './remote-holders.ts'
 import { CALL, type Held, type LockRequest, WaitQueues } from './wait-queues.ts'
 
 export interface LockOptions {
@@ -25,6 +26,13 @@ export interface LockOptions {
   readonly permits?: number | undefined
   /** Aborts the wait. It does not abort the function, whose claim has its own signal. */
   readonly signal?: AbortSignal | undefined
+}
+
+export interface RemoteLockOptions extends LockOptions {
+  /** The lock is released if its holder sends no heartbeat for this long. */
+  readonly leaseMs: number
+  /** The name of the holder, shown to operators. */
+  readonly by: string
 }
 
 const optionNames: Names<LockOptions> = { waitMs: true, permits: true, signal: true }
@@ -76,10 +84,12 @@ export class Locks {
   readonly #contended = new Set<string>()
   /** Monotonic counters. */
   readonly counts = { locks: 0, lockWaitMs: 0 }
+  readonly remote: RemoteHolders
 
   constructor(context: BlockContext, session: ClaimSession) {
     this.#context = context
     this.#queues = new WaitQueues(context, '+lock', session)
+    this.remote = new RemoteHolders(context)
   }
 
   async run<Result>(
@@ -96,6 +106,36 @@ export class Locks {
         this.#run(names, run, options, () => span?.addEvent('acquired')),
       )
     return interceptors.getStore()?.(withLock, body, names) ?? withLock(body)
+  }
+
+  /**
+   * Acquires a lock for a remote holder, and returns its fencing token. The lock no longer depends on this process:
+   * `remote` renews and releases it. If this call rejects, the lock is released.
+   */
+  async acquireRemote(name: string, options: RemoteLockOptions): Promise<number> {
+    const { leaseMs, by, permits = 1, signal } = options
+    checkArguments(name, () => {}, options)
+    checkTtl(leaseMs)
+    const { clock, random } = this.#context.runtime
+    const owner = random.id().toString(36)
+    const requestedMs = clock.monotonicMs()
+    const acquired = await this.#acquire([name], { permits, owner, isNested: false }, options)
+    const row = acquired.held[0]!.rows[0]!
+    try {
+      if (!(await this.remote.detach(row, { permits, owner, by, leaseMs }, {}))) {
+        const message = `did not get the lock "${name}": the lease of the server expired while it acquired the lock. Retry`
+        throw new DureError('unavailable', message, { retryable: true })
+      }
+      if (signal?.aborted) throw aborted(signal)
+    } catch (error) {
+      // This deletes the row whether or not it was detached. A delayed detach then fails its comparison.
+      await this.#release(acquired)
+      throw asDefiniteFailure([name], error)
+    }
+    for (const leave of acquired.leave) leave()
+    this.counts.locks++
+    this.counts.lockWaitMs += clock.monotonicMs() - requestedMs
+    return row.version
   }
 
   async #run<Result>(

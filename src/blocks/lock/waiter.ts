@@ -17,6 +17,9 @@ export interface WaiterRecord {
   /** For display: the name of the process, and when it wrote the row, in milliseconds since 1970. */
   readonly by: string
   readonly since: number
+  /** Only for a remote holder: its fencing token, and the TTL of its row. See `RemoteHolders`. */
+  readonly token?: number | undefined
+  readonly leaseMs?: number | undefined
 }
 
 /** An entry in a wait queue: one row, attached to the lease of its process. It remains while the lock is held. */

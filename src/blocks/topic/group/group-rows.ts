@@ -109,6 +109,16 @@ export class GroupRows {
     return prefixRange(this.#key('dead', ''))
   }
 
+  /** An event that was delivered to a remote consumer, or the outcome of that delivery. The row has a TTL. */
+  delivery(receipt: string): Uint8Array {
+    return this.#key('remote', receipt)
+  }
+
+  /** The deliveries whose receipts start with `prefix`. */
+  deliveries(prefix = ''): KeyRange {
+    return prefixRange(this.delivery(prefix))
+  }
+
   #key(...parts: readonly string[]): Uint8Array {
     return utf8(['+group', this.topic, this.group, ...parts].join('\0'))
   }

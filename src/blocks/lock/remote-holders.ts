@@ -1,0 +1,113 @@
+import { DureError } from '../../foundation/errors.ts'
+import type {
+  CallOptions,
+  Comparison,
+  KeyValueStore,
+  Operation,
+} from '../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { type Claim, claimOf } from '../core/claim/claim.ts'
+import { hasCode } from '../core/classify-error.ts'
+import { checkLockName } from './lock-name.ts'
+import { decodeWaiter, encodeWaiter, queueRange, type Waiter, type WaiterRecord } from './waiter.ts'
+
+/** Identifies one acquisition of a lock. */
+export interface RemoteLock {
+  readonly name: string
+  readonly token: number
+}
+
+/**
+ * Locks whose holder is not a Dure process, such as a client of the HTTP API. The holder's row has a TTL instead of a
+ * lease, so every process can renew and release it. Each renewal changes the row's version, so the fencing token is in
+ * its value.
+ */
+export class RemoteHolders {
+  readonly #context: BlockContext
+  readonly #store: KeyValueStore
+
+  constructor(context: BlockContext) {
+    this.#context = context
+    this.#store = context.store
+  }
+
+  /**
+   * Moves a holder's row from the lease of this process to a TTL. Returns false if the lock was already lost. The key
+   * must stay the same, because the next waiter acquires the lock when that key is deleted.
+   */
+  async detach(
+    row: Comparison,
+    holder: Pick<WaiterRecord, 'permits' | 'owner' | 'by'> & { readonly leaseMs: number },
+    options: CallOptions,
+  ): Promise<boolean> {
+    const since = this.#context.runtime.clock.wallMs()
+    const value = encodeWaiter({ state: 'holds', ...holder, since, token: row.version })
+    const operations = [{ kind: 'put', key: row.key, value, ttlMs: holder.leaseMs }] as const
+    return (await this.#store.commit({ comparisons: [row], operations }, options)).committed
+  }
+
+  /** Restarts the TTL, by default with its previous length, and returns that length. Throws `lease-lost`. */
+  async heartbeat(lock: RemoteLock, leaseMs: number | undefined, options: CallOptions): Promise<number> {
+    const holder = await this.#change(lock, options, ({ name: _name, key, version: _version, ...record }) => {
+      const ttlMs = leaseMs ?? record.leaseMs
+      return { kind: 'put', key, value: encodeWaiter({ ...record, leaseMs: ttlMs }), ttlMs }
+    })
+    return leaseMs ?? holder.leaseMs!
+  }
+
+  /** Throws `lease-lost` if the lock is not held with this token. */
+  async release(lock: RemoteLock, options: CallOptions): Promise<void> {
+    await this.#change(lock, options, ({ key }) => ({ kind: 'delete', key }))
+  }
+
+  /**
+   * Calls `commit` with claims that are valid as the option `holding`. A concurrent heartbeat invalidates them, and
+   * `commit` is then called again. Throws `lease-lost` if one of the locks is not held.
+   */
+  async holding<Result>(
+    locks: readonly RemoteLock[],
+    commit: (claims: readonly Claim[]) => Promise<Result>,
+    options: CallOptions,
+  ): Promise<Result> {
+    const findAll = (): Promise<Waiter[]> => Promise.all(locks.map((lock) => this.#find(lock, options)))
+    const { signal } = new AbortController()
+    for (let holders = await findAll(); ; ) {
+      try {
+        return await commit(
+          holders.map(({ key, version }) => claimOf(this.#store, [{ key, version }], signal)),
+        )
+      } catch (error) {
+        if (!hasCode(error, 'lease-lost') || (error as DureError).outcome !== 'failed') throw error
+        const before = holders
+        holders = await findAll()
+        if (holders.every(({ version }, index) => version === before[index]!.version)) throw error
+      }
+    }
+  }
+
+  /** Writes the holder's row. The comparison fails only if the row has expired, or another request has changed it. */
+  async #change(
+    lock: RemoteLock,
+    options: CallOptions,
+    operationFor: (holder: Waiter) => Operation,
+  ): Promise<Waiter> {
+    for (;;) {
+      const holder = await this.#find(lock, options)
+      const comparisons = [{ key: holder.key, version: holder.version }]
+      const result = await this.#store.commit({ comparisons, operations: [operationFor(holder)] }, options)
+      if (result.committed) return holder
+    }
+  }
+
+  async #find({ name, token }: RemoteLock, options: CallOptions): Promise<Waiter> {
+    checkLockName('lock', name)
+    for await (const row of this.#store.range(queueRange('+lock', name), options)) {
+      const waiter = decodeWaiter(row)
+      if (waiter.token === token) return waiter
+    }
+    throw new DureError(
+      'lease-lost',
+      `the lock "${name}" is not held with the token ${token}: it was released, or its lease expired. Another caller may hold it now, so stop the work and acquire it again`,
+    )
+  }
+}

@@ -1,0 +1,63 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
+import type { AfterError } from '../../core/failure-policy.ts'
+
+/** What a remote consumer reports about a failed attempt. */
+export interface RemoteFailure {
+  readonly message: string
+  readonly stack?: string | undefined
+  /** By default the event is retried with backoff until it has no attempts left. */
+  readonly action?: AfterError | undefined
+}
+
+/** An event that a remote consumer is handling. The row has everything that another process needs to confirm it. */
+export interface OpenDelivery {
+  readonly state: 'open'
+  readonly leaseMs: number
+  /** The rows of the event's claim, as keys and versions. */
+  readonly claim: readonly (readonly [string, Version])[]
+  /** The operations that confirm the event, as keys and values. Null deletes the key. */
+  readonly confirmation: readonly (readonly [string, string | null])[]
+}
+
+/** The stored value of a delivery row, as JSON. */
+export type DeliveryRecord =
+  | OpenDelivery
+  | { readonly state: 'acked' }
+  | { readonly state: 'failed'; readonly failure: RemoteFailure }
+
+export const openDelivery = (
+  leaseMs: number,
+  { comparisons, operations }: { comparisons: readonly Comparison[]; operations: readonly Operation[] },
+): OpenDelivery => ({
+  state: 'open',
+  leaseMs,
+  claim: comparisons.map(({ key, version }) => [text(key), version]),
+  confirmation: operations.map((each) => [text(each.key), each.kind === 'delete' ? null : text(each.value)]),
+})
+
+export const claimComparisons = ({ claim }: OpenDelivery): Comparison[] =>
+  claim.map(([key, version]) => ({ key: utf8(key), version }))
+
+export const confirmOperations = ({ confirmation }: OpenDelivery): Operation[] =>
+  confirmation.map(([key, value]) =>
+    value === null ? { kind: 'delete', key: utf8(key) } : { kind: 'put', key: utf8(key), value: utf8(value) },
+  )
+
+export const putDelivery = (key: Uint8Array, record: DeliveryRecord, ttlMs: number): Operation => ({
+  kind: 'put',
+  key,
+  value: utf8(JSON.stringify(record)),
+  ttlMs,
+})
+
+export function decodeDelivery(key: Uint8Array, value: Uint8Array): DeliveryRecord {
+  try {
+    return JSON.parse(text(value)) as DeliveryRecord
+  } catch (cause) {
+    const message = `the row ${JSON.stringify(text(key))} is not a valid delivery: another program wrote it`
+    throw new DureError('corrupt', message, { cause })
+  }
+}

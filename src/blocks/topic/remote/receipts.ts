@@ -1,0 +1,88 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { CallOptions, KeyValueStore, Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { GroupRows } from '../group/group-rows.ts'
+import {
+  claimComparisons,
+  confirmOperations,
+  type DeliveryRecord,
+  decodeDelivery,
+  type OpenDelivery,
+  putDelivery,
+  type RemoteFailure,
+} from './delivery-row.ts'
+
+/** How long the outcome of a delivery is kept, so that a request whose response was lost can be repeated. */
+const OUTCOME_TTL_MS = 60_000
+
+/**
+ * Renews and ends the deliveries of a group by their receipts. It needs only the store, so any process can serve these
+ * calls. Each throws `lease-lost` if the delivery has expired, has ended differently, or its slot has a new owner.
+ */
+export class Receipts {
+  readonly #store: KeyValueStore
+  readonly #rows: GroupRows
+
+  constructor(store: KeyValueStore, rows: GroupRows) {
+    this.#store = store
+    this.#rows = rows
+  }
+
+  /** Restarts the lease of a delivery, by default with its previous length. */
+  heartbeat(receipt: string, leaseMs: number | undefined, options: CallOptions): Promise<void> {
+    return this.#change(receipt, 'open', options, (key, open) => {
+      const renewed = { ...open, leaseMs: leaseMs ?? open.leaseMs }
+      return [putDelivery(key, renewed, renewed.leaseMs)]
+    })
+  }
+
+  /** Commits the same operations as `tx.confirm`, so the event stays done even if its member never learns of it. */
+  ack(receipt: string, options: CallOptions): Promise<void> {
+    return this.#change(receipt, 'acked', options, (key, open) => [
+      putDelivery(key, { state: 'acked' }, OUTCOME_TTL_MS),
+      ...confirmOperations(open),
+    ])
+  }
+
+  /** Ends the attempt. The member that delivered the event then retries or dead-letters it. */
+  fail(receipt: string, failure: RemoteFailure, options: CallOptions): Promise<void> {
+    return this.#change(receipt, 'failed', options, (key) => [
+      putDelivery(key, { state: 'failed', failure }, OUTCOME_TTL_MS),
+    ])
+  }
+
+  async #change(
+    receipt: string,
+    target: DeliveryRecord['state'],
+    options: CallOptions,
+    operationsFor: (key: Uint8Array, open: OpenDelivery) => readonly Operation[],
+  ): Promise<void> {
+    const key = this.#rows.delivery(receipt)
+    for (;;) {
+      const { value, version } = await this.#store.get(key, options)
+      if (value === undefined) throw this.#lost(receipt, 'its lease has expired, or the receipt is unknown')
+      const record = decodeDelivery(key, value)
+      if (record.state !== 'open') {
+        if (record.state === target) return
+        throw this.#lost(receipt, `it was already ${record.state === 'acked' ? 'acknowledged' : 'failed'}`)
+      }
+      const row = { key, version }
+      const comparisons = [row, ...claimComparisons(record)]
+      const result = await this.#store.commit(
+        { comparisons, operations: operationsFor(key, record) },
+        options,
+      )
+      if (result.committed) return
+      if (result.found[0] !== version) continue
+      // The member may still own the slot under a new owner row. The deletion lets it redeliver the event at once.
+      await this.#store.commit({ comparisons: [row], operations: [{ kind: 'delete', key }] }, options)
+      throw this.#lost(receipt, 'the server that delivered it has stopped, or has lost the key of the event')
+    }
+  }
+
+  #lost(receipt: string, reason: string): DureError {
+    return new DureError(
+      'lease-lost',
+      `the delivery ${receipt} of the ${this.#rows.where} is not open: ${reason}. Stop handling the event; it is delivered again unless it is done`,
+    )
+  }
+}

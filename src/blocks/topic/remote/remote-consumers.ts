@@ -1,0 +1,51 @@
+import { DureError } from '../../../foundation/errors.ts'
+import { checkResourceName } from '../../../foundation/resource-name.ts'
+import { checkTopicName } from '../../../ports/event-log/limits.ts'
+import { GroupRows } from '../group/group-rows.ts'
+import type { TopicContext } from '../topic-context.ts'
+import { Receipts } from './receipts.ts'
+import { type MemberOptions, type Poll, type ReceivedEvent, RemoteMember } from './remote-member.ts'
+
+/** Each member buffers events and holds watches. */
+const MEMBERS_MAX = 256
+
+/** Serves consumers that are not Dure processes, such as the clients of the HTTP API. */
+export class RemoteConsumers {
+  readonly #context: TopicContext
+  readonly #members = new Map<string, RemoteMember>()
+
+  constructor(context: TopicContext) {
+    this.#context = context
+  }
+
+  /** A long poll. Polls for the same group with the same retry options share one member. */
+  async receive(
+    topic: string,
+    group: string,
+    options: MemberOptions,
+    poll: Poll,
+  ): Promise<readonly ReceivedEvent[]> {
+    const rows = rowsOf(topic, group)
+    const id = [topic, group, options.attempts, options.backoffMs, options.outageMs].join()
+    let member = this.#members.get(id)
+    if (member === undefined) {
+      if (this.#members.size >= MEMBERS_MAX) {
+        const message = `cannot poll the ${rows.where}: this server already serves ${MEMBERS_MAX} consumer groups. Retry later, or use another server`
+        throw new DureError('overloaded', message, { retryable: true })
+      }
+      member = new RemoteMember(this.#context, rows, options, () => this.#members.delete(id))
+      this.#members.set(id, member)
+    }
+    return member.receive(poll)
+  }
+
+  receipts(topic: string, group: string): Receipts {
+    return new Receipts(this.#context.store, rowsOf(topic, group))
+  }
+}
+
+function rowsOf(topic: string, group: string): GroupRows {
+  checkTopicName(topic)
+  checkResourceName('group', group)
+  return new GroupRows(topic, group)
+}

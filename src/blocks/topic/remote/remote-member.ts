@@ -1,0 +1,266 @@
+import { DureError } from '../../../foundation/errors.ts'
+import { withResolvers } from '../../../foundation/with-resolvers.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import { aborted, pause, unlessAborted } from '../../core/block-context.ts'
+import { confirmationOf } from '../../core/claim/claim.ts'
+import { errorText } from '../../core/error-text.ts'
+import { type Closable, closable } from '../../core/graceful-close.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { Event } from '../event.ts'
+import type { GroupRows } from '../group/group-rows.ts'
+import { type SubscribeOptions, type Subscription, Topic } from '../topic.ts'
+import type { TopicContext } from '../topic-context.ts'
+import { openDelivery, type RemoteFailure } from './delivery-row.ts'
+import { type DeliveryOutcome, OpenDeliveries } from './open-deliveries.ts'
+
+/**
+ * How long a member stays after its last poll. It bridges the gap between two polls. It is short because the events of
+ * the member's slots wait this long if the next poll goes to another server.
+ */
+export const LINGER_MS = 2_000
+/** Maximum number of events that one member offers or has delivered, each with a different key. */
+const CONCURRENCY = 512
+/** A poll takes no further event once the data of its events has this many characters. */
+const BATCH_CHARACTERS_MAX = 2 << 20
+
+export type MemberOptions = Pick<SubscribeOptions<unknown>, 'attempts' | 'backoffMs' | 'outageMs' | 'from'>
+
+export interface Poll extends CallOptions {
+  readonly limit: number
+  readonly waitMs: number
+  /** The attempt fails if the consumer neither ends nor renews it within this time. */
+  readonly leaseMs: number
+}
+
+export interface ReceivedEvent {
+  readonly event: Event<unknown>
+  /** Identifies this delivery in `heartbeat`, `ack` and `fail`. */
+  readonly receipt: string
+}
+
+/** One call of the member's handler. It waits for a poll, and then for the outcome of the delivery. */
+interface Offer {
+  readonly event: Event<unknown>
+  readonly end: (outcome: DeliveryOutcome) => void
+  hasEnded: boolean
+  receipt?: string | undefined
+}
+
+/** The error of an attempt that a remote consumer has failed. */
+class RemoteError extends Error {
+  readonly #action: RemoteFailure['action']
+
+  constructor({ message, stack, action }: RemoteFailure) {
+    super(message)
+    // The stack of this process says nothing about the failure.
+    this.stack = stack ?? `Error: ${message}`
+    this.#action = action
+  }
+
+  static actionOf(error: unknown): RemoteFailure['action'] {
+    return error instanceof RemoteError ? error.#action : undefined
+  }
+}
+
+/** Returns an event to its lane without using an attempt. */
+const NOT_DELIVERED: DeliveryOutcome = {
+  state: 'failed',
+  failure: { message: 'no consumer has polled for the event', action: { snoozeMs: 0 } },
+}
+
+/**
+ * An ordinary member of a consumer group whose handler passes each event to a long poll. It leaves the group when no
+ * poll has come for `LINGER_MS` and none of its deliveries is open.
+ */
+export class RemoteMember {
+  readonly #context: TopicContext
+  readonly #rows: GroupRows
+  readonly #subscription: Promise<Subscription>
+  readonly #deliveries: OpenDeliveries
+  readonly #closable: Closable
+  readonly #onStop: () => void
+  /** The events that wait for a poll, oldest first. */
+  readonly #offers = new Set<Offer>()
+  /** Each wakes a poll that waits for an offer. */
+  readonly #waiting = new Set<AbortController>()
+  #pollCount = 0
+  #linger: Timer | undefined
+  #stopped: { readonly reason: unknown } | undefined
+
+  /** `onStop` is called when the member accepts no more polls. */
+  constructor(context: TopicContext, rows: GroupRows, options: MemberOptions, onStop: () => void) {
+    this.#context = context
+    this.#rows = rows
+    this.#onStop = onStop
+    this.#subscription = new Topic(context, rows.topic).subscribe(
+      rows.group,
+      (event) => this.#handle(event),
+      {
+        ...options,
+        concurrency: CONCURRENCY,
+        onError: RemoteError.actionOf,
+      },
+    )
+    this.#deliveries = new OpenDeliveries(context, rows)
+    // `dure.close` also closes the subscription, which interrupts the open deliveries after its timeout.
+    this.#closable = closable(context, rows.where, { stop: () => this.#leave(), release: () => {} })
+    this.#subscription
+      .then(({ ended }) => ended)
+      .then(
+        () => this.#stop(),
+        (error: unknown) => this.#stop(error),
+      )
+  }
+
+  /** Waits up to `waitMs` for events, and returns those that are ready then. */
+  async receive(poll: Poll): Promise<readonly ReceivedEvent[]> {
+    const { runtime } = this.#context
+    const { signal } = poll
+    this.#pollCount++
+    this.#linger?.cancel()
+    try {
+      await unlessAborted(this.#subscription, signal)
+      const deadlineMs = runtime.clock.monotonicMs() + poll.waitMs
+      for (;;) {
+        signal?.throwIfAborted()
+        if (this.#stopped !== undefined) throw this.#stopped.reason
+        const received = this.#offers.size > 0 ? await this.#deliver(poll) : []
+        const leftMs = Math.ceil(deadlineMs - runtime.clock.monotonicMs())
+        if (received.length > 0 || (leftMs <= 0 && !signal?.aborted)) return received
+        if (this.#offers.size === 0) await this.#untilOffer(leftMs, signal)
+      }
+    } catch (error) {
+      throw signal?.aborted ? aborted(signal) : error
+    } finally {
+      if (--this.#pollCount === 0) this.#startLinger()
+    }
+  }
+
+  async #untilOffer(waitMs: number, signal: AbortSignal | undefined): Promise<void> {
+    if (signal?.aborted || this.#stopped !== undefined) return
+    const { runtime } = this.#context
+    const woken = new AbortController()
+    const wake = (): void => woken.abort()
+    this.#waiting.add(woken)
+    signal?.addEventListener('abort', wake)
+    await pause(runtime, waitMs, woken.signal)
+    signal?.removeEventListener('abort', wake)
+    this.#waiting.delete(woken)
+    // Events that were read together are offered in consecutive microtasks, and should share a batch.
+    await new Promise<void>((resolve) => (runtime.soon ? runtime.soon(resolve) : runtime.timer(0, resolve)))
+  }
+
+  async #deliver({ limit, leaseMs, signal, timeoutMs }: Poll): Promise<readonly ReceivedEvent[]> {
+    const offers = this.#takeOffers(limit)
+    const deliveries = offers.map(({ event, end }) => ({
+      record: openDelivery(leaseMs, confirmationOf(event, this.#context.store)),
+      end,
+    }))
+    const receipts = await this.#deliveries.open(deliveries, timeoutMs).catch((error: unknown) => {
+      for (const offer of offers) this.#offer(offer)
+      throw error
+    })
+    const received: ReceivedEvent[] = []
+    for (const [index, offer] of offers.entries()) {
+      const receipt = receipts[index]!
+      if (signal?.aborted || offer.hasEnded) {
+        // No consumer learns this receipt, so its row has no effect until it expires.
+        this.#deliveries.forget(receipt)
+        this.#offer(offer)
+      } else {
+        offer.receipt = receipt
+        received.push({ event: offer.event, receipt })
+      }
+    }
+    return received
+  }
+
+  #takeOffers(limit: number): readonly Offer[] {
+    const taken: Offer[] = []
+    let characters = 0
+    for (const offer of this.#offers) {
+      this.#offers.delete(offer)
+      characters += JSON.stringify(offer.event.data ?? null).length
+      if (taken.push(offer) === limit || characters >= BATCH_CHARACTERS_MAX) break
+    }
+    return taken
+  }
+
+  #offer(offer: Offer): void {
+    if (offer.hasEnded) return
+    if (this.#stopped !== undefined) return offer.end(NOT_DELIVERED)
+    this.#offers.add(offer)
+    this.#wakePolls()
+  }
+
+  #wakePolls(): void {
+    for (const poll of this.#waiting) poll.abort()
+  }
+
+  async #handle(event: Event<unknown>): Promise<void> {
+    const confirmation = confirmationOf(event, this.#context.store)
+    // For the group, an open delivery is a confirmation in flight: another process may commit it at any time.
+    const settled = confirmation.beforeCommit?.()
+    const { promise, resolve } = withResolvers<DeliveryOutcome>()
+    const offer: Offer = {
+      event,
+      hasEnded: false,
+      end: (outcome) => {
+        offer.hasEnded = true
+        this.#offers.delete(offer)
+        if (offer.receipt !== undefined) this.#deliveries.forget(offer.receipt)
+        resolve(outcome)
+      },
+    }
+    this.#offer(offer)
+    const outcome = await unlessAborted(promise, event.signal).finally(() => offer.end(undefined))
+    // An ack compares the delivery row, so none can commit any more.
+    settled?.()
+    if (outcome?.state === 'acked') return confirmation.confirmed()
+    if (outcome !== undefined) throw new RemoteError(outcome.failure)
+    // After this code the group checks whether the event is done, which covers an ack whose row has since expired.
+    throw new DureError('lease-lost', 'the remote consumer sent no ack, fail or heartbeat within its lease')
+  }
+
+  #startLinger(): void {
+    if (this.#stopped !== undefined) return
+    this.#linger = this.#context.runtime.timer(LINGER_MS, () => {
+      if (this.#deliveries.size === 0) return this.#stop()
+      // An offer counts as a running handler, which would keep its slot from moving to another member.
+      this.#withdrawOffers()
+      this.#startLinger()
+    })
+  }
+
+  #withdrawOffers(): void {
+    for (const offer of this.#offers) offer.end(NOT_DELIVERED)
+  }
+
+  #stop(reason?: unknown): void {
+    if (reason !== undefined) this.#stopped ??= { reason }
+    this.#closable.close().catch((err: unknown) => {
+      const { where } = this.#rows
+      const message = `${where}: cannot leave the group: ${errorText(err)}`
+      logOf(this.#context).warn({ event: 'hand-over-failed', where, err }, message)
+    })
+  }
+
+  async #leave(): Promise<void> {
+    const message = `the server has left the ${this.#rows.where}, because it is stopping: poll again`
+    this.#stopped ??= { reason: new DureError('closed', message, { retryable: true }) }
+    this.#onStop()
+    this.#linger?.cancel()
+    this.#wakePolls()
+    try {
+      // The polls have received the error of a subscription that failed.
+      const subscription = await this.#subscription.catch(() => undefined)
+      // Closing stops the attempts first. Otherwise a withdrawn event would be offered again.
+      const closed = subscription?.close()
+      this.#withdrawOffers()
+      await closed
+    } finally {
+      this.#deliveries.close()
+    }
+  }
+}

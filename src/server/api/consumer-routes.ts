@@ -1,0 +1,196 @@
+import * as z from 'zod'
+import { type AfterError, DELAY_MS_MAX } from '../../blocks/core/failure-policy.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
+import { toProblem } from '../http/problem.ts'
+import { type Route, route } from './route.ts'
+import { resourceName } from './schemas.ts'
+
+const tag = 'topics'
+const path = '/v1/topics/{topic}/groups/{group}'
+const BATCH_MAX = 100
+
+const params = z.strictObject({
+  topic: resourceName('The name of the topic.'),
+  group: resourceName('The name of the consumer group.'),
+})
+const leaseMs = z.int().min(100).max(86_400_000)
+const delayMs = z.int().min(0).max(DELAY_MS_MAX)
+const receipt = z
+  .string()
+  .regex(/^[a-z0-9-]{1,64}$/, 'send the receipt that receive returned')
+  .meta({ description: 'Identifies one delivery of an event.' })
+const batchOf = <Item extends z.ZodType>(item: Item): z.ZodArray<Item> => z.array(item).min(1).max(BATCH_MAX)
+
+const receivedEvent = z.object({
+  receipt,
+  id: z.string().meta({ description: 'The same in every attempt. Use it to deduplicate side effects.' }),
+  key: z.string(),
+  data: z.unknown(),
+  attempt: z.int().meta({ description: 'Starts at 1.' }),
+  cursor: z.string(),
+  published_at_ms: z.number(),
+})
+
+const failure = z
+  .strictObject({
+    receipt,
+    error: z.string().max(2_000).meta({ description: 'The error message.' }),
+    stack: z.string().max(16_000).optional(),
+    retry_in_ms: delayMs
+      .optional()
+      .meta({ description: 'The delay before the retry, instead of the backoff.' }),
+    snooze_ms: delayMs.optional().meta({ description: 'Retries after this delay without using an attempt.' }),
+    dead_letter: z
+      .boolean()
+      .optional()
+      .meta({ description: 'Dead-letters the event without further attempts.' }),
+  })
+  .refine(
+    ({ retry_in_ms, snooze_ms, dead_letter }) =>
+      [retry_in_ms !== undefined, snooze_ms !== undefined, dead_letter].filter(Boolean).length <= 1,
+    'send at most one of retry_in_ms, snooze_ms and dead_letter',
+  )
+
+const results = z.object({
+  results: z
+    .array(
+      z.object({
+        receipt,
+        ok: z.boolean(),
+        error: z
+          .object({ code: z.string(), outcome: z.string(), message: z.string(), retryable: z.boolean() })
+          .optional()
+          .meta({ description: 'The code is `lease-lost` if the delivery is no longer open.' }),
+      }),
+    )
+    .meta({ description: 'In the order of the request.' }),
+})
+
+/** Each delivery succeeds or fails on its own. A missing role fails the whole request. */
+async function forEach<Item extends { readonly receipt: string }>(
+  items: readonly Item[],
+  apply: (item: Item) => Promise<void>,
+): Promise<z.output<typeof results>> {
+  const resultOf = async (item: Item): Promise<z.output<typeof results>['results'][number]> => {
+    try {
+      await apply(item)
+      return { receipt: item.receipt, ok: true }
+    } catch (error) {
+      if (!(error instanceof DureError) || error.code === 'forbidden') throw error
+      return { receipt: item.receipt, ok: false, error: toProblem(error).problem }
+    }
+  }
+  return { results: await Promise.all(items.map(resultOf)) }
+}
+
+export const consumerRoutes: readonly Route[] = [
+  route({
+    operationId: 'receiveEvents',
+    method: 'POST',
+    path: `${path}/receive`,
+    tag,
+    summary: 'Waits for events as a member of a consumer group (long poll).',
+    description:
+      'Returns at most one event per key. The next event of a key is delivered when this one is acknowledged or dead-lettered. The list is empty if no event was ready within `wait_ms`.',
+    access: 'write',
+    params,
+    body: z.strictObject({
+      limit: z.int().min(1).max(BATCH_MAX).default(1).meta({ description: 'The maximum number of events.' }),
+      wait_ms: z.int().min(1_000).max(60_000).default(20_000).meta({
+        description: 'How long to wait for the first event. The server may need a second to join the group.',
+      }),
+      lease_ms: leaseMs
+        .default(30_000)
+        .meta({ description: 'An attempt fails if no ack, fail or heartbeat arrives for this long.' }),
+      attempts: z.int().min(1).optional().meta({
+        description: 'Maximum attempts before an event is dead-lettered (default 5).',
+      }),
+      backoff_ms: delayMs.optional().meta({
+        description: 'The delay before a retry. The default is exponential backoff with jitter.',
+      }),
+      outage_ms: delayMs.optional().meta({
+        description:
+          'How long failures use no attempts while the circuit breaker is open (default one hour). 0 disables it.',
+      }),
+      from: z.enum(['start', 'now']).default('start').meta({ description: 'Where a new group starts.' }),
+    }),
+    response: z.object({ events: z.array(receivedEvent) }),
+    problems: [410],
+    async handle({ dure, params, body, call }) {
+      const received = await dure[internal].remoteConsumers.receive(
+        params.topic,
+        params.group,
+        { attempts: body.attempts, backoffMs: body.backoff_ms, outageMs: body.outage_ms, from: body.from },
+        { ...call, limit: body.limit, waitMs: body.wait_ms, leaseMs: body.lease_ms },
+      )
+      const events = received.map(
+        ({ receipt, event: { id, key, data, attempt, cursor, publishedAtMs } }) => ({
+          ...{ receipt, id, key, attempt, cursor },
+          data: data ?? null,
+          published_at_ms: publishedAtMs,
+        }),
+      )
+      return { events }
+    },
+  }),
+  route({
+    operationId: 'heartbeatEvents',
+    method: 'POST',
+    path: `${path}/heartbeat`,
+    tag,
+    summary: 'Renews the leases of received events.',
+    access: 'write',
+    params,
+    body: z.strictObject({
+      events: batchOf(z.strictObject({ receipt })),
+      lease_ms: leaseMs
+        .optional()
+        .meta({ description: 'The new lease. By default it is as long as the last.' }),
+    }),
+    response: results,
+    handle({ dure, params, body, call }) {
+      const receipts = dure[internal].remoteConsumers.receipts(params.topic, params.group)
+      return forEach(body.events, ({ receipt }) => receipts.heartbeat(receipt, body.lease_ms, call))
+    },
+  }),
+  route({
+    operationId: 'ackEvents',
+    method: 'POST',
+    path: `${path}/ack`,
+    tag,
+    summary: 'Acknowledges received events, which the group then never receives again.',
+    description: 'Repeating an ack within a minute succeeds.',
+    access: 'write',
+    params,
+    body: z.strictObject({ events: batchOf(z.strictObject({ receipt })) }),
+    response: results,
+    handle({ dure, params, body, call }) {
+      const receipts = dure[internal].remoteConsumers.receipts(params.topic, params.group)
+      return forEach(body.events, ({ receipt }) => receipts.ack(receipt, call))
+    },
+  }),
+  route({
+    operationId: 'failEvents',
+    method: 'POST',
+    path: `${path}/fail`,
+    tag,
+    summary: 'Fails the attempts of received events, which are then retried or dead-lettered.',
+    access: 'write',
+    params,
+    body: z.strictObject({ events: batchOf(failure) }),
+    response: results,
+    handle({ dure, params, body, call }) {
+      const receipts = dure[internal].remoteConsumers.receipts(params.topic, params.group)
+      return forEach(body.events, (sent) =>
+        receipts.fail(sent.receipt, { message: sent.error, stack: sent.stack, action: actionOf(sent) }, call),
+      )
+    },
+  }),
+]
+
+function actionOf({ retry_in_ms, snooze_ms, dead_letter }: z.output<typeof failure>): AfterError {
+  if (dead_letter) return 'dead-letter'
+  if (snooze_ms !== undefined) return { snoozeMs: snooze_ms }
+  return retry_in_ms === undefined ? 'retry' : { retryInMs: retry_in_ms }
+}
