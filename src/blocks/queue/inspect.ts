@@ -98,9 +98,13 @@ export async function* countQueues(
 }
 
 /** The names of all queues that have rows. */
-export async function* queueNames(store: KeyValueStore, options?: ReadOptions): AsyncGenerator<string> {
+export async function* queueNames(
+  store: KeyValueStore,
+  options?: ReadOptions,
+  after?: string,
+): AsyncGenerator<string> {
   // The internal queues of sagas begin with `+`.
-  for await (const name of listNames(store, '+queue\0', options)) if (!name.startsWith('+')) yield name
+  for await (const name of listNames(store, '+queue\0', options, after)) if (!name.startsWith('+')) yield name
 }
 
 /** Whether anything is stored for the queue. */

@@ -2,15 +2,15 @@ import { checkNames, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { errorFromDetails } from '../../foundation/error-details.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { toJson } from '../../foundation/to-json.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { callNames } from '../../ports/key-value/names.ts'
-import { checkGivenIdempotencyKey, validateCallOptions } from '../../ports/key-value/validation.ts'
+import { validateCallOptions } from '../../ports/key-value/validation.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { checkOptionNames } from '../core/check-option-names.ts'
 import { type AwaitOptions, awaitRow } from '../core/rows/await-row.ts'
 import { readSaga, type SagaState } from './inspect.ts'
+import { newMessage, refuseNotRunning } from './messages.ts'
 import { foreignSendOptions } from './option-advice.ts'
 import { encodeResult } from './storage/journal.ts'
 import { readEnd, rowKey } from './storage/saga-rows.ts'
@@ -24,7 +24,6 @@ export interface SendOptions extends CallOptions {
 
 const sendOptionNames: Names<SendOptions> = { idempotencyKey: true, ...callNames }
 const withoutTx = { tx: 'only saga.start can join a transaction: make this call after the commit' }
-const NAME_CHARACTERS_MAX = 128
 const REASON_CHARACTERS_MAX = 2_000
 
 /** A handle to one started saga. Any process can get one with `saga.get(id)`. */
@@ -93,14 +92,7 @@ export class SagaRun<Result = unknown> {
     const { idempotencyKey, signal, timeoutMs } = options
     const call = { signal, timeoutMs }
     validateCallOptions(call)
-    if (typeof name !== 'string' || name === '' || name.includes('\0') || name.length > NAME_CHARACTERS_MAX) {
-      refuseArgument(
-        `the message name is ${described(name)}`,
-        `use the name that steps.receive waits for, a string of 1 to ${NAME_CHARACTERS_MAX} characters`,
-      )
-    }
-    if (idempotencyKey !== undefined) checkGivenIdempotencyKey(idempotencyKey)
-    const sent = { name, data: message === undefined ? undefined : (JSON.parse(toJson(message)) as unknown) }
+    const sent = newMessage(name, message, idempotencyKey)
     if (
       await sendMessage(this.#context, this.#saga, this.id, sent, {
         key: idempotencyKey,
@@ -109,10 +101,7 @@ export class SagaRun<Result = unknown> {
       })
     )
       return
-    refuseArgument(
-      `the saga ${this.#saga}/${this.id} is not running`,
-      'start it before you send a message; a saga that has ended receives no messages',
-    )
+    refuseNotRunning(this.#saga, this.id)
   }
 
   /**

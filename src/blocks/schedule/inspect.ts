@@ -9,8 +9,14 @@ export interface ScheduleSummary extends ScheduleState {
   readonly runs: readonly RunRecord[]
 }
 
-export async function* scheduleNames(store: KeyValueStore, options?: CallOptions): AsyncGenerator<string> {
-  for await (const { key } of store.range(prefixRange(utf8('+schedule\0')), options)) {
+export async function* scheduleNames(
+  store: KeyValueStore,
+  options?: CallOptions,
+  after?: string,
+): AsyncGenerator<string> {
+  const all = prefixRange(utf8('+schedule\0'))
+  const from = after === undefined ? all.from : utf8(`+schedule\0${after}\x01`)
+  for await (const { key } of store.range({ ...all, from }, { ...options, valueBytesMax: 0 })) {
     const [, name = '', part] = text(key).split('\0')
     if (part === 'next') yield name
   }

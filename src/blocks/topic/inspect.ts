@@ -1,7 +1,8 @@
-import { text } from '../../foundation/bytes.ts'
+import { text, utf8 } from '../../foundation/bytes.ts'
 import type { EventLog, LogExtent } from '../../ports/event-log/event-log.ts'
 import { countBetween, positionFromText } from '../../ports/event-log/position.ts'
 import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { hasCode } from '../core/classify-error.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
 import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
@@ -34,17 +35,74 @@ interface GroupReadOptions extends ReadOptions {
   readonly eventsMax?: number
 }
 
-/** Returns the names of the topics that have events or a consumer group. */
-export async function topicNames(store: KeyValueStore, options?: ReadOptions): Promise<readonly string[]> {
+/** Returns the sorted names of the topics that have events or a consumer group. */
+export async function topicNames(
+  store: KeyValueStore,
+  options?: ReadOptions,
+  { after, limit }: { readonly after?: string | undefined; readonly limit?: number } = {},
+): Promise<readonly string[]> {
   const names = new Set<string>()
   const log = new StoredEventLog(store, options)
-  for await (const name of listNames(store, '+group\0', options)) names.add(name)
-  for await (const name of listNames(store, '+topic\0', options)) {
+  for await (const name of listNames(store, '+group\0', options, after))
+    if (names.add(name).size === limit) break
+  let count = 0
+  for await (const name of listNames(store, '+topic\0', options, after)) {
     // Names that start with `+` are outbox sequences, not topics.
-    if (!name.startsWith('+') && !names.has(name) && !(await log.isCleared(name))) names.add(name)
+    if (name.startsWith('+') || (!names.has(name) && (await log.isCleared(name)))) continue
+    names.add(name)
+    if (++count === limit) break
   }
-  return [...names].sort()
+  return [...names].sort().slice(0, limit)
 }
+
+/**
+ * Whether the store shows that the topic's events are in Kafka, although `log` is the store's own. It shows that once a
+ * consumer group has offsets that `log` cannot have, or the outbox relay has forwarded an event.
+ */
+export async function isInExternalLog(
+  store: KeyValueStore,
+  log: EventLog,
+  topic: string,
+  options: ReadOptions,
+): Promise<boolean> {
+  if (!(log instanceof StoredEventLog)) return false
+  const hasForeignOffsets = async (): Promise<boolean> => {
+    for await (const rows of groupRows(store, topic, options)) {
+      const { value } = await store.get(rows.position(0), options)
+      if (value === undefined) continue
+      const position = positionFromText(text(value))
+      const { end } = await log.extent(topic, options)
+      return position.length > end.length || position[0]! > end[0]!
+    }
+    return false
+  }
+  const wasOnlyRelayed = async (): Promise<boolean> =>
+    (await store.get(utf8(`+outbox\0${topic}`), options)).exists &&
+    (await log.extent(topic, options)).end[0] === 0
+  return (await Promise.all([hasForeignOffsets(), wasOnlyRelayed()].map(falseIfForbidden))).includes(true)
+}
+
+/** The log that holds the events of a topic. Those of an event store stay in the store, even if topics are in Kafka. */
+export async function logOf(
+  store: KeyValueStore,
+  log: EventLog,
+  topic: string,
+  options: ReadOptions,
+): Promise<EventLog> {
+  if (log instanceof StoredEventLog) return log
+  const hasStreams = async (): Promise<boolean> => {
+    for await (const _ of listNames(store, `+stream\0${topic}\0`, options)) return true
+    return false
+  }
+  return (await falseIfForbidden(hasStreams())) ? new StoredEventLog(store, options) : log
+}
+
+/** A role for one topic need not include the rows that these checks read. */
+const falseIfForbidden = (check: Promise<boolean>): Promise<boolean> =>
+  check.catch((error: unknown) => {
+    if (hasCode(error, 'forbidden')) return false
+    throw error
+  })
 
 export interface TopicSummary {
   readonly name: string

@@ -73,7 +73,7 @@ export class Creations implements WriteSet {
 }
 
 /** Creations may share a row, but a commit may write it only once. The last put wins. */
-function write({ operations }: Changes, operation: Operation): void {
+export function write({ operations }: Changes, operation: Operation): void {
   const at =
     operation.kind === 'put'
       ? operations.findIndex(({ kind, key }) => kind === 'put' && equalBytes(key, operation.key))

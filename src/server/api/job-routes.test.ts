@@ -56,7 +56,7 @@ test('a batch has options for each job, and adds none if one is invalid', async 
 })
 
 test('dead letters show their stack, and are retried and discarded singly or in bulk', async () => {
-  await using dure = await testDure()
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const call = callApi(dure)
   const mails = dure.queue<string>('mails')
   const added = await mails.addMany(['a', 'b', 'c', 'd'], { idempotencyKey: String })

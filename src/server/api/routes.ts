@@ -1,10 +1,14 @@
 import { activityRoutes } from './activity-routes.ts'
+import { commitRoutes } from './commit-routes.ts'
 import { consumerRoutes } from './consumer-routes.ts'
 import { jobRoutes } from './job-routes.ts'
+import { limiterRoutes } from './limiter-routes.ts'
 import { lockRoutes } from './lock-routes.ts'
 import { queueRoutes } from './queue-routes.ts'
 import type { Route } from './route.ts'
 import { sagaRoutes } from './saga-routes.ts'
+import { scheduleRoutes } from './schedule-routes.ts'
+import { topicRoutes } from './topic-routes.ts'
 
 /** Every operation of the API of the blocks. */
 export const apiRoutes: readonly Route[] = [
@@ -14,4 +18,8 @@ export const apiRoutes: readonly Route[] = [
   ...sagaRoutes,
   ...consumerRoutes,
   ...lockRoutes,
+  ...topicRoutes,
+  ...scheduleRoutes,
+  ...limiterRoutes,
+  ...commitRoutes,
 ]

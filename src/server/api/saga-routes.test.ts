@@ -5,7 +5,7 @@ import { callApi } from './testing/call-api.ts'
 const RUNS = '/v1/sagas/trip/runs'
 
 test('a saga is started, signalled, skipped, awaited and cancelled without its function', async () => {
-  await using dure = await testDure()
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
   const call = callApi(dure)
   const start = (id: string) =>
     call(`POST ${RUNS}`, { id, input: { cityName: 'Seoul' }, key: id, version: 2 })

@@ -26,7 +26,12 @@ export const sagaParams = z.strictObject({ saga: resourceName('The name of the s
 const runId = identifier(
   'The id of the run. Starting it again with the same id does not create a second one.',
 )
-const runParams = sagaParams.extend({ id: identifier('The id of the run.') })
+export const runParams = sagaParams.extend({ id: identifier('The id of the run.') })
+
+export const signal = z.strictObject({
+  name: z.string().min(1).max(128).meta({ description: 'The name that `steps.receive` waits for.' }),
+  data: z.unknown().optional(),
+})
 
 export const newRun = z.strictObject({
   id: runId,
@@ -213,7 +218,7 @@ export const sagaRoutes: readonly Route[] = [
     description: 'Responds with 400 if the run does not exist or has ended.',
     access: 'write',
     params: runParams,
-    body: z.strictObject({ name: z.string().min(1).max(128), data: z.unknown().optional() }),
+    body: signal,
     acceptsIdempotencyKey: true,
     response: z.object({ sent: z.literal(true) }),
     async handle({ dure, params, body, call, idempotencyKey }) {

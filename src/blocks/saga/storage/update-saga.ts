@@ -7,6 +7,7 @@ import type { BlockContext } from '../../core/block-context.ts'
 import { possibleKeys, withdraw, withoutRepeats } from '../../queue/job-moves.ts'
 import { decodeJob, kindOf } from '../../queue/job-rows.ts'
 import { hashOf } from '../../queue/keys/group-rows.ts'
+import type { Changes } from '../../transaction/participant.ts'
 import { type Inbox, type Message, putInbox, readInbox, withMessage } from './inbox.ts'
 import {
   enqueueSaga,
@@ -36,6 +37,13 @@ interface Update {
   readonly more?: readonly Operation[]
 }
 
+type Decide<Value> = (
+  snapshot: Snapshot,
+) => readonly [Update | undefined, Value] | Promise<readonly [Update | undefined, Value]>
+
+/** Commits an update, and returns false after a conflict. */
+type Commit = (changes: Changes) => boolean | Promise<boolean>
+
 /**
  * Updates a saga without claiming it, by optimistic concurrency control. The commit also compares the queue row, which
  * changes when a worker claims the saga. Returns undefined if the saga does not exist.
@@ -45,9 +53,8 @@ async function updateSaga<Value>(
   saga: string,
   id: string,
   options: CallOptions | undefined,
-  decide: (
-    snapshot: Snapshot,
-  ) => readonly [Update | undefined, Value] | Promise<readonly [Update | undefined, Value]>,
+  decide: Decide<Value>,
+  commit: Commit = async (changes) => (await store.commit(changes, options)).committed,
 ): Promise<Value | undefined> {
   const runKey = rowKey(saga, 'run', id)
   for (let attempts = 0; attempts < ATTEMPTS_MAX; attempts++) {
@@ -86,7 +93,7 @@ async function updateSaga<Value>(
       { key: queueRow.key, version: queueRow.version },
       { key: inbox.key, version: inbox.version },
     ]
-    if ((await store.commit({ comparisons, operations }, options)).committed) return value
+    if (await commit({ comparisons, operations })) return value
   }
   throw new DureError(
     'overloaded',
@@ -110,25 +117,35 @@ export async function sendMessage(
     key,
     hasTimestamp,
     generation,
+    commit,
     ...call
   }: CallOptions & {
     readonly key: string | undefined
     readonly hasTimestamp?: boolean
     readonly generation?: number
+    /** Replaces the commit, for a caller that makes the changes part of its own. */
+    readonly commit?: Commit
   },
 ): Promise<boolean> {
-  const isSent = await updateSaga(context, saga, id, call, ({ run, inbox, isClaimed }) => {
-    if (run.phase === 'done' || run.phase === 'undone') return [undefined, false]
-    if (generation !== undefined && generation !== (run.generation ?? 0)) return [undefined, false]
-    const next = withMessage(
-      inbox,
-      hasTimestamp ? { ...message, sentAt: Math.floor(context.runtime.clock.wallMs()) } : message,
-      key,
-      `${saga}/${id}`,
-    )
-    if (next === undefined) return [undefined, true]
-    return [{ inbox: next, ...(!isClaimed && run.phase === 'running' && { run }) }, true]
-  })
+  const isSent = await updateSaga(
+    context,
+    saga,
+    id,
+    call,
+    ({ run, inbox, isClaimed }) => {
+      if (run.phase === 'done' || run.phase === 'undone') return [undefined, false]
+      if (generation !== undefined && generation !== (run.generation ?? 0)) return [undefined, false]
+      const next = withMessage(
+        inbox,
+        hasTimestamp ? { ...message, sentAt: Math.floor(context.runtime.clock.wallMs()) } : message,
+        key,
+        `${saga}/${id}`,
+      )
+      if (next === undefined) return [undefined, true]
+      return [{ inbox: next, ...(!isClaimed && run.phase === 'running' && { run }) }, true]
+    },
+    commit,
+  )
   return isSent ?? false
 }
 

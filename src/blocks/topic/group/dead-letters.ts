@@ -42,13 +42,17 @@ export async function* deadLetters<Data>(
   codec: EventCodec<Data>,
 ): AsyncIterable<DeadEvent<Data>> {
   const rows = new GroupRows(topic, group)
-  const requeue = (letter: StoredDeadLetter): Operation => ({
+  for await (const row of store.range(rows.deadLetters))
+    yield await toDeadEvent(store, row, codec, requeueIn(rows))
+}
+
+export const requeueIn =
+  (rows: GroupRows) =>
+  (letter: StoredDeadLetter): Operation => ({
     kind: 'put',
     key: rows.replay(slotOf(letter.event.key), letter.event),
     value: encodeDeadLetter(letter),
   })
-  for await (const row of store.range(rows.deadLetters)) yield await toDeadEvent(store, row, codec, requeue)
-}
 
 /** `requeue` returns the operation that replays the event. It is committed together with the removal of the row. */
 export async function toDeadEvent<Data>(

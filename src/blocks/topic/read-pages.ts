@@ -1,0 +1,122 @@
+import { concatBytes, text } from '../../foundation/bytes.ts'
+import type { EventLog, EventPlace } from '../../ports/event-log/event-log.ts'
+import { checkEventSize } from '../../ports/event-log/limits.ts'
+import { after, later, positionFromText, positionToText } from '../../ports/event-log/position.ts'
+import type { CallOptions, KeyValueStore, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { readDeadLetterData } from '../core/dead-letter.ts'
+import { encodeJson } from '../keyspace/value-codec.ts'
+import type { PublishedEvent } from './event.ts'
+import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/dead-letters.ts'
+import { type GroupRows, offsetId, offsetOfKey } from './group/group-rows.ts'
+
+/** A page ends once it has read this much. */
+const PAGE_BYTES = 2_000_000
+const SCANNED_EVENTS_MAX = 10_000
+
+/** For a process that does not have the topic's schema. */
+const codec: EventCodec<unknown> = {
+  read: (bytes) => JSON.parse(text(bytes)),
+  async write(data) {
+    const bytes = encodeJson(data)
+    checkEventSize(bytes.length)
+    return bytes
+  },
+}
+
+interface Page<Item> {
+  readonly items: Item[]
+  /** Undefined if this is the last page. */
+  readonly next: string | undefined
+}
+
+interface EventPageOptions extends CallOptions {
+  /** `start`, the cursor of an event, or `latest` for the last `limit` events of each partition. */
+  readonly from: string
+  readonly key?: string | undefined
+  readonly limit: number
+}
+
+/** Reads one page of events with bounded work. Data that is not JSON is returned as a string. */
+export async function readEventPage(
+  log: EventLog,
+  topic: string,
+  { from, key, limit, ...call }: EventPageOptions,
+): Promise<Page<PublishedEvent<unknown>>> {
+  const { start, end } = await log.extent(topic, call)
+  const latest = later(
+    start,
+    end.map((offset) => offset - limit),
+  )
+  let position = from === 'start' ? start : from === 'latest' ? latest : positionFromText(from)
+  const items: PublishedEvent<unknown>[] = []
+  let [scanned, sizeBytes] = [0, 0]
+  for await (const events of log.read(topic, { from: position, to: end, signal: call.signal })) {
+    for (const event of events) {
+      if (items.length === limit || sizeBytes >= PAGE_BYTES || scanned++ === SCANNED_EVENTS_MAX)
+        return { items, next: positionToText(position) }
+      position = after(position, event)
+      sizeBytes += event.data.length
+      if (key !== undefined && event.key !== key) continue
+      const data = await readDeadLetterData(event.data, codec.read)
+      items.push({
+        id: event.id,
+        key: event.key,
+        data,
+        cursor: positionToText(position),
+        publishedAtMs: event.timeMs,
+      })
+    }
+  }
+  return { items, next: undefined }
+}
+
+/** `position` is the partition and the offset of the event, such as `0.17`. */
+export type PositionedDeadEvent = DeadEvent<unknown> & { readonly position: string }
+
+const placeOf = (position: string): EventPlace => {
+  const [partition = 0, offset = 0] = positionFromText(position)
+  return { partition, offset }
+}
+
+async function deadEventOf(
+  store: KeyValueStore,
+  rows: GroupRows,
+  row: StoredRow,
+): Promise<PositionedDeadEvent> {
+  const position = offsetId(offsetOfKey(row.key) ?? { partition: 0, offset: 0 })
+  return { ...(await toDeadEvent(store, row, codec, requeueIn(rows))), position }
+}
+
+/** Reads one page of a group's dead letters, after the one at the position `after`. */
+export async function readDeadEventPage(
+  store: KeyValueStore,
+  rows: GroupRows,
+  {
+    after: last,
+    limit,
+    ...call
+  }: CallOptions & { readonly after: string | undefined; readonly limit: number },
+): Promise<Page<PositionedDeadEvent>> {
+  const all = rows.deadLetters
+  const from = last === undefined ? all.from : concatBytes([rows.deadLetter(placeOf(last)), Uint8Array.of(0)])
+  const items: PositionedDeadEvent[] = []
+  let sizeBytes = 0
+  for await (const row of store.range({ ...all, from }, { ...call, limit: limit + 1 })) {
+    if (items.length === limit || sizeBytes >= PAGE_BYTES) return { items, next: items.at(-1)!.position }
+    items.push(await deadEventOf(store, rows, row))
+    sizeBytes += row.value.length
+  }
+  return { items, next: undefined }
+}
+
+/** Returns undefined if the event at this position is not a dead letter of the group. */
+export async function readDeadEvent(
+  store: KeyValueStore,
+  rows: GroupRows,
+  position: string,
+  call: CallOptions,
+): Promise<PositionedDeadEvent | undefined> {
+  const key = rows.deadLetter(placeOf(position))
+  const { value, version } = await store.get(key, call)
+  return value && deadEventOf(store, rows, { key, value, version })
+}

@@ -1,0 +1,73 @@
+import { expect, test } from 'vitest'
+import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
+import { testDure } from '../../entries/testing.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { callApi } from './testing/call-api.ts'
+
+const ORDERS = '/v1/topics/orders'
+
+test('events are published once, and listed from the start, a cursor or the end', async () => {
+  await using dure = await testDure()
+  const call = callApi(dure)
+  for (const data of [1, 2, 2, 3])
+    await call(
+      `POST ${ORDERS}/events`,
+      { data, key: `k${data % 2}` },
+      { headers: { 'idempotency-key': `${data}` } },
+    )
+  const page = async (query: string) => (await call(`GET ${ORDERS}/events?${query}`)).body
+  expect(await page('limit=2')).toMatchObject({ items: [{ data: 1, key: 'k1' }, { data: 2 }], next: '2' })
+  expect(await page('cursor=2')).toMatchObject({ items: [{ data: 3 }], next: null })
+  expect(await page('cursor=latest&limit=2')).toMatchObject({ items: [{ data: 2 }, { data: 3 }], next: null })
+  expect(await page('cursor=latest&key=k1')).toMatchObject({ items: [{ data: 1 }, { data: 3 }] })
+  await dure.topic('rooms').publish(1)
+  expect((await call('GET /v1/topics?limit=1')).body).toMatchObject({
+    items: [{ name: 'orders', events: 3 }],
+    next: 'orders',
+  })
+  expect((await call('GET /v1/topics?cursor=orders')).body).toMatchObject({
+    items: [{ name: 'rooms' }],
+    next: null,
+  })
+})
+
+test('the dead letters of a group are listed, retried with other data, and discarded', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  const handled: unknown[] = []
+  const handle = ({ data }: { data: unknown }) =>
+    data === 'good' ? handled.push(data) : Promise.reject(new Error('bad'))
+  await using _bank = await dure.topic('orders').subscribe('bank', handle, { attempts: 1, outageMs: 0 })
+  for (const data of [1, 2]) await call(`POST ${ORDERS}/events`, { data })
+  await expect
+    .poll(async () => (await call(`GET ${ORDERS}`)).body)
+    .toMatchObject({ is_external: false, groups: [{ name: 'bank', members: 1, dead_letters: 2 }] })
+  const DEAD = `${ORDERS}/groups/bank/dead-letters`
+  expect((await call(`GET ${DEAD}?limit=1`)).body).toMatchObject({
+    items: [{ data: 1, error_details: { message: 'bad' } }],
+    next: '0.0',
+  })
+  expect((await call(`GET ${DEAD}?cursor=0.0`)).body).toMatchObject({
+    items: [{ position: '0.1' }],
+    next: null,
+  })
+  expect((await call(`POST ${DEAD}/0.0/retry`, { data: 'good' })).body).toEqual({ changed: true })
+  expect((await call(`POST ${DEAD}/0.1/discard`)).body).toEqual({ changed: true })
+  expect((await call(`POST ${DEAD}/0.1/retry`)).body).toEqual({ changed: false })
+  await expect.poll(() => handled).toEqual(['good'])
+})
+
+test.for([
+  ['offsets in several partitions', new GroupRows('orders', 'bank').position(0), '0.0.0'],
+  ['offsets beyond the stored events', new GroupRows('orders', 'bank').position(0), '7'],
+  ['relayed events', utf8('+outbox\0orders'), '1'],
+] as const)('a topic with %s is in Kafka, so the store takes no event for it', async ([, key, value]) => {
+  await using dure = await testDure()
+  const call = callApi(dure)
+  await dure.store.put(key, utf8(value))
+  const refused = { status: 400, body: { code: 'unsupported', message: expect.stringContaining('in Kafka') } }
+  expect(await call(`POST ${ORDERS}/events`, { data: 1 })).toMatchObject(refused)
+  expect(await call('POST /v1/commit', { events: [{ topic: 'orders', data: 1 }] })).toMatchObject(refused)
+  expect(await call(`GET ${ORDERS}/events`)).toMatchObject(refused)
+  expect((await call(`GET ${ORDERS}`)).body).toMatchObject({ events: 0, is_external: true })
+})

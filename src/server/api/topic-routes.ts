@@ -1,0 +1,276 @@
+import * as z from 'zod'
+import type { Dure } from '../../app/dure.ts'
+import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
+import { inspectTopic, isInExternalLog, logOf, topicNames } from '../../blocks/topic/inspect.ts'
+import { readDeadEvent, readDeadEventPage, readEventPage } from '../../blocks/topic/read-pages.ts'
+import type { Topic } from '../../blocks/topic/topic.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import { errorBodyOf, snakeCased } from './conversions.ts'
+import { type Route, route } from './route.ts'
+import {
+  changed,
+  errorDetails,
+  jsonValue,
+  nameCursor,
+  pageOf,
+  pageQuery,
+  resourceName,
+  topicParams,
+} from './schemas.ts'
+
+const tag = 'topics'
+/** Per consumer group. */
+const counting = { deadLettersMax: 1_000, eventsMax: 1_000 }
+/** A page of topics ends once it has this many consumer groups. */
+const PAGE_GROUPS_MAX = 50
+
+const groupParams = topicParams.extend({ group: resourceName('The name of the consumer group.') })
+const position = z
+  .string()
+  .regex(/^\d{1,6}\.\d{1,15}$/, 'use the position of a dead letter, such as 0.17')
+  .meta({ description: 'The partition and the offset of a dead letter, such as `0.17`.' })
+const deadLetterParams = groupParams.extend({ position })
+
+export const newEvent = z.strictObject({
+  data: jsonValue(
+    "The data of the event. Consumers validate it, because the server does not have the topic's schema.",
+  ),
+  key: z.string().optional().meta({
+    description:
+      "Events with the same key are handled in order. The server does not have the topic's `key` function: by default each event has a key of its own.",
+  }),
+})
+
+const groupSummary = z.object({
+  name: z.string(),
+  members: z.int(),
+  processes: z
+    .array(z.object({ name: z.string(), share: z.int() }))
+    .readonly()
+    .meta({
+      description: "The members, each with its share of the group's 16 key slots.",
+    }),
+  lag: z
+    .int()
+    .meta({
+      description: 'Events that the group has not handled. A lower bound if one key is blocked far behind.',
+    }),
+  oldest_at_ms: z.number().optional().meta({ description: 'When the oldest unhandled event was published.' }),
+  dead_letters: z.int(),
+  is_lower_bound: z
+    .boolean()
+    .meta({ description: 'True if there may be more dead letters than were counted.' }),
+})
+const topicSummary = z.object({
+  name: z.string(),
+  events: z.int().meta({ description: 'The number of retained events.' }),
+  is_external: z.boolean().meta({
+    description:
+      'True if the events are in Kafka, which this server is not connected to. `events` and `lag` are then meaningless.',
+  }),
+  groups: z.array(groupSummary),
+})
+const topicPage = pageOf(topicSummary)
+const eventFields = { id: z.string(), key: z.string(), data: z.unknown(), published_at_ms: z.number() }
+const topicEvent = z.object({
+  ...eventFields,
+  cursor: z.string().meta({ description: 'The position after this event.' }),
+})
+const eventPage = pageOf(topicEvent)
+const deadEvent = z.object({
+  ...eventFields,
+  position,
+  attempts: z.int(),
+  first_error: z.string(),
+  error: z.string(),
+  error_details: errorDetails.optional(),
+  failed_at_ms: z.number(),
+  is_truncated: z
+    .boolean()
+    .optional()
+    .meta({ description: 'True if `data` is only the beginning of a very large event.' }),
+})
+const deadEventPage = pageOf(deadEvent)
+
+export type GroupSummary = z.output<typeof groupSummary>
+export type TopicSummary = z.output<typeof topicSummary>
+export type TopicPage = z.output<typeof topicPage>
+export type TopicEvent = z.output<typeof topicEvent>
+export type EventPage = z.output<typeof eventPage>
+export type DeadEvent = z.output<typeof deadEvent>
+export type DeadEventPage = z.output<typeof deadEventPage>
+
+/** A topic that publishes with the key of the request. */
+export const topicWithKey = (dure: Dure, name: string, key: string | undefined): Topic<unknown> =>
+  dure.topic(name, key === undefined ? {} : { key: () => key })
+
+/** An event in the store would never reach the consumers of a topic in Kafka. */
+export async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions): Promise<void> {
+  if (!(await isInExternalLog(dure.store, dure[internal].log, topic, call))) return
+  throw new DureError(
+    'unsupported',
+    `the events of topic ${topic} are in Kafka, which this server is not connected to: use Kafka directly, or the API of an application that was opened with "events"`,
+  )
+}
+
+async function summaryOf(dure: Dure, name: string, call: CallOptions): Promise<TopicSummary> {
+  const log = await logOf(dure.store, dure[internal].log, name, call)
+  const [{ events, groups }, isExternal] = await Promise.all([
+    inspectTopic(dure.store, log, name, { ...call, ...counting }),
+    isInExternalLog(dure.store, log, name, call),
+  ])
+  return {
+    name,
+    events,
+    is_external: isExternal,
+    groups: groups.map(({ events: lag, ...group }) => ({
+      ...snakeCased(group),
+      lag,
+      is_lower_bound: group.deadLetters === counting.deadLettersMax,
+    })),
+  }
+}
+
+export const topicRoutes: readonly Route[] = [
+  route({
+    operationId: 'listTopics',
+    method: 'GET',
+    path: '/v1/topics',
+    tag,
+    summary: 'Lists the topics by name, with their consumer groups.',
+    access: 'view',
+    query: pageQuery.extend({ cursor: nameCursor }),
+    response: topicPage,
+    async handle({ dure, query: { cursor, limit }, call }) {
+      const items: TopicSummary[] = []
+      let groups = 0
+      for (const name of await topicNames(dure.store, call, { after: cursor, limit: limit + 1 })) {
+        if (items.length === limit || groups >= PAGE_GROUPS_MAX) return { items, next: items.at(-1)!.name }
+        items.push(await summaryOf(dure, name, call))
+        groups += items.at(-1)!.groups.length
+      }
+      return { items, next: null }
+    },
+  }),
+  route({
+    operationId: 'getTopic',
+    method: 'GET',
+    path: '/v1/topics/{topic}',
+    tag,
+    summary:
+      'Returns the consumer groups of a topic with their lag. A topic that has never been used is empty.',
+    access: 'view',
+    params: topicParams,
+    response: topicSummary,
+    handle: ({ dure, params, call }) => summaryOf(dure, params.topic, call),
+  }),
+  route({
+    operationId: 'publishEvent',
+    method: 'POST',
+    path: '/v1/topics/{topic}/events',
+    tag,
+    summary: 'Publishes an event. An `Idempotency-Key` deduplicates it for 24 hours.',
+    access: 'write',
+    params: topicParams,
+    body: newEvent,
+    acceptsIdempotencyKey: true,
+    response: topicEvent.pick({ cursor: true }),
+    async handle({ dure, params, body, call, idempotencyKey }) {
+      await refuseExternalTopic(dure, params.topic, call)
+      return topicWithKey(dure, params.topic, body.key).publish(body.data, { idempotencyKey, ...call })
+    },
+  }),
+  route({
+    operationId: 'listEvents',
+    method: 'GET',
+    path: '/v1/topics/{topic}/events',
+    tag,
+    summary: 'Lists events in publication order, without changing the offsets of any consumer group.',
+    access: 'read',
+    params: topicParams,
+    query: pageQuery.extend({
+      cursor: z
+        .string()
+        .regex(/^(?:start|latest|\d{1,15}(?:\.\d{1,15})*)$/, 'use start, latest, or the cursor of an event')
+        .default('start')
+        .meta({
+          description:
+            '`start`, `latest` for the last `limit` events of each partition, or the `cursor` of an event or `next` of a page.',
+        }),
+      key: z.string().optional().meta({ description: 'Only the events with this key.' }),
+    }),
+    response: eventPage,
+    problems: [410],
+    async handle({ dure, params: { topic }, query: { cursor, key, limit }, call }) {
+      await refuseExternalTopic(dure, topic, call)
+      const log = await logOf(dure.store, dure[internal].log, topic, call)
+      const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, ...call })
+      return { items: items.map(snakeCased), next: next ?? null }
+    },
+  }),
+  route({
+    operationId: 'listDeadEvents',
+    method: 'GET',
+    path: '/v1/topics/{topic}/groups/{group}/dead-letters',
+    tag,
+    summary: 'Lists the dead letters of a consumer group, in publication order.',
+    access: 'read',
+    params: groupParams,
+    query: pageQuery.extend({
+      cursor: position.optional().meta({ description: 'The `next` value of the previous page.' }),
+    }),
+    response: deadEventPage,
+    async handle({ dure, params, query: { cursor, limit }, call }) {
+      const rows = new GroupRows(params.topic, params.group)
+      const page = await readDeadEventPage(dure.store, rows, { after: cursor, limit, ...call })
+      const items = page.items.map(({ replay: _replay, discard: _discard, ...letter }) => ({
+        ...snakeCased(letter),
+        error_details: errorBodyOf(letter.errorDetails),
+      }))
+      return { items, next: page.next ?? null }
+    },
+  }),
+  route({
+    operationId: 'retryDeadEvent',
+    method: 'POST',
+    path: '/v1/topics/{topic}/groups/{group}/dead-letters/{position}/retry',
+    tag,
+    summary: 'Delivers a dead letter to its consumer group again.',
+    access: 'operate',
+    params: deadLetterParams,
+    body: z.strictObject({
+      data: z.unknown().optional().meta({ description: "Replaces the event's data for this group." }),
+    }),
+    response: changed,
+    async handle({ dure, params, body, call }) {
+      const letter = await readDeadEvent(
+        dure.store,
+        new GroupRows(params.topic, params.group),
+        params.position,
+        call,
+      )
+      return { changed: (await letter?.replay({ ...call, data: body.data })) ?? false }
+    },
+  }),
+  route({
+    operationId: 'discardDeadEvent',
+    method: 'POST',
+    path: '/v1/topics/{topic}/groups/{group}/dead-letters/{position}/discard',
+    tag,
+    summary: 'Deletes a dead letter of a consumer group.',
+    access: 'operate',
+    params: deadLetterParams,
+    response: changed,
+    async handle({ dure, params, call }) {
+      const letter = await readDeadEvent(
+        dure.store,
+        new GroupRows(params.topic, params.group),
+        params.position,
+        call,
+      )
+      return { changed: (await letter?.discard(call)) ?? false }
+    },
+  }),
+]
