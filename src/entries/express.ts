@@ -1,5 +1,5 @@
 /**
- * `dure/express`: middleware for Express: idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
+ * `dure/express`: middleware for Express: the admin console, idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/express'
@@ -7,5 +7,18 @@
  */
 export type { Holder } from '../blocks/reservation/hold-handler.ts'
 export type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
-export { idempotent, type ParsedRequest, participant, rateLimit, sessions } from '../integrations/express.ts'
+export type {
+  AdminAuditRecord,
+  AdminDecision,
+  AdminOperation,
+  AdminOptions,
+} from '../integrations/admin/admin-options.ts'
+export {
+  adminApp,
+  idempotent,
+  type ParsedRequest,
+  participant,
+  rateLimit,
+  sessions,
+} from '../integrations/express.ts'
 export type { RateLimitOptions } from '../integrations/rate-limit.ts'

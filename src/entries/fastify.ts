@@ -1,5 +1,5 @@
 /**
- * `dure/fastify`: middleware for Fastify: idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
+ * `dure/fastify`: middleware for Fastify: the admin console, idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
@@ -7,7 +7,14 @@
  */
 export type { Holder } from '../blocks/reservation/hold-handler.ts'
 export type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+export type {
+  AdminAuditRecord,
+  AdminDecision,
+  AdminOperation,
+  AdminOptions,
+} from '../integrations/admin/admin-options.ts'
 export {
+  adminApp,
   type FastifyPlugin,
   type FastifyRequest,
   idempotent,

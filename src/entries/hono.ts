@@ -1,5 +1,5 @@
 /**
- * `dure/hono`: middleware for Hono: idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
+ * `dure/hono`: middleware for Hono: the admin console, idempotency keys, rate limits, read-your-writes sessions and reservation endpoints.
  *
  * ```ts
  * import { idempotent } from 'dure/hono'
@@ -7,5 +7,11 @@
  */
 export type { Holder } from '../blocks/reservation/hold-handler.ts'
 export type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
-export { idempotent, participant, rateLimit, sessions } from '../integrations/hono.ts'
+export type {
+  AdminAuditRecord,
+  AdminDecision,
+  AdminOperation,
+  AdminOptions,
+} from '../integrations/admin/admin-options.ts'
+export { adminApp, idempotent, participant, rateLimit, sessions } from '../integrations/hono.ts'
 export type { RateLimitOptions } from '../integrations/rate-limit.ts'

@@ -5,6 +5,9 @@ import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { BufferedResponse, sendResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
+import { adminHandler } from './admin/admin-handler.ts'
+import type { AdminOptions } from './admin/admin-options.ts'
+import { expressBody, nodeRequestParts } from './admin/node-admin-request.ts'
 import { componentsOf } from './components-of.ts'
 import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
@@ -127,5 +130,37 @@ export function rateLimit<Request extends IncomingMessage = ParsedRequest>(
       // Other middleware, such as a timeout, may have responded meanwhile.
       else if (!response.headersSent) response.writeHead(refusal.status, refusal.headers).end(refusal.text)
     }, next)
+  }
+}
+
+/**
+ * The `adminApp` of `dure/hono`, for Express. It can be mounted before or after the body parser.
+ *
+ * ```ts
+ * import { adminApp } from 'dure/express'
+ * app.use('/admin', adminApp<Request>(dure, { authorize: (request) => request.user?.isAdmin === true }))
+ * ```
+ */
+export function adminApp<Request extends ParsedRequest = ParsedRequest>(
+  dure: Dure,
+  options: AdminOptions<Request>,
+): (request: NoInfer<Request>, response: ServerResponse, next: (error?: unknown) => void) => void {
+  const handle = adminHandler(dure, options)
+  return (request, response, next) => {
+    const parts = nodeRequestParts(request, response)
+    // Express has already removed the mount path from `url`.
+    handle({ ...parts, native: request, target: request.url ?? '/', body: () => expressBody(request) })
+      .then(async (result) => {
+        const body = Buffer.from(await result.arrayBuffer())
+        // Other middleware, such as a timeout, may have responded meanwhile.
+        if (response.headersSent) return
+        response.statusCode = result.status
+        for (const [name, value] of result.headers) response.setHeader(name, value)
+        response.end(body)
+      })
+      // Express would treat a thrown `undefined` or 'route' as a request to continue.
+      .catch((cause: unknown) =>
+        next(typeof cause === 'object' && cause !== null ? cause : new Error(`authorize threw ${cause}`)),
+      )
   }
 }

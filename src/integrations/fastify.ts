@@ -7,6 +7,9 @@ import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-op
 import type { Replacement } from '../blocks/service/incoming/incoming-requests.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
+import { adminHandler, targetBelow } from './admin/admin-handler.ts'
+import type { AdminOptions } from './admin/admin-options.ts'
+import { nodeRequestParts } from './admin/node-admin-request.ts'
 import { componentsOf } from './components-of.ts'
 import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
@@ -223,4 +226,52 @@ export function rateLimit<Request extends FastifyRequest = FastifyRequest>(
     done()
   }
   return Object.assign(plugin, { [Symbol.for('skip-override')]: true })
+}
+
+/** The members of a Fastify instance that `adminApp` uses. */
+interface RoutingApplication {
+  readonly prefix: string
+  removeAllContentTypeParsers(): void
+  addContentTypeParser(
+    type: string,
+    parse: (request: unknown, payload: unknown, done: (error: null, body: unknown) => void) => void,
+  ): void
+  all(path: string, handler: (request: FastifyRequest, reply: Reply) => Promise<unknown>): unknown
+}
+
+/**
+ * The `adminApp` of `dure/hono`, as a Fastify plugin. `authorize` runs after the application's hooks, so it sees what they have set.
+ *
+ * ```ts
+ * import { adminApp } from 'dure/fastify'
+ * await app.register(adminApp<FastifyRequest>(dure, { authorize: (request) => request.user?.isAdmin === true }), { prefix: '/admin' })
+ * ```
+ */
+export function adminApp<Request extends FastifyRequest = FastifyRequest>(
+  dure: Dure,
+  options: AdminOptions<Request>,
+): FastifyPlugin {
+  const handle = adminHandler(dure, options)
+  return (application, _, done) => {
+    const routes = application as RoutingApplication
+    // This applies only inside the plugin. The API parses bodies itself, so `request.body` is the unread stream.
+    routes.removeAllContentTypeParsers()
+    routes.addContentTypeParser('*', (_request, payload, parsed) => parsed(null, payload))
+    const serve = async (request: FastifyRequest, reply: Reply): Promise<unknown> => {
+      const response = await handle({
+        ...nodeRequestParts(reply.request.raw, reply.raw),
+        native: request as Request,
+        target: targetBelow(routes.prefix, request.url),
+        async *body() {
+          yield* (request.body ?? []) as AsyncIterable<Uint8Array>
+        },
+      })
+      reply.code(response.status)
+      for (const [name, value] of response.headers) reply.header(name, value)
+      return reply.send(Buffer.from(await response.arrayBuffer()))
+    }
+    // Under a prefix, Fastify matches `/` with and without the trailing slash.
+    for (const path of ['/', '/*']) routes.all(path, serve)
+    done()
+  }
 }

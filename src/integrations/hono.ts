@@ -9,6 +9,9 @@ import {
   type HeaderList,
   unreplayableBecause,
 } from '../blocks/service/incoming/stored-response.ts'
+import { DureError } from '../foundation/errors.ts'
+import { adminHandler, targetBelow } from './admin/admin-handler.ts'
+import type { AdminOptions } from './admin/admin-options.ts'
 import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
@@ -155,5 +158,43 @@ export function rateLimit(limiter: Limiter, options: RateLimitOptions<Context>):
   return async (c, next) => {
     const refusal = await check(c)
     return refusal === undefined ? next() : c.body(refusal.text, refusal.status, refusal.headers)
+  }
+}
+
+/**
+ * Serves the admin console, the HTTP API of the blocks and its OpenAPI document under a path of the application.
+ *
+ * ```ts
+ * import { adminApp } from 'dure/hono'
+ * app.use('/admin/*', adminApp(dure, { authorize: (c) => c.get('user')?.isAdmin === true }))
+ * ```
+ *
+ * `authorize` decides on every request. Cross-site requests are refused, and changes are audited.
+ *
+ * Errors: `invalid` if `authorize` is missing.
+ */
+export function adminApp(dure: Dure, options: AdminOptions<Context>): MiddlewareHandler {
+  const handle = adminHandler(dure, options)
+  return async (c) => {
+    const { raw, routePath } = c.req
+    if (!routePath?.endsWith('*')) {
+      const message = `adminApp is mounted at ${routePath}, which does not match the paths below it: mount it at a pattern such as /admin/*`
+      throw new DureError('invalid', message)
+    }
+    const { host, pathname, search } = new URL(raw.url)
+    const response = await handle({
+      native: c,
+      method: raw.method,
+      target: targetBelow(routePath.slice(0, -1), pathname + search),
+      headers: raw.headers.has('host') ? raw.headers : [['host', host], ...raw.headers],
+      signal: raw.signal,
+      async *body() {
+        // Hono caches a body that a middleware has read.
+        if (raw.bodyUsed) yield new Uint8Array(await c.req.arrayBuffer())
+        else if (raw.body !== null) yield* raw.body
+      },
+    })
+    // This keeps the headers that earlier middleware has set, such as a renewed session cookie.
+    return c.newResponse(response.body, response)
   }
 }

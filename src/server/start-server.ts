@@ -128,7 +128,10 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
       const message = 'this node is stopping: use another node'
       stopping.abort(new DureError('closed', message, { retryable: true }))
       otlp?.close()
-      return Promise.all([close(server, timeoutMs), traces.close()]).then(() => {})
+      const closed = close(server, timeoutMs).then(() =>
+        applications.close(Math.min(timeoutMs, CLIENTS_CLOSE_MS_MAX)),
+      )
+      return Promise.all([closed, traces.close()]).then(() => {})
     },
   }
 }
@@ -138,6 +141,8 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
  * open one.
  */
 const CLIENTS_MAX = 4_096
+/** How long a stopping node waits for its workers to return the jobs and events that no long poll has received. */
+const CLIENTS_CLOSE_MS_MAX = 500
 /** The fraction of the connections that is reserved for the OTLP port. */
 const SHARE_OF_SPANS = 1 / 4
 

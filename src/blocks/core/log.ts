@@ -29,6 +29,11 @@ export class Log {
     this.#write('info', fields, message)
   }
 
+  /** An audit record must not be dropped, so a logger without `info` gets it as a warning. */
+  audit(fields: Omit<EntryFields, 'event'>, message: string): void {
+    this.#write(this.#logger?.info === undefined ? 'warn' : 'info', { ...fields, event: 'audit' }, message)
+  }
+
   warn(fields: EntryFields, message: string): void {
     this.#write('warn', fields, message)
   }

@@ -32,6 +32,8 @@ export function stderrLogger(write = (text: string): unknown => process.stderr.w
   }
 
   const log = (level: string, { event, where, err }: LogFields, message: string): void => {
+    // Audit records are never rate-limited.
+    if (event === 'audit') return void print('audit', message)
     const window = windowOf(event)
     const count = window.bySource.get(where) ?? 0
     if (count >= PER_SOURCE_MAX || window.written >= PER_EVENT_MAX) {

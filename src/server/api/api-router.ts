@@ -15,7 +15,7 @@ export interface ApiHost {
   /** Returns the client that serves this request with the caller's permissions, or throws `forbidden`. */
   dureFor(route: Route, c: Context): Dure | Promise<Dure>
   /** Creates the middleware that authorizes and audits a route. It runs before the body is read. */
-  guard?(route: Route): MiddlewareHandler
+  guard?(route: Route): MiddlewareHandler | undefined
   /** Aborts when the server stops, to end long polls. */
   readonly stopping?: AbortSignal | undefined
 }
@@ -39,7 +39,8 @@ export function apiRouter(host: ApiHost): Hono {
   for (const route of apiRoutes) {
     const path = route.path.replace(/\{(\w+)\}/g, ':$1')
     const query = z.strictObject({ ...route.query?.shape, ...callQuery.shape })
-    if (host.guard !== undefined) router.on(route.method, path, host.guard(route))
+    const guard = host.guard?.(route)
+    if (guard !== undefined) router.on(route.method, path, guard)
     router.on(route.method, path, (c) => serve(c, served, route, query))
     const methods = route.method === 'GET' ? ['GET', 'HEAD'] : [route.method]
     methodsByPath.set(path, [...(methodsByPath.get(path) ?? []), ...methods])

@@ -28,6 +28,7 @@ export async function readLimited(request: Request): Promise<Uint8Array | undefi
     }
     return Buffer.concat(chunks)
   } catch (cause) {
+    if (cause instanceof DureError) throw cause
     const message = 'the request ended before its body was complete: nothing was done'
     throw new DureError('aborted', message, { cause })
   }

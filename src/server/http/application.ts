@@ -1,13 +1,12 @@
 import { Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
-import { Dure } from '../../app/dure.ts'
 import { consoleRoute } from '../../dashboard/api/console-route.ts'
 import { dashboardRoutes } from '../../dashboard/api/dashboard-routes.ts'
 import { membersObserver } from '../../dashboard/api/members-observer.ts'
 import { placementRoutes } from '../../dashboard/api/placement-routes.ts'
-import { apiRouter } from '../api/api-router.ts'
 import { HttpMetrics } from '../metrics/http-metrics.ts'
 import { backupRoute } from './backup-route.ts'
+import { blockRoutes } from './block-routes.ts'
 import { contentsRoute } from './contents-route.ts'
 import { refuseCrossSiteRequests } from './cross-site-requests.ts'
 import type { NodeEnv, RouteDependencies } from './environment.ts'
@@ -16,6 +15,7 @@ import { faultRoutes } from './fault-routes.ts'
 import { keyRoutes } from './key-routes.ts'
 import { leaseRoutes } from './lease-routes.ts'
 import { memberRoutes } from './member-routes.ts'
+import { NodeClients } from './node-clients.ts'
 import { nodeRoutes } from './node-routes.ts'
 import { openApiRoute } from './openapi-route.ts'
 import { toProblem } from './problem.ts'
@@ -30,6 +30,7 @@ import { watchRoute } from './watch-route.ts'
 export function createApplication(
   dependencies: RouteDependencies,
   metrics = new HttpMetrics(),
+  clients = new NodeClients(dependencies),
 ): Hono<NodeEnv> {
   const { log, refusal } = dependencies
   const ofAll = { ...dependencies, store: dependencies.overview ?? dependencies.store }
@@ -87,9 +88,7 @@ export function createApplication(
   ]) {
     application.route('/', routes as Hono<NodeEnv>)
   }
-  let dure: Dure | undefined
-  const dureFor = (): Dure => (dure ??= new Dure(dependencies.store))
-  application.route('/', apiRouter({ dureFor, stopping: dependencies.stopping }))
+  application.route('/', blockRoutes(dependencies, clients))
 
   application.notFound((c) =>
     respondNotFound(

@@ -6,10 +6,10 @@ import { identifyCaller } from '../../runtime/node/identify-caller.ts'
 import { HttpMetrics } from '../metrics/http-metrics.ts'
 import { createApplication } from './application.ts'
 import type { AuthenticateUser, NodeEnv, RouteDependencies, UserDependencies } from './environment.ts'
+import { NodeClients } from './node-clients.ts'
 import { type Problem, toProblem } from './problem.ts'
 
-interface UserRoutes extends Pick<UserDependencies, 'isKnown' | 'refusalToConnect'> {
-  readonly fingerprint: string | undefined
+interface UserRoutes extends Pick<UserDependencies, 'store' | 'isKnown' | 'refusalToConnect'> {
   readonly routes: Hono<NodeEnv>
 }
 
@@ -22,6 +22,8 @@ export class AuthenticatingApplication {
   readonly #serveUser: AuthenticateUser
   readonly #metrics = new HttpMetrics()
   readonly #forAll: Hono<NodeEnv>
+  readonly #clients: NodeClients
+  /** By name and credential, because one user can connect with both a certificate and a token. */
   readonly #users = new Map<string, UserRoutes>()
   /**
    * Cached per connection, because parsing a certificate takes longer than most requests and a connection's
@@ -32,7 +34,13 @@ export class AuthenticatingApplication {
   constructor(dependencies: RouteDependencies, serveUser: AuthenticateUser) {
     this.#served = dependencies
     this.#serveUser = serveUser
-    this.#forAll = createApplication(dependencies, this.#metrics)
+    this.#clients = new NodeClients(dependencies)
+    this.#forAll = createApplication(dependencies, this.#metrics, this.#clients)
+  }
+
+  /** Stops the workers that serve long polls, and closes the users' clients. */
+  close(timeoutMs: number): Promise<void> {
+    return this.#clients.close(timeoutMs)
   }
 
   fetch(request: Request, env: HttpBindings): Response | Promise<Response> {
@@ -63,22 +71,32 @@ export class AuthenticatingApplication {
 
   /** Returns a string with the reason if the caller is not a valid user. */
   #routesFor(caller: Caller): UserRoutes | string {
-    const { name, fingerprint } = caller
-    const found = this.#users.get(name)
-    if (found !== undefined && found.fingerprint === fingerprint && found.isKnown()) return found
+    const key = `${caller.name} ${caller.fingerprint ?? ''}`
+    const found = this.#users.get(key)
+    if (found?.isKnown()) return found
     const user = this.#serveUser(caller)
     // Cache only existing users, because anyone can invent a token.
     if (typeof user === 'string') return user
+    this.#forgetUnknownUsers()
     const dependencies = { ...this.#served, overview: this.#served.store, ...user }
-    const routes = createApplication(dependencies, this.#metrics)
+    const routes = createApplication(dependencies, this.#metrics, this.#clients)
     const made = {
-      fingerprint,
+      store: user.store,
       routes,
       isKnown: () => user.isKnown(),
       refusalToConnect: (connection: Socket) => user.refusalToConnect(connection),
     }
-    this.#users.set(name, made)
+    this.#users.set(key, made)
     return made
+  }
+
+  #forgetUnknownUsers(): void {
+    for (const [key, { store, isKnown }] of this.#users) {
+      if (isKnown()) continue
+      this.#users.delete(key)
+      // The store refuses all requests of such a user, so there is nothing to wait for.
+      void this.#clients.release(store, 0)
+    }
   }
 }
 

@@ -42,8 +42,28 @@ function refusalReason(c: Context<NodeEnv>, ours: ReadonlySet<string>): string |
   return undefined
 }
 
+/**
+ * The check for routes that are mounted in an application, whose host names are unknown and whose users may have a
+ * session cookie. Returns why a request is refused, or undefined.
+ *
+ * A proxy may replace `Host`, so `Sec-Fetch-Site` decides if it is present. Browsers omit it on plain HTTP, but still
+ * send `Origin` with every change.
+ */
+export function crossSiteRefusal(c: Context, origins: readonly string[]): string | undefined {
+  const site = c.req.header('sec-fetch-site')
+  if (site !== undefined) {
+    if (site === 'same-origin' || site === 'none' || followsLink(c)) return undefined
+    return `the request comes from another site (Sec-Fetch-Site ${JSON.stringify(site)}), which may only link to this console: send the request from a server instead`
+  }
+  const origin = c.req.header('origin')
+  if (origin === undefined || origins.includes(origin)) return undefined
+  const host = c.req.header('host')?.toLowerCase()
+  if (host !== undefined && authorityOf(origin) === host) return undefined
+  return `the request comes from a page of ${JSON.stringify(origin)}, but is for the host ${JSON.stringify(host)}: if a proxy replaces the Host header, add the page's origin to the origins of adminApp`
+}
+
 /** A navigation is safe: the user sees the response, but the linking page does not. */
-const followsLink = (c: Context<NodeEnv>): boolean =>
+const followsLink = (c: Context): boolean =>
   (c.req.method === 'GET' || c.req.method === 'HEAD') && c.req.header('sec-fetch-mode') === 'navigate'
 
 /** Strips the port, IPv6 brackets and a trailing dot. */

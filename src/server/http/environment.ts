@@ -52,6 +52,8 @@ export interface UserDependencies extends Pick<RouteDependencies, 'store' | 'lea
    * allowed.
    */
   refusal(operation: ClusterOperation): DureError | undefined
+  /** Whether the user has the viewer role. Unlike `refusal`, it is neither rate-limited nor audited. */
+  isViewer(): boolean
   /** The error if this connection exceeds the user's limit, otherwise undefined. Checked on every request. */
   refusalToConnect(connection: Socket): DureError | undefined
   /** Records an administrative action of the user in the audit log. */
@@ -77,6 +79,8 @@ export interface RouteDependencies {
   readonly refusal?: (operation: ClusterOperation) => DureError | undefined
   /** False once the user is removed or its token is renewed. Absent for callers with full access. */
   readonly isKnown?: () => boolean
+  /** Whether the user has the viewer role. Absent for callers with full access. */
+  readonly isViewer?: () => boolean
   /** Shared by all users, because one trace can span the applications of several. */
   readonly traces: TraceIntake
   readonly log: Log

@@ -2,7 +2,7 @@ import type { MiddlewareHandler } from 'hono'
 import type { ClusterOperation } from '../../ports/access/role.ts'
 import type { NodeEnv, UserDependencies } from './environment.ts'
 import { respondMethodNotAllowed } from './error-responses.ts'
-import { routeOf } from './route-names.ts'
+import { apiPatternOf, routeOf } from './route-names.ts'
 
 type ByMethod = Readonly<Record<string, ClusterOperation>>
 
@@ -32,7 +32,9 @@ const OPERATIONS: Readonly<Record<string, ByMethod>> = {
 
 /** Routes that the user's store authorizes itself, and routes that are open to every user. */
 export const isForUsers = (path: string): boolean =>
-  /^\/(healthz|readyz|status|v1\/(keys\/.*|range|watch|(leases|members)(\/.*)?|openapi\.json))$/s.test(path)
+  /^\/(healthz|readyz|status|v1\/(keys\/.*|range|watch|(leases|members)(\/.*)?|openapi\.json))$/s.test(
+    path,
+  ) || apiPatternOf(path) !== undefined
 
 /**
  * Refuses a user who lacks the role for a route. It denies by default: a route or method that this file does not list

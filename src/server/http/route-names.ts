@@ -1,3 +1,5 @@
+import { apiRoutes } from '../api/routes.ts'
+
 export const PATHS = [
   '/',
   '/status',
@@ -25,6 +27,15 @@ export const PATHS = [
   '/v1/traces',
 ]
 
+const API_PATTERNS = [...new Set(apiRoutes.map(({ path }) => path))].map((pattern) => ({
+  pattern,
+  matcher: new RegExp(`^${pattern.replace(/\{\w+\}/g, '[^/]+')}$`),
+}))
+
+/** The pattern of a path that belongs to the API of the blocks. */
+export const apiPatternOf = (path: string): string | undefined =>
+  API_PATTERNS.find(({ matcher }) => matcher.test(path))?.pattern
+
 /** Maps a path to its route pattern, which keeps the cardinality of metrics low. */
 export function routeOf(path: string): string {
   if (path.startsWith('/v1/keys/')) return '/v1/keys/{key}'
@@ -33,5 +44,5 @@ export function routeOf(path: string): string {
   if (path.startsWith('/v1/leases/')) {
     return path.endsWith('/keep-alive') ? '/v1/leases/{id}/keep-alive' : '/v1/leases/{id}'
   }
-  return PATHS.includes(path) ? path : 'other'
+  return PATHS.includes(path) ? path : (apiPatternOf(path) ?? 'other')
 }

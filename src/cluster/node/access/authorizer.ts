@@ -147,6 +147,12 @@ export class Authorizer {
     return this.#refusalOf(caller, () => [{ kind: 'operate', operation }], 'other')
   }
 
+  /** Whether a role of the caller grants the operation. The question is neither rate-limited nor audited. */
+  mayOperate(caller: Caller, operation: ClusterOperation): boolean {
+    const user = this.#users.find(caller)
+    return user !== undefined && this.#isMet({ kind: 'operate', operation }, user)
+  }
+
   /** Counts the bytes of keys and values that a user sent or received. */
   countBytes(caller: Caller, bytes: number): void {
     const user = this.#users.find(caller)

@@ -1,0 +1,75 @@
+import { described } from '../../foundation/described.ts'
+import { DureError } from '../../foundation/errors.ts'
+
+/** What a request to `adminApp` asks for. */
+export interface AdminOperation {
+  /** The `operationId` of the OpenAPI document, such as `pauseQueue`. The console's page is `getPage`. */
+  readonly id: string
+  /**
+   * - `view`: reads names, counts and statistics, but no application data.
+   * - `read`: reads application data, such as the data of a job.
+   * - `write`: a change that applications and workers make, such as adding or completing a job.
+   * - `operate`: a change that an operator makes, such as pausing a queue or discarding a job.
+   */
+  readonly access: 'view' | 'read' | 'write' | 'operate'
+  /** The parameters of the path and the query, such as `queue`. They are not yet validated. */
+  readonly params: Readonly<Record<string, string>>
+}
+
+/** Only `true` and `{ user }` allow a request. `user` is the name for the audit record. */
+export type AdminDecision = boolean | { readonly user: string } | null | undefined
+
+/** A change that was allowed, after it has ended. */
+export interface AdminAuditRecord {
+  readonly operation: AdminOperation
+  /** The name that `authorize` returned. */
+  readonly user: string | undefined
+  /** The fields of the body that say what an operator changed, such as `action` and `ids`. Never application data. */
+  readonly details: Readonly<Record<string, unknown>>
+  /** The HTTP status of the response. After 500 or 504 the change may or may not have been applied. */
+  readonly status: number
+}
+
+export interface AdminOptions<Request> {
+  /**
+   * Decides on every request, before its body is read. An error that it throws goes to the framework's error handler,
+   * and the request is not served.
+   */
+  readonly authorize: (request: Request, operation: AdminOperation) => AdminDecision | Promise<AdminDecision>
+  /** Refuses every change, whatever `authorize` returns (default false). */
+  readonly readOnly?: boolean | undefined
+  /** Receives every change. By default, changes go to the logger of `dure`. */
+  readonly onAudit?: ((record: AdminAuditRecord, request: Request) => unknown) | undefined
+  /**
+   * The origins that browsers see, such as `http://admin.internal:8000`. Needed only for plain HTTP behind a proxy that
+   * replaces the `Host` header.
+   */
+  readonly origins?: readonly string[] | undefined
+}
+
+const NAMES = ['authorize', 'readOnly', 'onAudit', 'origins']
+
+/** Throws `invalid`. A misspelled option is refused, because `readonly` would otherwise leave changes enabled. */
+export function checkAdminOptions<Request>(options: AdminOptions<Request>): void {
+  const refuse = (message: string): never => {
+    throw new DureError('invalid', `adminApp ${message}`)
+  }
+  if (typeof options?.authorize !== 'function') {
+    refuse(
+      `needs an authorize function, because it exposes all data of the store; got ${described(options?.authorize)}: pass { authorize: (request) => isAdministrator(request) }`,
+    )
+  }
+  const { readOnly = false, onAudit, origins = [] } = options
+  const unknown = Object.keys(options).find((name) => !NAMES.includes(name))
+  if (unknown !== undefined) refuse(`has no option ${unknown}: use ${NAMES.join(', ')}`)
+  if (typeof readOnly !== 'boolean') refuse(`needs true or false for readOnly; got ${described(readOnly)}`)
+  if (onAudit !== undefined && typeof onAudit !== 'function')
+    refuse(`needs a function for onAudit; got ${described(onAudit)}`)
+  if (
+    !Array.isArray(origins) ||
+    !origins.every((each) => URL.canParse(each) && new URL(each).origin === each)
+  )
+    refuse(
+      `needs origins such as ['http://admin.internal:8000'], without a path; got ${JSON.stringify(origins)}`,
+    )
+}

@@ -1,0 +1,167 @@
+import { type Context, Hono } from 'hono'
+import type { ContentfulStatusCode } from 'hono/utils/http-status'
+import type { Dure } from '../../app/dure.ts'
+import { callHook, logOf, monitorOf } from '../../blocks/core/monitor.ts'
+import { dataRoutes } from '../../dashboard/api/data-routes.ts'
+import { type Change, operationGuard } from '../../dashboard/api/operation-guard.ts'
+import { pageHtml, pagePolicy } from '../../dashboard/api/page-html.ts'
+import { languageOf } from '../../dashboard/ui/view/messages/translations.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { internal } from '../../foundation/internal.ts'
+import { describeChange, type Operation } from '../../server/api/operation.ts'
+import { crossSiteRefusal } from '../../server/http/cross-site-requests.ts'
+import {
+  respondForbidden,
+  respondMethodNotAllowed,
+  respondNotFound,
+} from '../../server/http/error-responses.ts'
+import { toProblem } from '../../server/http/problem.ts'
+import type { AdminOptions } from './admin-options.ts'
+import type { AdminHandler, AdminRequest } from './admin-request.ts'
+
+/** The state of one request. */
+interface Exchange<Native> {
+  readonly native: Native
+  /** What the key routes read from a node's request. */
+  readonly incoming: { readonly url: string }
+  thrownByAuthorize?: { readonly error: unknown }
+}
+
+const WHERE = 'adminApp'
+
+/** Serves the console and the API below a mount point. */
+export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): AdminHandler<Native> {
+  const { readOnly = false, onAudit, origins = [] } = options
+  const { context } = dure[internal]
+  const log = logOf(context)
+  const stopping = new AbortController()
+  monitorOf(context).closables.add({
+    close: async () =>
+      stopping.abort(new DureError('closed', 'the application is stopping', { retryable: true })),
+  })
+
+  async function authorize(operation: Operation, c: Context): Promise<string | undefined> {
+    const exchange = c.env as Exchange<Native>
+    let decision: unknown
+    try {
+      decision = await options.authorize(exchange.native, operation)
+    } catch (error) {
+      exchange.thrownByAuthorize = { error }
+    }
+    if (decision === true) return undefined
+    if (namesUser(decision)) return decision.user
+    if (decision) {
+      // The value itself could be a credential.
+      const message = `${WHERE}: authorize returned a value of type ${typeof decision}, which refuses the request: return true or { user: name } to allow it`
+      log.warnOnce({ event: 'unclear-authorization', where: WHERE }, message)
+    }
+    throw new DureError(
+      'forbidden',
+      `the application does not allow you to call ${operation.id}: sign in as a user who may`,
+    )
+  }
+
+  async function audit(change: Change, c: Context): Promise<void> {
+    const { native } = c.env as Exchange<Native>
+    const record = async (): Promise<boolean> => {
+      await onAudit?.(change, native)
+      return true
+    }
+    // If the hook fails, the record goes to the logger instead.
+    if (onAudit !== undefined && (await callHook(context, { hook: 'onAudit', where: WHERE }, record))) return
+    const { operation, details, status, user } = change
+    const who = user === undefined ? 'an unnamed user' : JSON.stringify(user)
+    const message = `${WHERE}: ${who} called ${describeChange(operation, details)}: status ${status}`
+    // The writes of workers are too many for the usual level. Those from a browser are an operator's.
+    const isRoutine =
+      operation.access === 'write' && c.req.header('origin') === undefined && onAudit === undefined
+    if (isRoutine) log.debug({ event: 'audit', where: WHERE, ...change }, message)
+    else log.audit({ where: WHERE, ...change }, message)
+  }
+
+  const guard = operationGuard({
+    readOnlyReason: readOnly ? 'this console is read-only' : undefined,
+    authorize,
+    audit,
+  })
+  const { engine } = dure.store.guarantees
+  const capabilities = () => ({ engine, read_only: readOnly, has_cluster: false, has_traces: false })
+  const application = new Hono()
+  application.use(async (c, next) => {
+    const reason = crossSiteRefusal(c, origins)
+    if (reason !== undefined) return respondForbidden(c, reason)
+    await next()
+    // A shared cache in front of the application must not serve one user's response to another.
+    c.header('cache-control', 'private, no-store')
+    return c.header('x-content-type-options', 'nosniff')
+  })
+  const guardPage = guard(() => ({ id: 'getPage', access: 'view', params: {} }))
+  application.get('/', guardPage, (c) => {
+    c.header('content-security-policy', pagePolicy)
+    // With `no-referrer`, browsers may send `Origin: null`, which the check above refuses.
+    c.header('referrer-policy', 'same-origin')
+    return c.html(pageHtml('', languageOf(c.req.header('accept-language') ?? '')))
+  })
+  application.all('/', (c) => respondMethodNotAllowed(c, 'GET, HEAD'))
+  application.route(
+    '/',
+    dataRoutes({ dure: async () => dure, capabilities, guard, stopping: stopping.signal }),
+  )
+  application.notFound((c) =>
+    respondNotFound(c, `nothing is served at ${c.req.path}: /v1/openapi.json lists the routes`),
+  )
+  application.onError((error, c) => {
+    const { status, problem, headers } = toProblem(error)
+    if (problem.code === 'internal')
+      log.error(
+        { event: 'http-bug', where: WHERE, err: error },
+        `${WHERE}: ${c.req.method} ${c.req.path} failed`,
+      )
+    return c.json(problem, status as ContentfulStatusCode, headers)
+  })
+
+  return async (request) => {
+    const url = new URL(`http://localhost/${request.target.replace(/^\//, '')}`)
+    const exchange: Exchange<Native> = {
+      native: request.native,
+      incoming: { url: url.pathname + url.search },
+    }
+    const response = await application.fetch(webRequest(url, request), exchange)
+    if (exchange.thrownByAuthorize !== undefined) throw exchange.thrownByAuthorize.error
+    return response
+  }
+}
+
+/** An object with more fields, such as a session, is not a decision. */
+function namesUser(decision: unknown): decision is { readonly user: string } {
+  if (typeof decision !== 'object' || decision === null || Object.keys(decision).length !== 1) return false
+  const { user } = decision as { readonly user?: unknown }
+  return typeof user === 'string' && user !== ''
+}
+
+/** A parser or decompression may have changed the body, so these headers no longer describe it. */
+const FRAMING_HEADERS = ['content-length', 'transfer-encoding']
+/** `Request` refuses these methods. No route has them, nor PATCH, which therefore gets the same response. */
+const UNSUPPORTED_METHODS = ['CONNECT', 'TRACE', 'TRACK']
+
+function webRequest(url: URL, { method, headers, body, signal }: AdminRequest<unknown>): Request {
+  let chunks: AsyncIterator<Uint8Array> | undefined
+  const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+    chunks ??= body()[Symbol.asyncIterator]()
+    const { done, value } = await chunks.next().catch((cause: unknown) => {
+      if (cause instanceof DureError) throw cause
+      throw new DureError('aborted', 'the request ended before its body was complete: nothing was done', {
+        cause,
+      })
+    })
+    if (done) controller.close()
+    else controller.enqueue(value)
+  }
+  return new Request(url, {
+    method: UNSUPPORTED_METHODS.includes(method) ? 'PATCH' : method,
+    headers: [...headers].filter(([name]) => !FRAMING_HEADERS.includes(name)) as [string, string][],
+    signal,
+    ...(method !== 'GET' &&
+      method !== 'HEAD' && { body: new ReadableStream({ pull }, { highWaterMark: 0 }), duplex: 'half' }),
+  })
+}
