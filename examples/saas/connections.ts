@@ -10,6 +10,7 @@ export const env = z
   .object({
     DATABASE_URL: z.url(),
     PROVIDERS_URL: z.url(),
+    ADMIN_PASSWORD: z.string().min(12).optional(),
     PORT: z.coerce.number().default(3000),
     SHUTDOWN_TIMEOUT_MS: z.coerce.number().default(25_000),
   })

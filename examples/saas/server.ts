@@ -4,10 +4,11 @@ import type { Server } from 'node:http'
 import { serve } from '@hono/node-server'
 import { eq } from 'drizzle-orm'
 import { Hono } from 'hono'
+import { basicAuth } from 'hono/basic-auth'
 import { bearerAuth } from 'hono/bearer-auth'
 import { HTTPException } from 'hono/http-exception'
 import { z } from 'zod'
-import { rateLimit } from '../../src/entries/hono.ts' // 'dure/hono'
+import { adminApp, rateLimit } from '../../src/entries/hono.ts' // 'dure/hono'
 import { db, dure, env, logger, onShutdown } from './connections.ts'
 import { digestRoutes } from './features/digests.ts'
 import { documentRoutes } from './features/documents.ts'
@@ -43,6 +44,16 @@ const app = new Hono<Authenticated>()
     logger.error({ err }, 'request failed')
     return c.json({ error: 'internal error' }, 500)
   })
+
+// The console shows the jobs and sagas of all tenants, so it is for your own staff. Its changes are logged with the user's name.
+if (env.ADMIN_PASSWORD !== undefined) {
+  app.use(
+    '/admin/*',
+    basicAuth({ username: 'admin', password: env.ADMIN_PASSWORD }),
+    // `basicAuth` has already refused everyone else.
+    adminApp(dure, { authorize: () => ({ user: 'admin' }) }),
+  )
+}
 
 const server = serve({ fetch: app.fetch, hostname: '127.0.0.1', port: env.PORT }, ({ port }) =>
   logger.info({ port }, 'ready'),

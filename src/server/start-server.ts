@@ -107,8 +107,8 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
     log,
   )
   if (options.tls !== undefined) renewCertificates(server as unknown as TlsServer, options.tls)
-  // Disconnects a client that does not read its response.
-  server.setTimeout(60_000)
+  // Disconnects a client that does not read its response. A long poll is silent for up to a minute.
+  server.setTimeout(70_000)
   server.on('clientError', respondToMalformed)
   await listen(server, httpHost, httpPort)
   const otlp =

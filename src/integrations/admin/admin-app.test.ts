@@ -80,7 +80,7 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
 
   test('serves jobs, keys, ranges and contents', async () => {
     const { dure, get, post } = await mount(framework)
-    expect((await post(JOBS, '{"id":"a/b %","data":"한"}')).status).toBe(200)
+    expect((await post(JOBS, '{"data":"한"}', { 'idempotency-key': 'a/b %' })).status).toBe(200)
     expect(await (await get(`${JOBS}/a%2Fb%20%25`)).json()).toMatchObject({ data: '한' })
     expect((await get('/v1/keys/a%2Fb', { method: 'PUT', body: '7' })).status).toBe(200)
     expect(await dure.keyspace('default').get('a/b')).toMatchObject({ value: 7 })
@@ -118,14 +118,14 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
 
   test("an error of authorize goes to the application's error handler, and nothing changes", async () => {
     const { dure, post } = await mount(framework, { authorize: () => Promise.reject(new Error('no session')) })
-    expect((await post(JOBS, '{"id":"a","data":1}')).status).toBe(418)
-    expect(await dure.queue('mails').get('a')).toBeUndefined()
+    expect((await post(JOBS, '{"data":1}', { 'idempotency-key': 'a' })).status).toBe(418)
+    expect(await dure.queue('mails').get('a').state()).toBeUndefined()
   })
 
   test('closing the client ends a long poll', async () => {
     const authorize = vi.fn(() => true)
     const { dure, get } = await mount(framework, { authorize })
-    await dure.queue('mails').add(1, { id: 'a' })
+    await dure.queue('mails').add(1, { idempotencyKey: 'a' })
     const waiting = get(`${JOBS}/a?wait_ms=20000`)
     await expect.poll(() => authorize).toHaveBeenCalled()
     await dure.close()
