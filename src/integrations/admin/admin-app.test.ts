@@ -21,7 +21,11 @@ type Options = AdminOptions<unknown>
 const frameworks: Readonly<Record<string, (dure: Dure, options: Options) => Server | Promise<Server>>> = {
   Hono: (dure, options) => onHono(new Hono(), dure, options),
   'Hono after a middleware has read the body': (dure, options) =>
-    onHono(new Hono().use((c, next) => c.req.text().then(next)), dure, options),
+    onHono(
+      new Hono().use((c, next) => c.req.text().then(next)),
+      dure,
+      options,
+    ),
   Express: (dure, options) => onExpress(express(), dure, options),
   'Express after body parsers': (dure, options) =>
     onExpress(express().use(express.json({ limit: '8mb' }), express.text()), dure, options),
@@ -45,7 +49,8 @@ function onExpress(app: express.Express, dure: Dure, options: Options): Server {
 }
 
 const newLogger = () => ({ debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() })
-const newDure = (logger = newLogger()) => new Dure(new ReferenceStore(new ReferenceModel()), undefined, { logger })
+const newDure = (logger = newLogger()) =>
+  new Dure(new ReferenceStore(new ReferenceModel()), undefined, { logger })
 
 async function mount(framework: string, options: Partial<Options> = {}) {
   const logger = newLogger()
@@ -60,6 +65,7 @@ async function mount(framework: string, options: Partial<Options> = {}) {
   return { dure, logger, base, get, post }
 }
 
+const allow = (): boolean => true
 const JOBS = '/v1/queues/mails/jobs'
 const PAUSE = '/v1/queues/mails/pause'
 
@@ -96,12 +102,17 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     expect((await post(JOBS, '{"data":9007199254740993}')).status).toBe(400)
     expect((await post(JOBS, `{"data":${'['.repeat(20_000)}${']'.repeat(20_000)}}`)).status).toBe(400)
     // The server may close the connection while the client is still sending.
-    const tooLarge = await post(JOBS, JSON.stringify({ data: 'x'.repeat(BODY_BYTES_MAX) })).catch(() => undefined)
+    const tooLarge = await post(JOBS, JSON.stringify({ data: 'x'.repeat(BODY_BYTES_MAX) })).catch(
+      () => undefined,
+    )
     expect(tooLarge?.status ?? 413).toBe(413)
   })
 
   test("gives authorize the framework's request and the operation, and audits the user that it names", async () => {
-    const [authorize, onAudit] = [vi.fn((_request: unknown, _operation: unknown) => ({ user: 'ada' })), vi.fn()]
+    const [authorize, onAudit] = [
+      vi.fn((_request: unknown, _operation: unknown) => ({ user: 'ada' })),
+      vi.fn(),
+    ]
     const { get, post } = await mount(framework, { authorize, onAudit })
     await post('/v1/queues/mails/bulk', '{"action":"cancel","ids":["a"]}')
     await get('/v1/keys/k')
@@ -117,7 +128,9 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
   })
 
   test("an error of authorize goes to the application's error handler, and nothing changes", async () => {
-    const { dure, post } = await mount(framework, { authorize: () => Promise.reject(new Error('no session')) })
+    const { dure, post } = await mount(framework, {
+      authorize: () => Promise.reject(new Error('no session')),
+    })
     expect((await post(JOBS, '{"data":1}', { 'idempotency-key': 'a' })).status).toBe(418)
     expect(await dure.queue('mails').get('a').state()).toBeUndefined()
   })
@@ -167,10 +180,10 @@ test('changes go to the logger by default, and when onAudit fails', async () => 
 test.each([
   [undefined, 'needs an authorize function'],
   [{ authorize: true }, 'needs an authorize function'],
-  [{ authorize: () => true, readonly: true }, 'has no option readonly'],
-  [{ authorize: () => true, readOnly: 'false' }, 'true or false'],
-  [{ authorize: () => true, origins: ['admin.example'] }, 'needs origins'],
+  [{ authorize: allow, readonly: true }, 'has no option readonly'],
+  [{ authorize: allow, readOnly: 'false' }, 'true or false'],
+  [{ authorize: allow, origins: ['admin.example'] }, 'needs origins'],
 ])('mounting with %j is refused', (options, message) => {
-  for (const adminApp of [forHono, forExpress, forFastify])
+  for (const adminApp of [forHono, forExpress, forFastify] as ((dure: Dure, options: never) => unknown)[])
     expect(() => adminApp(newDure(), options as never)).toThrow(message)
 })
