@@ -12,7 +12,7 @@ export type {
   AdminDecision,
   AdminOperation,
   AdminOptions,
-} from '../integrations/admin/admin-options.ts'
+} from '../dashboard/api/admin/admin-options.ts'
 export {
   adminApp,
   type FastifyPlugin,

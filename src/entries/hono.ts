@@ -12,6 +12,6 @@ export type {
   AdminDecision,
   AdminOperation,
   AdminOptions,
-} from '../integrations/admin/admin-options.ts'
+} from '../dashboard/api/admin/admin-options.ts'
 export { adminApp, idempotent, participant, rateLimit, sessions } from '../integrations/hono.ts'
 export type { RateLimitOptions } from '../integrations/rate-limit.ts'

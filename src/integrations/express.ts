@@ -6,7 +6,7 @@ import { BufferedResponse, sendResponse, statusOf } from '../blocks/service/inco
 import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import { adminHandler } from './admin/admin-handler.ts'
-import type { AdminOptions } from './admin/admin-options.ts'
+import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
 import { expressBody, nodeRequestParts } from './admin/node-admin-request.ts'
 import { componentsOf } from './components-of.ts'
 import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'

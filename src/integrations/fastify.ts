@@ -8,7 +8,7 @@ import type { Replacement } from '../blocks/service/incoming/incoming-requests.t
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 import { adminHandler, targetBelow } from './admin/admin-handler.ts'
-import type { AdminOptions } from './admin/admin-options.ts'
+import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
 import { nodeRequestParts } from './admin/node-admin-request.ts'
 import { componentsOf } from './components-of.ts'
 import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'

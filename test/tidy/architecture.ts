@@ -70,7 +70,8 @@ export const folders: readonly Folder[] = [
     may: [...belowBlocks, 'src/protocols/placement', 'src/blocks/core', 'src/blocks/election'],
   },
   { path: 'src/app', may: product },
-  { path: 'src/integrations', may: product },
+  // `adminApp` loads the console's server on its first request.
+  { path: 'src/integrations', may: [...product, 'src/dashboard/api/admin'] },
   // Chart arithmetic, colours and type, shared by the dashboard and by test reports.
   { path: 'src/dashboard/ui/common', may: [] },
   { path: 'src/dashboard', may: [...product, 'src/dashboard', 'src/server'] },

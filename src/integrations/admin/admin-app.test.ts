@@ -13,7 +13,7 @@ import { BODY_BYTES_MAX } from '../../server/api/request-body.ts'
 import { adminApp as forExpress } from '../express.ts'
 import { adminApp as forFastify } from '../fastify.ts'
 import { adminApp as forHono } from '../hono.ts'
-import type { AdminOptions } from './admin-options.ts'
+import type { AdminOptions } from '../../dashboard/api/admin/admin-options.ts'
 
 type Options = AdminOptions<unknown>
 

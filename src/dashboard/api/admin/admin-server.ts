@@ -1,21 +1,21 @@
 import { type Context, Hono } from 'hono'
 import type { ContentfulStatusCode } from 'hono/utils/http-status'
-import type { Dure } from '../../app/dure.ts'
-import { callHook, logOf, monitorOf } from '../../blocks/core/monitor.ts'
-import { dataRoutes } from '../../dashboard/api/data-routes.ts'
-import { type Change, operationGuard } from '../../dashboard/api/operation-guard.ts'
-import { pageHtml, pagePolicy } from '../../dashboard/api/page-html.ts'
-import { languageOf } from '../../dashboard/ui/view/messages/translations.ts'
-import { DureError } from '../../foundation/errors.ts'
-import { internal } from '../../foundation/internal.ts'
-import { describeChange, type Operation } from '../../server/api/operation.ts'
-import { crossSiteRefusal } from '../../server/http/cross-site-requests.ts'
+import type { Dure } from '../../../app/dure.ts'
+import { callHook, logOf, monitorOf } from '../../../blocks/core/monitor.ts'
+import { dataRoutes } from '../data-routes.ts'
+import { type Change, operationGuard } from '../operation-guard.ts'
+import { pageHtml, pagePolicy } from '../page-html.ts'
+import { languageOf } from '../../ui/view/messages/translations.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { internal } from '../../../foundation/internal.ts'
+import { describeChange, type Operation } from '../../../server/api/operation.ts'
+import { crossSiteRefusal } from '../../../server/http/cross-site-requests.ts'
 import {
   respondForbidden,
   respondMethodNotAllowed,
   respondNotFound,
-} from '../../server/http/error-responses.ts'
-import { toProblem } from '../../server/http/problem.ts'
+} from '../../../server/http/error-responses.ts'
+import { toProblem } from '../../../server/http/problem.ts'
 import type { AdminOptions } from './admin-options.ts'
 import type { AdminHandler, AdminRequest } from './admin-request.ts'
 
