@@ -9,9 +9,9 @@ import {
   type HeaderList,
   unreplayableBecause,
 } from '../blocks/service/incoming/stored-response.ts'
+import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
 import { DureError } from '../foundation/errors.ts'
 import { adminHandler, targetBelow } from './admin/admin-handler.ts'
-import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
 import { componentsOf } from './components-of.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'

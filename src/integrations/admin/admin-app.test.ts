@@ -7,13 +7,13 @@ import Fastify from 'fastify'
 import { Hono } from 'hono'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import type { AdminOptions } from '../../dashboard/api/admin/admin-options.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { BODY_BYTES_MAX } from '../../server/api/request-body.ts'
 import { adminApp as forExpress } from '../express.ts'
 import { adminApp as forFastify } from '../fastify.ts'
 import { adminApp as forHono } from '../hono.ts'
-import type { AdminOptions } from '../../dashboard/api/admin/admin-options.ts'
 
 type Options = AdminOptions<unknown>
 

@@ -1,7 +1,7 @@
 import type { Dure } from '../../app/dure.ts'
-import { componentsOf } from '../components-of.ts'
 import { type AdminOptions, checkAdminOptions } from '../../dashboard/api/admin/admin-options.ts'
 import type { AdminHandler } from '../../dashboard/api/admin/admin-request.ts'
+import { componentsOf } from '../components-of.ts'
 
 /** Checks the arguments at once, and loads the server on the first request, so that importing an integration stays fast. */
 export function adminHandler<Native>(dure: Dure, options: AdminOptions<Native>): AdminHandler<Native> {
@@ -9,7 +9,9 @@ export function adminHandler<Native>(dure: Dure, options: AdminOptions<Native>):
   checkAdminOptions(options)
   let loaded: Promise<AdminHandler<Native>> | undefined
   return async (request) => {
-    loaded ??= import('../../dashboard/api/admin/admin-server.ts').then(({ adminServer }) => adminServer(dure, options))
+    loaded ??= import('../../dashboard/api/admin/admin-server.ts').then(({ adminServer }) =>
+      adminServer(dure, options),
+    )
     return (await loaded)(request)
   }
 }

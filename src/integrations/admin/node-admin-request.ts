@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { DureError } from '../../foundation/errors.ts'
 import type { AdminRequest } from '../../dashboard/api/admin/admin-request.ts'
+import { DureError } from '../../foundation/errors.ts'
 
 /** The parts of an admin request that Express and Fastify both take from Node's request and response. */
 export function nodeRequestParts(
