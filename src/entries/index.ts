@@ -82,6 +82,16 @@ export {
   Queue,
   type QueueOptions,
 } from '../blocks/queue/queue.ts'
+export type { RemoteJobs } from '../blocks/queue/remote/remote-jobs.ts'
+export type {
+  JobFailure,
+  JobHeartbeat,
+  JobSuccess,
+  JobTicket,
+  RemoteClaimOptions,
+  RemoteJob,
+  TicketResult,
+} from '../blocks/queue/remote/remote-types.ts'
 export type { Reserving } from '../blocks/reservation/reservations.ts'
 export type { ListSagasOptions, SagaState, SagaSummary, StepState } from '../blocks/saga/inspect.ts'
 export {

@@ -9,6 +9,7 @@ import { eventually } from '../promises/eventually.ts'
 import { jobControlSuite } from './job-control-suite.ts'
 import { limiterSuite } from './limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, latch, queueSuite } from './queue-suite.ts'
+import { remoteWorkerSuite } from './remote-worker-suite.ts'
 import { sagaSuite } from './saga-suite.ts'
 import { scheduleSuite } from './schedule-suite.ts'
 
@@ -28,6 +29,7 @@ describe('in a directory', PATIENT, () => {
   scheduleSuite(() => [dure, dure])
   limiterSuite(() => [dure, dure])
   describe('job control', () => jobControlSuite(() => [dure, dure]))
+  describe('remote workers', () => remoteWorkerSuite(() => [dure, dure]))
   sagaSuite(() => [dure, dure])
 })
 
@@ -43,6 +45,7 @@ describe('on a cluster', PATIENT, () => {
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
+  describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
 })
 

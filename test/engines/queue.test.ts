@@ -6,6 +6,7 @@ import { postgres } from '../../src/entries/postgres.ts'
 import { jobControlSuite } from '../blocks/job-control-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../blocks/queue-suite.ts'
+import { remoteWorkerSuite } from '../blocks/remote-worker-suite.ts'
 import { sagaSuite } from '../blocks/saga-suite.ts'
 import { scheduleSuite } from '../blocks/schedule-suite.ts'
 import { eventually } from '../promises/eventually.ts'
@@ -28,6 +29,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
+  describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
 
   async function inSql(end: 'commit' | 'rollback', run: (tx: pg.Client) => Promise<unknown>): Promise<void> {
@@ -149,5 +151,6 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
+  describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
 })

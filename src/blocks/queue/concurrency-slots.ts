@@ -1,6 +1,6 @@
 /** Limits the number of handlers that run at a time. A job does not occupy a slot while its outcome is being stored. */
 export class ConcurrencySlots {
-  readonly #limit: number
+  #limit: number
   #used = 0
   #waiters: (() => void)[] = []
 
@@ -10,6 +10,12 @@ export class ConcurrencySlots {
 
   get free(): number {
     return Math.max(0, this.#limit - this.#used)
+  }
+
+  /** Slots that are in use stay so, even above the new limit. */
+  resize(limit: number): void {
+    this.#limit = limit
+    this.wake()
   }
 
   acquire(count: number): void {

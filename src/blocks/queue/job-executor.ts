@@ -13,18 +13,16 @@ import { HandlerRun } from '../core/handler-run.ts'
 import { logOf } from '../core/monitor.ts'
 import { recordAttempt } from './activity/record-activity.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
-import { startDebounced } from './debounce.ts'
 import { JobCompleter } from './job-completer.ts'
 import { type Completion, JobFailures, Snooze } from './job-failures.ts'
 import type { Job, Task, WorkOptions } from './job-handler.ts'
-import { dequeue, enqueue, putProgress, reschedule, withoutRepeats } from './job-moves.ts'
+import { dequeue, enqueue, putProgress } from './job-moves.ts'
 import {
   callbackRows,
   completionOperations,
   confirmation,
   type EncodedOutcome,
   endProgress,
-  expiredOutcome,
   isPending,
   lostResult,
   type Outcomes,
@@ -32,7 +30,7 @@ import {
   resultRow,
 } from './job-outcome.ts'
 import { ProgressWriter } from './job-progress.ts'
-import { isExpired, rowKey } from './job-rows.ts'
+import { needsPreparation, prepareJob, refuseIfExhausted } from './prepare-job.ts'
 import { attemptName, type RunningJob, RunningJobs } from './running-jobs.ts'
 
 /**
@@ -94,11 +92,13 @@ export class JobExecutor<Data, Result> {
 
   /** Never rejects. `freeSlot` is called once the handler has ended, before its outcome is stored. */
   async execute(found: ClaimedJob, freeSlot: () => void): Promise<void> {
-    const isPlain = found.debounce === undefined && found.expiresAt === undefined && !found.hasProgress
+    const { task, where } = this.#dependencies
     const prepared =
-      isPlain && !found.isLost
-        ? found
-        : await this.#preparing.retryUntilStopped(found.lease.signal, () => this.#prepare(found))
+      task.keepsResults && needsPreparation(found)
+        ? await this.#preparing.retryUntilStopped(found.lease.signal, () =>
+            prepareJob(this.#context, { outcomes: this.#outcomes, where }, found),
+          )
+        : found
     if (prepared !== undefined && 'key' in prepared) return this.#attempt(prepared, freeSlot)
     freeSlot()
     if (prepared !== undefined) await this.#store(found, prepared)
@@ -111,35 +111,6 @@ export class JobExecutor<Data, Result> {
 
   close(): void {
     this.#running.close()
-  }
-
-  /** Returns the job as its handler gets it, a completion if the handler is not to run, or undefined if the claim is lost. */
-  async #prepare(found: ClaimedJob): Promise<ClaimedJob | Completion | undefined> {
-    const context = this.#context
-    const { queue, keepsResults } = this.#dependencies.task
-    if (!keepsResults) return found
-    const unstarted = { ...found, begun: found.begun - 1 }
-    if (isExpired(unstarted, context.runtime.clock.wallMs())) {
-      const { where } = this.#dependencies
-      const message = `${where}: job ${found.id} expired before its first attempt`
-      return {
-        operations: completionOperations(this.#outcomes, unstarted, expiredOutcome()),
-        report: () => logOf(context).warn({ event: 'job-expired', where, job: found.id }, message),
-      }
-    }
-    const started = found.debounce === undefined ? found : await startDebounced(context, queue, found)
-    if (started === undefined) return undefined
-    if (typeof started === 'number') {
-      const released = dequeue(context.runtime, queue, found)
-      return {
-        operations: withoutRepeats([
-          ...released,
-          ...reschedule(queue, { ...unstarted, slot: undefined }, started),
-        ]),
-      }
-    }
-    if (!found.hasProgress && !found.isLost) return started
-    return { ...started, progress: (await context.store.get(rowKey(queue, 'checkpoint', found.id))).value }
   }
 
   async #attempt(claimed: ClaimedJob, freeSlot: () => void): Promise<void> {
@@ -157,7 +128,7 @@ export class JobExecutor<Data, Result> {
     const startedAtMs = this.#context.runtime.clock.wallMs()
     let outcome: Outcome
     try {
-      this.#refuseIfExhausted(claimed)
+      refuseIfExhausted(claimed, this.#policy.attempts)
       // The result is serialized as soon as the handler returns it, before other code can mutate it.
       const value = await run.run(async () => {
         if (claimed.progress !== undefined) job.progress = JSON.parse(text(claimed.progress))
@@ -257,14 +228,6 @@ export class JobExecutor<Data, Result> {
       !attempt.isConfirmed &&
       this.#failures.completionOf({ ...claimed, expiresAt: undefined }, error, requested)
     )
-  }
-
-  #refuseIfExhausted({ begun, isLost, errors }: ClaimedJob): void {
-    if (begun <= this.#policy.attempts) return
-    const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
-    // Unless a claim was lost, `attempts` was lowered while the job waited for its retry.
-    if (!isLost) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
-    throw new Error(`${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}`)
   }
 
   #closeBreaker(): void {

@@ -21,6 +21,8 @@ const PENDING_POLL_MS = 1_000
 /** The stored outcome of a job. At most one of `result`, `lost`, `error` and `pending` is set. */
 interface JobOutcome {
   readonly result?: unknown
+  /** The fencing token of the remote attempt that completed the job. It lets that worker repeat its completion. */
+  readonly token?: number
   /** Why the result of a job that is done is not available. */
   readonly lost?: string
   /** The last error of a job that failed permanently. */
@@ -58,8 +60,8 @@ const ENDED = utf8('{"hasEnded":true}')
 const outcomeCodec = jsonCodec<JobOutcome>()
 
 /** Throws `invalid` for a result that cannot be stored. */
-export function resultOf(result: unknown): EncodedOutcome {
-  const value = encodeJson({ result })
+export function resultOf(result: unknown, token?: number): EncodedOutcome {
+  const value = encodeJson({ result, token })
   if (value.length <= DATA_BYTES_MAX) return value
   return refuseArgument(`it has ${value.length} bytes`, `at most ${DATA_BYTES_MAX} are accepted`)
 }

@@ -19,6 +19,16 @@ interface ReportingJob {
   readonly ttlMs: number | undefined
 }
 
+/** Throws `invalid` for a value that cannot be stored. */
+export function encodeProgress(progress: unknown): Uint8Array {
+  const value = encodeJson(progress)
+  if (value.length <= PROGRESS_BYTES_MAX) return value
+  return refuseArgument(
+    `the progress has ${value.length} bytes`,
+    `at most ${PROGRESS_BYTES_MAX} are accepted`,
+  )
+}
+
 /**
  * Stores the progress of one attempt. It has a row of its own, because rewriting the job's row would change its fencing
  * token. Frequent reports are coalesced.
@@ -39,9 +49,7 @@ export class ProgressWriter {
 
   /** Throws `invalid` at once for a value that cannot be stored. */
   report(progress: unknown): Promise<void> {
-    const value = encodeJson(progress)
-    if (value.length > PROGRESS_BYTES_MAX)
-      refuseArgument(`the progress has ${value.length} bytes`, `at most ${PROGRESS_BYTES_MAX} are accepted`)
+    const value = encodeProgress(progress)
     if (!this.#ended.signal.aborted) this.latest = value
     const reported = this.#report(value)
     // A handler need not await its reports. Its signal, or the next commit under its claim, reports a lost claim too.

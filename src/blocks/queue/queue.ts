@@ -62,6 +62,7 @@ import {
 } from './new-jobs.ts'
 import { foreignAddOptions, foreignQueueOptions } from './option-advice.ts'
 import { refuseFilters } from './refuse-filters.ts'
+import { RemoteJobs } from './remote/remote-jobs.ts'
 import { checkWorkOptions, Worker } from './worker.ts'
 
 export interface QueueOptions<Data> extends KeyOptions<Data> {
@@ -127,6 +128,8 @@ export class Queue<Data, Result = void> {
   readonly name: string
   /** The stored schedules that add jobs to this queue. */
   readonly schedules: StoredSchedules<Data>
+  /** The pull API: claim, heartbeat, complete and fail, for workers that are not tied to this process. */
+  readonly remote: RemoteJobs<Data, Result>
   readonly #context: BlockContext
   readonly #session: ClaimSession
   readonly #schema: StandardSchema<Data> | undefined
@@ -164,6 +167,7 @@ export class Queue<Data, Result = void> {
     }
     const capture = this.#capture.bind(this)
     this.schedules = new StoredSchedules(context, { name, capture, read: this.#access.read })
+    this.remote = new RemoteJobs(this.#access, this.#keys.perKey)
   }
 
   /**

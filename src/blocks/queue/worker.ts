@@ -1,5 +1,4 @@
 import { AsyncResource } from 'node:async_hooks'
-import { text } from '../../foundation/bytes.ts'
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import type { DureError } from '../../foundation/errors.ts'
@@ -17,9 +16,8 @@ import { runSchedules } from '../stored-schedule/schedule-runner.ts'
 import { flushActivity } from './activity/record-activity.ts'
 import type { ClaimedJob } from './claim/claim-writer.ts'
 import { type AddOutcome, JobClaimer } from './claim/job-claimer.ts'
-import type { MalformedRow } from './claim/job-scanner.ts'
+import { malformedRowHandler } from './claim/malformed-rows.ts'
 import { ConcurrencySlots } from './concurrency-slots.ts'
-import { deadLetterOfMalformed } from './dead-letters.ts'
 import { JobExecutor } from './job-executor.ts'
 import type { Task, WorkOptions } from './job-handler.ts'
 import type { NewJob } from './new-jobs.ts'
@@ -40,7 +38,7 @@ const CONCURRENCY_MAX = 10_000
 /** Claims jobs and runs their handler, up to `concurrency` at a time. */
 export class Worker<Data, Result> implements AsyncDisposable {
   readonly #context: BlockContext
-  readonly #task: Task<Data, Result>
+  readonly #queue: string
   readonly #options: WorkOptions<Data>
   readonly #claimer: JobClaimer
   readonly #where: string
@@ -61,8 +59,6 @@ export class Worker<Data, Result> implements AsyncDisposable {
   /** Resolves when the caller of the latest `add` has resumed, and the handler of its job may start. */
   #callerResumed: Promise<void> | undefined
   #isProbing = false
-  /** Keys of the malformed rows that were reported and left in the queue. */
-  readonly #reported = new Set<string>()
 
   constructor(
     context: BlockContext,
@@ -76,7 +72,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
     const where = `${block.kind} ${block.name}`
     const breaker = new CircuitBreaker(context.runtime.clock, { attempts, outageMs })
     this.#context = context
-    this.#task = task
+    this.#queue = queue
     this.#options = options
     this.#where = where
     this.#breaker = breaker
@@ -86,7 +82,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
       ...{ queue, where, perSecond, breaker, batchSize, perKey: task.perKey, slots: this.#slots },
       start: (job) => this.#track(this.#work(job)),
       mayProbe: () => !this.#isProbing && breaker.probeInMs === 0,
-      onMalformed: (rows) => this.#handleMalformed(rows),
+      onMalformed: malformedRowHandler(context, { ...task, where, onTrouble }),
     })
     const onBreakerChange = (error?: unknown): void => this.#breakerChanged(error)
     this.#executor = new JobExecutor(context, {
@@ -118,7 +114,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
     await this.#claimer.close()
     await Promise.all(this.#inFlight)
     this.#executor.close()
-    const flushing = flushActivity(this.#context, this.#task.queue)
+    const flushing = flushActivity(this.#context, this.#queue)
     if (flushing !== undefined) await flushing
   }
 
@@ -213,25 +209,6 @@ export class Worker<Data, Result> implements AsyncDisposable {
     const summary = 'one job after another fails, so the circuit breaker holds back retries'
     reportTrouble(this.#context, this.#options.onTrouble, { kind: 'resting', where, error, summary })
   }
-
-  /** Dead-letters rows that are not jobs. In the queue of a saga, such a row is reported once and skipped. */
-  async #handleMalformed(rows: readonly MalformedRow[]): Promise<void> {
-    const { store, runtime } = this.#context
-    const { queue, keepsResults, keepMs } = this.#task
-    for (const { row, error } of rows) {
-      if (keepsResults) {
-        const operations = deadLetterOfMalformed({ runtime, queue, keepMs }, row, error)
-        const comparisons = [{ key: row.key, version: row.version }]
-        if (!(await store.commit({ comparisons, operations })).committed) continue
-      } else if (this.#reported.size === this.#reported.add(text(row.key)).size) continue
-      reportTrouble(this.#context, this.#options.onTrouble, {
-        kind: keepsResults ? 'dead-letter' : 'failed',
-        where: this.#where,
-        error,
-        summary: `a malformed row was ${keepsResults ? 'dead-lettered' : 'skipped'}`,
-      })
-    }
-  }
 }
 
 /** `more` names the options that the call has beside those of `queue.work`. */
@@ -245,7 +222,7 @@ export function checkWorkOptions<Data>(
   checkWorkLimits(options)
 }
 
-function checkWorkLimits<Data>(options: WorkOptions<Data>): void {
+export function checkWorkLimits<Data>(options: WorkOptions<Data>): void {
   const { concurrency = 1, attempts = 1, perSecond = 1 } = options
   for (const [name, value] of Object.entries({ concurrency, attempts })) {
     if (Number.isSafeInteger(value) && value > 0 && value <= CONCURRENCY_MAX) continue

@@ -9,12 +9,14 @@ import type { Route } from './route.ts'
 import { sagaRoutes } from './saga-routes.ts'
 import { scheduleRoutes } from './schedule-routes.ts'
 import { topicRoutes } from './topic-routes.ts'
+import { workerRoutes } from './worker-routes.ts'
 
 /** Every operation of the API of the blocks. */
 export const apiRoutes: readonly Route[] = [
   ...queueRoutes,
   ...activityRoutes,
   ...jobRoutes,
+  ...workerRoutes,
   ...sagaRoutes,
   ...consumerRoutes,
   ...lockRoutes,

@@ -45,6 +45,8 @@ interface ClaimerOptions {
   readonly mayProbe: () => boolean
   /** Receives the rows that are not jobs. They are skipped. */
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
+  /** See `WorkFinder`. */
+  readonly beginCheck?: () => (() => void) | undefined
   /** Runs a claimed job in a slot that was acquired for it. */
   readonly start: (job: ClaimedJob) => void
 }

@@ -39,6 +39,11 @@ interface Dependencies {
   /** Whether a retry that the breaker holds back may start now. */
   readonly mayProbe: () => boolean
   readonly onMalformed: (rows: readonly MalformedRow[]) => Promise<void>
+  /**
+   * Called before each scan. If it returns a function, the scan covers the whole queue and the claims of dead workers, and
+   * the function is called if there is nothing to claim.
+   */
+  readonly beginCheck?: () => (() => void) | undefined
 }
 
 /** A source of a claim, whose `into` the claim supplies. */
@@ -100,6 +105,8 @@ export class WorkFinder {
     const { queue, writer, breaker } = this.#dependencies
     this.#found = undefined
     if (this.#hasBacklog && !writer.isPaused && !breaker.isOpen && !this.#jobs.isFullScanDue) return true
+    const onEmpty = this.#dependencies.beginCheck?.()
+    if (onEmpty !== undefined) this.#requestFullCheck()
     // The watch would miss a change between the scan and the cursor, so the cursor is read first if the scan is likely
     // to be empty. After a wake-up the scan usually finds a job, so the cursor is left to the next scan.
     const wasWoken = this.#isWoken
@@ -116,6 +123,7 @@ export class WorkFinder {
     if (swept?.hasRequeued) this.#requestFullScans()
     const rescanInMs = await this.#scan(ownSession, free)
     if (this.#found !== undefined && !writer.isPaused) return true
+    if (rescanInMs > 0) onEmpty?.()
     this.#emptyScans++
     if (wasWoken) this.#emptyWakeUps++
     if (from === undefined || rescanInMs === 0) return false
@@ -286,10 +294,14 @@ export class WorkFinder {
     const nowMs = this.#context.runtime.clock.monotonicMs()
     if (!wasWoken) {
       if (nowMs - this.#quietSinceMs < POLL_INTERVAL_MS) return
-      this.#recovery.requestSweep()
-      this.#requestFullScans()
+      this.#requestFullCheck()
     }
     this.#quietSinceMs = nowMs
+  }
+
+  #requestFullCheck(): void {
+    this.#recovery.requestSweep()
+    this.#requestFullScans()
   }
 
   #requestFullScans(): void {

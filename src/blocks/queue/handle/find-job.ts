@@ -47,7 +47,10 @@ export async function findJob(
   }
 }
 
-function decodeLocator({ value }: StoredRow): { readonly location?: Location; readonly hasEnded?: boolean } {
+export function decodeLocator({ value }: StoredRow): {
+  readonly location?: Location
+  readonly hasEnded?: boolean
+} {
   try {
     const { at, hash, hasEnded } = JSON.parse(text(value)) as {
       at?: string

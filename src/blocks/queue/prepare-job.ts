@@ -1,0 +1,55 @@
+import type { BlockContext } from '../core/block-context.ts'
+import { UNRESPONSIVE_CAUSES } from '../core/claim/event-loop-watch.ts'
+import { logOf } from '../core/monitor.ts'
+import type { ClaimedJob } from './claim/claim-writer.ts'
+import { startDebounced } from './debounce.ts'
+import type { Completion } from './job-failures.ts'
+import { dequeue, reschedule, withoutRepeats } from './job-moves.ts'
+import { completionOperations, expiredOutcome, type Outcomes } from './job-outcome.ts'
+import { isExpired, rowKey } from './job-rows.ts'
+
+/** Whether `prepareJob` has anything to do. */
+export const needsPreparation = ({ debounce, expiresAt, hasProgress, isLost }: ClaimedJob): boolean =>
+  debounce !== undefined || expiresAt !== undefined || hasProgress === true || isLost === true
+
+/**
+ * Applies expiry and debounce to a claimed job, and reads its progress. Returns the job as its handler gets it, a
+ * completion if the handler is not to run, or undefined if the claim is lost. It can be repeated after any error.
+ */
+export async function prepareJob(
+  context: BlockContext,
+  { outcomes, where }: { readonly outcomes: Outcomes; readonly where: string },
+  found: ClaimedJob,
+): Promise<ClaimedJob | Completion | undefined> {
+  const { queue } = outcomes
+  const unstarted = { ...found, begun: found.begun - 1 }
+  if (isExpired(unstarted, context.runtime.clock.wallMs())) {
+    const message = `${where}: job ${found.id} expired before its first attempt`
+    return {
+      operations: completionOperations(outcomes, unstarted, expiredOutcome()),
+      report: () => logOf(context).warn({ event: 'job-expired', where, job: found.id }, message),
+    }
+  }
+  const started = found.debounce === undefined ? found : await startDebounced(context, queue, found)
+  if (started === undefined) return undefined
+  if (typeof started === 'number') {
+    const released = dequeue(context.runtime, queue, found)
+    return {
+      operations: withoutRepeats([
+        ...released,
+        ...reschedule(queue, { ...unstarted, slot: undefined }, started),
+      ]),
+    }
+  }
+  if (!found.hasProgress && !found.isLost) return started
+  return { ...started, progress: (await context.store.get(rowKey(queue, 'checkpoint', found.id))).value }
+}
+
+/** Throws the error with which a job is dead-lettered if it was claimed after its last attempt. */
+export function refuseIfExhausted({ begun, isLost, errors }: ClaimedJob, attempts: number): void {
+  if (begun <= attempts) return
+  const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
+  // Unless a claim was lost, `attempts` was lowered while the job waited for its retry.
+  if (!isLost) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
+  throw new Error(`${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}`)
+}

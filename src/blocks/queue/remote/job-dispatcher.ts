@@ -1,0 +1,284 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { Timer } from '../../../runtime/runtime.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import { aborted, type BlockContext } from '../../core/block-context.ts'
+import { checkWriteAccess } from '../../core/check-write-access.ts'
+import { ClaimSession } from '../../core/claim/claim-session.ts'
+import { isTransient } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import { type Closable, closable } from '../../core/graceful-close.ts'
+import { logOf } from '../../core/monitor.ts'
+import { runSchedules } from '../../stored-schedule/schedule-runner.ts'
+import type { ClaimedJob } from '../claim/claim-writer.ts'
+import { JobClaimer } from '../claim/job-claimer.ts'
+import { malformedRowHandler } from '../claim/malformed-rows.ts'
+import { ConcurrencySlots } from '../concurrency-slots.ts'
+import { rowKey } from '../job-rows.ts'
+import { JobHandover, type Offer, type Recipient } from './job-handover.ts'
+import { disabledBreaker } from './remote-failures.ts'
+import type { RemoteJob } from './remote-types.ts'
+
+/** A dispatcher stops this long after its last poll or heartbeat. Until then it fires the queue's schedules. */
+export const LINGER_MS = 60_000
+/** How long a poll whose wait is over may take to check the queue, by default. */
+const CHECK_TIMEOUT_MS = 10_000
+/** The same under a rate limit, where the check may be waiting for the limiter. */
+const LIMITED_CHECK_MS = 1_000
+/** Callers choose the names of queues, so the number of lingering dispatchers needs a bound. */
+const IDLE_DISPATCHERS_MAX = 256
+
+/** One call of `claim`. */
+export interface PollRequest extends Recipient {
+  readonly max: number
+  readonly waitMs: number
+  readonly timeoutMs: number | undefined
+  readonly signal: AbortSignal | undefined
+}
+
+interface Poll extends PollRequest {
+  /** Whether jobs are being handed to it. */
+  isServed: boolean
+  /** Whether its wait is over. It ends with the next full scan that finds nothing. */
+  isDue: boolean
+  readonly end: (outcome: RemoteJob<unknown>[] | { readonly error: unknown }) => void
+}
+
+const dispatchers = new WeakMap<BlockContext, Map<string, JobDispatcher>>()
+
+/** Returns the dispatcher that all polls of this client share, and starts it if there is none. */
+export function dispatcherOf(context: BlockContext, queue: string, perSecond?: number): JobDispatcher {
+  const running = dispatchers.get(context) ?? new Map<string, JobDispatcher>()
+  dispatchers.set(context, running)
+  const name = `${queue} ${perSecond}`
+  const found = running.get(name)
+  if (found !== undefined) return found
+  const idle = [...running.values()].filter((each) => each.isIdle)
+  if (idle.length >= IDLE_DISPATCHERS_MAX) void idle[0]!.close()
+  const started = new JobDispatcher(context, { queue, perSecond, onStop: () => running.delete(name) })
+  running.set(name, started)
+  return started
+}
+
+interface DispatcherOptions {
+  readonly queue: string
+  readonly perSecond: number | undefined
+  readonly onStop: () => void
+}
+
+/** Claims as many jobs of a queue as its waiting polls ask for, and hands them over. It holds no job beyond that. */
+export class JobDispatcher {
+  readonly #context: BlockContext
+  readonly #options: DispatcherOptions
+  readonly #where: string
+  /** A session of its own, so that no lease is kept alive once the dispatcher has stopped. */
+  readonly #session: ClaimSession
+  readonly #slots = new ConcurrencySlots(0)
+  readonly #claimer: JobClaimer
+  readonly #handover: JobHandover
+  readonly #closable: Closable
+  readonly #closing = new AbortController()
+  /** Ends the claimer's wait for a change. */
+  #waiting = new AbortController()
+  /** In the order of their arrival. */
+  readonly #polls = new Set<Poll>()
+  readonly #claimed: ClaimedJob[] = []
+  readonly #inFlight = new Set<Promise<unknown>>()
+  #linger: Timer | undefined
+  /** The error of the latest claim, if it failed. */
+  #failure: { readonly error: unknown } | undefined
+
+  constructor(context: BlockContext, options: DispatcherOptions) {
+    const { queue, perSecond } = options
+    const where = `queue ${queue}`
+    const parent = new BackgroundTask(context, { where, action: 'claim jobs for remote workers' })
+    this.#context = context
+    this.#options = options
+    this.#where = where
+    this.#session = new ClaimSession(context)
+    this.#claimer = new JobClaimer(context, this.#session, {
+      ...{ queue, where, perSecond, perKey: undefined, batchSize: 1, slots: this.#slots },
+      breaker: disabledBreaker(context),
+      mayProbe: () => false,
+      onMalformed: malformedRowHandler(context, { queue, where, keepsResults: true }),
+      start: (job) => this.#claimed.push(job),
+      beginCheck: () => this.#beginCheck(),
+    })
+    const onWritten = (key: Uint8Array): void => this.#claimer.noticeWritten(key)
+    this.#handover = new JobHandover(context, { queue, where, parent, onWritten })
+    this.#closable = closable(context, where, { stop: () => this.#stop(), release: () => undefined })
+    this.#track(this.#run(parent))
+    this.keepRunning()
+  }
+
+  get isIdle(): boolean {
+    return this.#polls.size === 0
+  }
+
+  /** Resolves with the jobs that were handed over, or with none once the wait is over and the queue was found empty. */
+  poll(request: PollRequest): Promise<RemoteJob<unknown>[]> {
+    const { runtime } = this.#context
+    const { signal, waitMs, timeoutMs } = request
+    const isLimited = this.#options.perSecond !== undefined
+    return new Promise((resolve, reject) => {
+      let timer: Timer | undefined
+      const onAbort = (): void => poll.end({ error: aborted(signal) })
+      const poll: Poll = {
+        ...{ ...request, isServed: false, isDue: false },
+        end: (outcome) => {
+          if (!this.#polls.delete(poll)) return
+          timer?.cancel()
+          signal?.removeEventListener('abort', onAbort)
+          this.#pollsChanged()
+          if ('error' in outcome) reject(outcome.error)
+          else resolve(outcome)
+        },
+      }
+      const onDue = (): void => {
+        poll.isDue = true
+        this.#waiting.abort()
+        const checkMs = timeoutMs ?? CHECK_TIMEOUT_MS
+        const onTimeout = (): void => poll.end(this.#failure ?? { error: this.#unavailable(checkMs) })
+        if (!isLimited || checkMs <= LIMITED_CHECK_MS) timer = runtime.timer(checkMs, onTimeout)
+        else
+          timer = runtime.timer(LIMITED_CHECK_MS, () => {
+            if (poll.isServed) timer = runtime.timer(checkMs - LIMITED_CHECK_MS, onTimeout)
+            else poll.end(this.#failure ?? [])
+          })
+      }
+      this.#polls.add(poll)
+      if (signal?.aborted) return onAbort()
+      signal?.addEventListener('abort', onAbort)
+      if (waitMs === 0) onDue()
+      else timer = runtime.timer(waitMs, onDue)
+      this.#pollsChanged()
+    })
+  }
+
+  /** Restarts the time after which an idle dispatcher stops. */
+  keepRunning(): void {
+    this.#linger?.cancel()
+    if (this.isIdle && !this.#closing.signal.aborted)
+      this.#linger = this.#context.runtime.timer(LINGER_MS, () => void this.close())
+  }
+
+  /** Never rejects. */
+  close(): Promise<void> {
+    return this.#closable.close()
+  }
+
+  /** Never rejects. A loop ends by itself only if the store was closed. */
+  async #run(parent: BackgroundTask): Promise<void> {
+    const { queue } = this.#options
+    const { signal } = this.#closing
+    await checkWriteAccess(this.#context, [rowKey(queue, 'end')]).catch((error: unknown) => this.#fail(error))
+    const loops = [
+      parent.loop(signal, () => this.#claim()),
+      runSchedules(this.#context, { queue, parent, onTrouble: undefined, signal }),
+    ]
+    await Promise.race(loops)
+    void this.close()
+    await Promise.all(loops)
+  }
+
+  /** Passes a permanent error, such as a missing role, to the polls. The next poll starts a new dispatcher. */
+  #fail(error: unknown): void {
+    for (const poll of this.#polls) poll.end({ error })
+    void this.close()
+  }
+
+  #pollsChanged(): void {
+    let wanted = 0
+    for (const { isServed, max } of this.#polls) if (!isServed) wanted += max
+    this.#slots.resize(wanted)
+    this.keepRunning()
+  }
+
+  /** A scan that begins now may end the polls that are due now. Returns the function that does so. */
+  #beginCheck(): (() => void) | undefined {
+    const due = [...this.#polls].filter(({ isDue, isServed }) => isDue && !isServed)
+    if (due.length === 0) return undefined
+    return () => {
+      for (const poll of due) poll.end([])
+    }
+  }
+
+  async #claim(): Promise<void> {
+    if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#slots.changed()
+    if (this.#waiting.signal.aborted) this.#waiting = new AbortController()
+    try {
+      await this.#claimer.claim(this.#waiting.signal, this.#failure !== undefined)
+      this.#failure = undefined
+    } catch (error) {
+      this.#failure = { error }
+      // A long poll waits out a transient error, and gets it only if it lasts.
+      if (!isTransient(error)) this.#fail(error)
+      throw error
+    } finally {
+      await this.#dispatch(this.#claimed.splice(0))
+    }
+  }
+
+  /** Divides the jobs among the waiting polls. The next claim may begin while the handovers are being committed. */
+  async #dispatch(jobs: ClaimedJob[]): Promise<void> {
+    const count = jobs.length
+    if (count === 0) return
+    const preparing: Promise<unknown>[] = []
+    for (const poll of this.#polls) {
+      if (poll.isServed || jobs.length === 0) continue
+      poll.isServed = true
+      const offers = Promise.all(jobs.splice(0, poll.max).map((job) => this.#handover.prepare(job, poll)))
+      preparing.push(offers)
+      this.#track(
+        offers.then((all) =>
+          this.#serve(
+            poll,
+            all.filter((offer) => offer !== undefined),
+          ),
+        ),
+      )
+    }
+    this.#pollsChanged()
+    this.#slots.release(count)
+    await Promise.all([...preparing, ...jobs.map((job) => this.#handover.giveBack(job))])
+  }
+
+  async #serve(poll: Poll, offers: readonly Offer[]): Promise<void> {
+    const handed = this.#polls.has(poll) ? await this.#handover.transfer(offers, poll.lease) : offers
+    if (!this.#polls.has(poll)) {
+      await Promise.all(handed.map(({ claimed }) => this.#handover.giveBack(claimed)))
+    } else if (handed.length > 0) {
+      return poll.end(handed.map(({ job, claimed }) => ({ ...job, token: claimed.version })))
+    }
+    poll.isServed = false
+    this.#pollsChanged()
+    this.#waiting.abort()
+  }
+
+  #track(work: Promise<unknown>): void {
+    this.#inFlight.add(work)
+    void work.finally(() => this.#inFlight.delete(work))
+  }
+
+  /** Jobs that were handed over stay claimed. Those on their way to a poll return to the queue. */
+  async #stop(): Promise<void> {
+    const where = this.#where
+    this.#options.onStop()
+    this.#closing.abort()
+    this.#waiting.abort()
+    this.#linger?.cancel()
+    const message = `${where}: the client was closed while the call was waiting for jobs`
+    for (const poll of this.#polls) poll.end({ error: new DureError('closed', message) })
+    this.#slots.wake()
+    while (this.#inFlight.size > 0) await Promise.all(this.#inFlight)
+    await this.#claimer.close()
+    await this.#session.close().catch((err: unknown) => {
+      const text = `${where}: a lease could not be released, and will expire instead: ${errorText(err)}`
+      logOf(this.#context).warn({ event: 'retrying', where, err }, text)
+    })
+  }
+
+  #unavailable(timeoutMs: number): DureError {
+    const message = `${this.#where}: no job was claimed, because the store did not respond within ${timeoutMs} ms: try again`
+    return new DureError('unavailable', message)
+  }
+}

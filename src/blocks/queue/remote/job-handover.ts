@@ -1,0 +1,168 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { Operation } from '../../../ports/key-value/key-value-store.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { sessionKey } from '../../core/claim/session-rows.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import type { ClaimedJob } from '../claim/claim-writer.ts'
+import { countThatFits } from '../commit-size.ts'
+import type { QueueReader } from '../handle/job-state.ts'
+import { JobCompleter } from '../job-completer.ts'
+import type { Completion } from '../job-failures.ts'
+import { locationInId } from '../job-id.ts'
+import { enqueue, putLocator, putRunning } from '../job-moves.ts'
+import { encodePosition, type Holder, withoutLabel } from '../job-rows.ts'
+import { needsPreparation, prepareJob, refuseIfExhausted } from '../prepare-job.ts'
+import { failureCompletion, outcomesOf } from './remote-failures.ts'
+import { putLease, REMOTE_WORKER, type RemoteLease } from './remote-lease.ts'
+import type { RemoteJob } from './remote-types.ts'
+
+/** The queue as one caller of `claim` has declared it, and the options of that caller. */
+export interface Recipient<Data = unknown> {
+  readonly reader: QueueReader<Data>
+  readonly lease: RemoteLease
+}
+
+/** A job that is ready to run. */
+export interface Offer {
+  readonly claimed: ClaimedJob
+  readonly job: Omit<RemoteJob<unknown>, 'token'>
+}
+
+interface Dependencies {
+  readonly queue: string
+  readonly where: string
+  readonly parent: BackgroundTask
+  /** Called with the key of each row that was put. */
+  readonly onWritten: (key: Uint8Array) => void
+}
+
+/** Passes jobs that this process has claimed to a remote worker, or back to the queue. None of its methods rejects. */
+export class JobHandover {
+  readonly #context: BlockContext
+  readonly #dependencies: Dependencies
+  readonly #completer: JobCompleter
+  readonly #task: BackgroundTask
+
+  constructor(context: BlockContext, dependencies: Dependencies) {
+    const { where, parent } = dependencies
+    this.#context = context
+    this.#dependencies = dependencies
+    this.#completer = new JobCompleter(context, { where, parent })
+    this.#task = new BackgroundTask(context, { where, parent, action: 'hand jobs to remote workers' })
+  }
+
+  /** Returns undefined for a job that is not to run, once the reason is stored: it has expired, or is postponed or exhausted. */
+  async prepare(found: ClaimedJob, { reader, lease }: Recipient): Promise<Offer | undefined> {
+    const target = { outcomes: outcomesOf(reader, found), where: this.#dependencies.where }
+    const prepared = needsPreparation(found)
+      ? await this.#task.retryUntilStopped(found.lease.signal, () => prepareJob(this.#context, target, found))
+      : found
+    if (prepared === undefined) return undefined
+    if (!('key' in prepared)) return this.#store(found, prepared)
+    const { id, group: key, begun: attempt, trace: traceparent } = prepared
+    try {
+      refuseIfExhausted(prepared, lease.attempts)
+      const progress: unknown = prepared.progress && JSON.parse(text(prepared.progress))
+      const data = await reader.read(prepared.data)
+      return { claimed: prepared, job: { id, data, key, attempt, progress, traceparent } }
+    } catch (error) {
+      const action = hasCode(error, 'corrupt') ? 'fail' : 'retry'
+      return this.#store(found, failureCompletion(reader, { job: prepared, lease }, error, action))
+    }
+  }
+
+  /** Returns the offers with the versions of their relabelled rows. It leaves out the jobs that were cancelled meanwhile. */
+  async transfer(offers: readonly Offer[], lease: RemoteLease): Promise<Offer[]> {
+    const commits: Promise<Offer[]>[] = []
+    for (let remaining = offers; remaining.length > 0; ) {
+      const id = this.#context.runtime.random.id().toString(36)
+      const holder = { worker: REMOTE_WORKER, session: text(sessionKey(id)) }
+      const relabelled = remaining.map((offer) => ({
+        offer,
+        operations: this.#relabel(offer.claimed, holder),
+      }))
+      const batch = relabelled.slice(0, countThatFits(relabelled, 1))
+      commits.push(this.#commit(batch, holder, lease))
+      remaining = remaining.slice(batch.length)
+    }
+    return (await Promise.all(commits)).flat()
+  }
+
+  /** Requeues a job that no worker has received, at its position and without using an attempt. */
+  async giveBack(claimed: ClaimedJob): Promise<void> {
+    const requeued = enqueue(this.#dependencies.queue, { ...claimed, begun: claimed.begun - 1 })
+    await this.#store(claimed, { operations: [{ kind: 'delete', key: claimed.key }, ...requeued] })
+  }
+
+  /** A ticket has only the id of its job, so a job whose id does not contain its position gets a locator. */
+  #relabel(claimed: ClaimedJob, holder: Holder): Operation[] {
+    const { queue } = this.#dependencies
+    const job = { ...claimed, begun: claimed.begun - 1 }
+    if (hasPositionInId(job)) return [putRunning(queue, job, holder)]
+    return [putRunning(queue, { ...job, isMoved: true }, holder), putLocator(queue, job)]
+  }
+
+  /**
+   * Repeats the commit until its outcome is known. Each repeat compares the same rows, so at most one is applied. If the
+   * session of this process ends first, the jobs are recovered like those of any dead worker.
+   */
+  async #commit(
+    all: readonly { readonly offer: Offer; readonly operations: readonly Operation[] }[],
+    holder: Holder,
+    lease: RemoteLease,
+  ): Promise<Offer[]> {
+    const { store, runtime } = this.#context
+    const leaseRow = putLease(utf8(holder.session), {
+      ...lease,
+      claimedAt: Math.floor(runtime.clock.wallMs()),
+    })
+    let batch = all
+    const transferred = ({ offer: { claimed, job } }: (typeof all)[number], version: Version): Offer => ({
+      claimed: { ...claimed, version, isMoved: claimed.isMoved || !hasPositionInId(claimed) || undefined },
+      job,
+    })
+    const offers = await this.#task.retryUntilStopped(all[0]!.offer.claimed.lease.signal, async () => {
+      for (;;) {
+        const comparisons = batch.map(({ offer: { claimed } }) => ({
+          key: claimed.key,
+          version: claimed.version,
+        }))
+        const operations = [leaseRow, ...batch.flatMap((each) => each.operations)]
+        const result = await store.commit({ comparisons, operations })
+        if (result.committed) return batch.map((each) => transferred(each, result.version))
+        const unchanged = batch.filter((_, at) => result.found[at] === comparisons[at]!.version)
+        if (unchanged.length > 0) {
+          batch = unchanged
+          continue
+        }
+        // Every row has changed, perhaps by an earlier attempt whose response was lost.
+        const rows = await getMany(
+          store,
+          comparisons.map(({ key }) => key),
+        )
+        return batch.flatMap((each, at) => {
+          const { value, version } = rows[at]!
+          const label = value && withoutLabel({ key: comparisons[at]!.key, value, version })
+          return label?.holder.session === holder.session ? [transferred(each, version)] : []
+        })
+      }
+    })
+    return offers ?? []
+  }
+
+  async #store({ key, version, lease }: ClaimedJob, { operations, report }: Completion): Promise<undefined> {
+    const outcome = await this.#completer.write({ claimed: { key, version }, lease, operations })
+    if (outcome === 'refused') return
+    report?.()
+    for (const operation of operations)
+      if (operation.kind === 'put') this.#dependencies.onWritten(operation.key)
+  }
+}
+
+function hasPositionInId(job: ClaimedJob): boolean {
+  const inId = locationInId(job.id)
+  return inId !== undefined && encodePosition(inId) === encodePosition(job)
+}

@@ -1,0 +1,232 @@
+import type { Names } from '../../../foundation/check-names.ts'
+import { described } from '../../../foundation/described.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { callNames } from '../../../ports/key-value/names.ts'
+import { validateCallOptions } from '../../../ports/key-value/validation.ts'
+import { checkOptionNames } from '../../core/check-option-names.ts'
+import { type Claim, claimOf } from '../../core/claim/claim.ts'
+import { checkDelay, DEFAULT_ATTEMPTS, type FailureAction } from '../../core/failure-policy.ts'
+import { recordAttempt } from '../activity/record-activity.ts'
+import type { QueueReader } from '../handle/job-state.ts'
+import { putProgress } from '../job-moves.ts'
+import { completionOperations, type EncodedOutcome, resultOf } from '../job-outcome.ts'
+import { encodeProgress } from '../job-progress.ts'
+import { type PerKey, storeLimits } from '../keys/key-limits.ts'
+import { checkKey } from '../new-jobs.ts'
+import { checkWorkLimits } from '../worker.ts'
+import { type HeldJob, type Refusal, readHeld, refusalOf } from './held-jobs.ts'
+import { dispatcherOf } from './job-dispatcher.ts'
+import { failureCompletion, outcomesOf } from './remote-failures.ts'
+import { putLease } from './remote-lease.ts'
+import {
+  type JobFailure,
+  type JobHeartbeat,
+  type JobSuccess,
+  type JobTicket,
+  type RemoteClaimOptions,
+  type RemoteJob,
+  remoteLimits,
+  type TicketResult,
+} from './remote-types.ts'
+import { updateHeld } from './update-held.ts'
+
+const claimNames: Names<RemoteClaimOptions> = {
+  ...{ max: true, waitMs: true, leaseMs: true, attempts: true, backoffMs: true, perSecond: true },
+  ...callNames,
+}
+
+/**
+ * The pull API of a queue, for workers that are not tied to one process: a program in another language behind the HTTP
+ * API, or a serverless function.
+ *
+ * ```ts
+ * for (const job of await mails.remote.claim({ max: 10, waitMs: 20_000 })) {
+ *   await mails.remote.complete([{ id: job.id, token: job.token, result: await send(job.data) }])
+ * }
+ * ```
+ *
+ * A claim exists only in the store, so any process can renew or end it. Without a heartbeat it ends after `leaseMs`, and
+ * the job runs again.
+ */
+export class RemoteJobs<Data, Result> {
+  readonly #reader: QueueReader<Data>
+  readonly #perKey: PerKey | undefined
+
+  constructor(reader: QueueReader<Data>, perKey: PerKey | undefined) {
+    this.#reader = reader
+    this.#perKey = perKey
+  }
+
+  /** Claims up to `max` jobs. Returns none if no job is due within `waitMs`. An aborted call uses no attempt of any job. */
+  async claim(options: RemoteClaimOptions = {}): Promise<readonly RemoteJob<Data>[]> {
+    const reader = this.#reader
+    const { context, queue } = reader
+    checkOptionNames(context, options, { call: 'queue.remote.claim', names: claimNames })
+    const {
+      max = 1,
+      waitMs = 0,
+      leaseMs = remoteLimits.leaseMsDefault,
+      attempts = DEFAULT_ATTEMPTS,
+    } = options
+    const { backoffMs, perSecond, signal, timeoutMs } = options
+    validateCallOptions({ signal, timeoutMs })
+    checkInteger('max', max, 1, remoteLimits.jobsMax)
+    checkInteger('waitMs', waitMs, 0, remoteLimits.waitMsMax)
+    checkInteger('leaseMs', leaseMs, remoteLimits.leaseMsMin, remoteLimits.leaseMsMax)
+    checkWorkLimits({ attempts, perSecond })
+    if (backoffMs !== undefined) checkDelay('backoffMs', backoffMs)
+    if (this.#perKey !== undefined)
+      await storeLimits(context, { queue, where: `queue ${queue}` }, this.#perKey)
+    const request = { reader, lease: { leaseMs, attempts, backoffMs }, max, waitMs, signal, timeoutMs }
+    return (await dispatcherOf(context, queue, perSecond).poll(request)) as RemoteJob<Data>[]
+  }
+
+  /**
+   * Renews the claims for another `leaseMs`, and stores their progress. Jobs that were claimed together may share a
+   * lease, so a heartbeat for one can renew the others.
+   */
+  async heartbeat(
+    jobs: readonly JobHeartbeat[],
+    options: CallOptions = {},
+  ): Promise<readonly TicketResult[]> {
+    const { context, queue } = this.#reader
+    const tickets = checkTickets(jobs, options)
+    const reports = jobs.map(({ progress }) =>
+      progress === undefined ? undefined : encodeProgress(progress),
+    )
+    const refusals = await updateHeld(this.#reader, tickets, options, ({ job, session, lease }, at) => ({
+      unchanged: session,
+      operations: [
+        putLease(session.key, lease),
+        ...putProgress(queue, { id: job.id, progress: reports[at] }),
+      ],
+    }))
+    // The schedules of a queue also have to fire while all its workers are busy.
+    if (refusals.includes(undefined)) dispatcherOf(context, queue).keepRunning()
+    return resultsOf(tickets, refusals)
+  }
+
+  /** Completes the jobs. Repeating a completion succeeds, for as long as the job's result is kept. */
+  async complete(
+    jobs: readonly JobSuccess<Result>[],
+    options: CallOptions = {},
+  ): Promise<readonly TicketResult[]> {
+    const tickets = checkTickets(jobs, options)
+    const results = jobs.map(encodeResult)
+    const refusals = await updateHeld(this.#reader, tickets, options, (held, at) => ({
+      unchanged: held.checkpoint,
+      operations: completionOperations(outcomesOf(this.#reader, held.job), held.job, results[at]!),
+      report: () => this.#count(held, false),
+    }))
+    return resultsOf(
+      tickets,
+      refusals.map((refusal) => (refusal?.isCompleted ? undefined : refusal)),
+    )
+  }
+
+  /** Ends the attempts as failed. A repeated call is refused with `lease-lost`, and uses no further attempt. */
+  async fail(jobs: readonly JobFailure[], options: CallOptions = {}): Promise<readonly TicketResult[]> {
+    const tickets = checkTickets(jobs, options)
+    const failures = jobs.map((job) => [job.error, actionOf(job)] as const)
+    const refusals = await updateHeld(this.#reader, tickets, options, (held, at) => {
+      const { operations, report } = failureCompletion(this.#reader, held, ...failures[at]!)
+      // A snooze has no report, and is not a failure.
+      const reportFailure = (): void => {
+        report?.()
+        this.#count(held, true)
+      }
+      return { unchanged: held.checkpoint, operations, ...(report && { report: reportFailure }) }
+    })
+    return resultsOf(tickets, refusals)
+  }
+
+  /**
+   * Turns a ticket into a claim for `holding` and for `tx.confirm`, which completes the job with `result` in the commit
+   * of the transaction. Throws `lease-lost` or `job-cancelled` if the claim has ended. Its signal never fires.
+   */
+  async attach(job: JobSuccess<Result>, options: CallOptions = {}): Promise<Claim> {
+    const reader = this.#reader
+    const tickets = checkTickets([job], options)
+    const result = encodeResult(job)
+    const [held] = await readHeld(reader, tickets, options)
+    if (held === undefined) {
+      const { code, message } = await refusalOf(reader, tickets[0]!, options)
+      throw new DureError(code, message)
+    }
+    // A heartbeat may store progress after this read, so the row is deleted if the read did not find it.
+    const ending = { ...held.job, hasProgress: true }
+    const { key, version } = ending
+    return claimOf(reader.context.store, [{ key, version }], new AbortController().signal, {
+      get operations() {
+        return completionOperations(outcomesOf(reader, ending), ending, result)
+      },
+      confirmed: () => this.#count(held, false),
+    })
+  }
+
+  #count({ job, lease: { claimedAt } }: HeldJob, isFailed: boolean): void {
+    const { context, queue } = this.#reader
+    const runMs = context.runtime.clock.wallMs() - claimedAt
+    recordAttempt(context, queue, { key: job.group, isFailed, waitMs: claimedAt - job.dueAt, runMs })
+  }
+}
+
+function checkInteger(name: string, value: number, min: number, max: number): void {
+  if (Number.isSafeInteger(value) && value >= min && value <= max) return
+  refuseArgument(`${name} is ${described(value)}`, `use an integer from ${min} to ${max}`)
+}
+
+/** Validates the arguments of a call, and returns copies of the tickets. */
+function checkTickets(jobs: readonly JobTicket[], options: CallOptions): JobTicket[] {
+  validateCallOptions(options)
+  if (!Array.isArray(jobs))
+    refuseArgument(`the jobs are ${described(jobs)}`, 'pass an array of { id, token }')
+  if (jobs.length > remoteLimits.jobsMax)
+    refuseArgument(`the call has ${jobs.length} jobs`, `pass at most ${remoteLimits.jobsMax} at a time`)
+  const seen = new Set<string>()
+  return jobs.map((job: JobTicket | undefined) => {
+    const [id, token] = [checkKey(job?.id as string, 'the id of a job'), job!.token]
+    checkInteger(`the token of job ${id}`, token, 1, Number.MAX_SAFE_INTEGER)
+    if (seen.size === seen.add(`${token} ${id}`).size)
+      refuseArgument(`the call has the job ${id} twice`, 'pass each job once')
+    return { id, token }
+  })
+}
+
+function encodeResult({ id, token, result }: JobSuccess<unknown>): EncodedOutcome {
+  try {
+    return resultOf(result, token)
+  } catch (cause) {
+    if (!(cause instanceof DureError)) throw cause
+    throw new DureError('invalid', `the result of job ${id} cannot be stored: ${cause.message}`, { cause })
+  }
+}
+
+function actionOf({ id, error, action = 'retry' }: JobFailure): FailureAction {
+  if (typeof action === 'object' && action !== null && 'snoozeMs' in action) {
+    checkDelay('snoozeMs', action.snoozeMs)
+    return { snoozeMs: action.snoozeMs }
+  }
+  if (error === undefined) refuseArgument(`the failure of job ${id} has no error`, 'say what went wrong')
+  if (action === 'retry' || action === 'skip') return action
+  if (action === 'dead-letter') return 'fail'
+  if (action?.retryInMs === undefined)
+    refuseArgument(
+      `the action for job ${id} is ${described(action)}`,
+      'use "retry", "dead-letter", "skip", { retryInMs } or { snoozeMs }',
+    )
+  checkDelay('retryInMs', action.retryInMs)
+  return { retryInMs: action.retryInMs }
+}
+
+const resultsOf = (
+  tickets: readonly JobTicket[],
+  refusals: readonly (Refusal | undefined)[],
+): TicketResult[] =>
+  refusals.map((refusal, at) =>
+    refusal === undefined
+      ? { id: tickets[at]!.id, ok: true }
+      : { id: refusal.id, ok: false, code: refusal.code, message: refusal.message },
+  )

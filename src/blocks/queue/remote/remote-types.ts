@@ -1,0 +1,71 @@
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import type { AfterError } from '../../core/failure-policy.ts'
+
+/** The bounds and defaults of remote claims. */
+export const remoteLimits = {
+  jobsMax: 256,
+  waitMsMax: 60_000,
+  leaseMsDefault: 30_000,
+  leaseMsMin: 100,
+  leaseMsMax: 24 * 60 * 60_000,
+} as const
+
+export interface RemoteClaimOptions extends CallOptions {
+  /** Maximum number of jobs, from 1 to 256 (default 1). The call returns as soon as it has any. */
+  readonly max?: number | undefined
+  /** How long to wait for a job if none is due, up to 60,000 (default 0). */
+  readonly waitMs?: number | undefined
+  /** How long the claims last without a heartbeat, from 100 ms to a day (default 30 seconds). */
+  readonly leaseMs?: number | undefined
+  /** Maximum attempts before a job is dead-lettered (default 5). An attempt whose lease ended counts too. */
+  readonly attempts?: number | undefined
+  /** A fixed delay before a retry. The default is exponential backoff with jitter, from 1 second up to 60. */
+  readonly backoffMs?: number | undefined
+  /** Rate limit in jobs per second, shared by all workers that set it. */
+  readonly perSecond?: number | undefined
+}
+
+/** Identifies one attempt of a job. It is plain data, so it can be sent to another process. */
+export interface JobTicket {
+  readonly id: string
+  /** The fencing token: greater than that of every earlier attempt of this job. */
+  readonly token: number
+}
+
+/** A job that `queue.remote.claim` has claimed. */
+export interface RemoteJob<Data> extends JobTicket {
+  readonly data: Data
+  readonly key?: string | undefined
+  /** The number of this attempt, starting at 1. */
+  readonly attempt: number
+  /** The latest progress that an earlier attempt reported. */
+  readonly progress?: unknown
+  /** The W3C `traceparent` of the span that added the job. */
+  readonly traceparent?: string | undefined
+}
+
+export interface JobHeartbeat extends JobTicket {
+  /** Any JSON value of up to 64 KiB, for `queue.get(id)` and for later attempts. */
+  readonly progress?: unknown
+}
+
+export interface JobSuccess<Result> extends JobTicket {
+  readonly result?: Result | undefined
+}
+
+export interface JobFailure extends JobTicket {
+  /** An `Error`, or anything with its fields. It is required unless the job is snoozed. */
+  readonly error?: unknown
+  /** Like the result of a worker's `onError` (default `retry`). `{ snoozeMs: 0 }` returns a job without using an attempt. */
+  readonly action?: AfterError | undefined
+}
+
+/** What a call did for one ticket. A refused ticket has changed nothing, and its worker should stop working on the job. */
+export type TicketResult =
+  | { readonly id: string; readonly ok: true }
+  | {
+      readonly id: string
+      readonly ok: false
+      readonly code: 'lease-lost' | 'job-cancelled'
+      readonly message: string
+    }
