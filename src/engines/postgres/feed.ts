@@ -57,9 +57,10 @@ export class Feed {
   #fallbackTimer: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(connections: Connections) {
+  constructor(connections: Connections, onStaged: () => void) {
     this.#connections = connections
     this.#registrations = new Registrations(connections, {
+      onStaged,
       onHint: (watched) => this.#markStale(watched, 'hint'),
       onLost: () => this.#poll(),
     })

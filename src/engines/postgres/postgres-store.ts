@@ -101,7 +101,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
     this.#shortRanges = new ShortRanges(connections, this.#writes)
     this.#staging = new Staging(connections, this.#writes)
     this.#leases = new Leases(connections, this.#calls, this.#writes)
-    this.#feed = new Feed(connections)
+    this.#feed = new Feed(connections, () => void this.#staging.drainNow())
     this.#snapshots = new Snapshots(connections)
     this.#expiry = new Expiry(connections, this.#writes)
   }

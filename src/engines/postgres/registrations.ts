@@ -4,7 +4,7 @@ import { Call } from '../core/call.ts'
 import type { Connections } from './connections.ts'
 import { FailureWarning } from './failure-warning.ts'
 import { Listener } from './listener.ts'
-import { REGISTRATION_TTL_MS } from './schema/clients.ts'
+import { REGISTRATION_TTL_MS, STAGED_NOTIFICATION } from './schema/clients.ts'
 
 const CALL_MS = 5_000
 const RETRY_MS = 1_000
@@ -29,6 +29,8 @@ export interface WatchedRange {
 export interface RegistrationEvents {
   /** The range may have changes that earlier reads did not see. */
   readonly onHint: (watched: WatchedRange) => void
+  /** A transaction that called `add_job` has committed. */
+  readonly onStaged: () => void
   /** No range is registered any longer. */
   readonly onLost: () => void
 }
@@ -60,6 +62,7 @@ export class Registrations {
     )
     this.#listener = new Listener(connections, {
       onNotification: (payload) => {
+        if (payload === STAGED_NOTIFICATION) return events.onStaged()
         const watched = this.#byId.get(Number(payload))
         if (watched !== undefined) events.onHint(watched)
       },

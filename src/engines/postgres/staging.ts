@@ -25,6 +25,8 @@ export class Staging {
   #emptyPolls = 0
   #isPolling = false
   #timer: NodeJS.Timeout | undefined
+  #isDrainWanted = false
+  #isDraining = false
   #isClosed = false
 
   constructor(connections: Connections, writes: Writes) {
@@ -49,6 +51,24 @@ export class Staging {
       this.#schedulePoll()
     }
     return isStaged
+  }
+
+  /** Applies the rows that `add_job` has staged. Calls that arrive during a drain share the next one. */
+  async drainNow(): Promise<void> {
+    this.#isDrainWanted = true
+    if (this.#isDraining) return
+    this.#isDraining = true
+    try {
+      while (this.#isDrainWanted && !this.#isClosed) {
+        this.#isDrainWanted = false
+        await this.#writes.drain(new Call(CALL_MS))
+      }
+    } catch (error) {
+      // The rows stay staged for the expiry poll, and for every read and write, which report the cause.
+      if (!(error instanceof DureError)) throw error
+    } finally {
+      this.#isDraining = false
+    }
   }
 
   /** Applies the rows of the transactions that have already ended, as far as `timeoutMs` allows. */

@@ -1,5 +1,7 @@
 /** A registered range that is not renewed within this time belongs to a dead process. */
 export const REGISTRATION_TTL_MS = 180_000
+/** The payload of a notification that asks a client to apply the staged rows. Any other payload is the id of a range. */
+export const STAGED_NOTIFICATION = 'staged'
 /** The term of the expirer and of its standby. Each renews it when half has passed. */
 const TERM_MS = 3_000
 /** Even a transaction that writes only unlogged tables waits for synchronous replicas if it prunes a page that it reads. */

@@ -1,3 +1,4 @@
+import { addJobFunctionSql } from './add-job-function.ts'
 import { clientsSql } from './clients.ts'
 import { commitFunctionSql } from './commit-function.ts'
 import { idempotencyNameSql } from './idempotency-name.ts'
@@ -8,7 +9,7 @@ import { timelineSql } from './timeline.ts'
 /** The layout of the stored data. A release refuses a schema with another format. */
 export const FORMAT = 1
 /** The revision of the tables and functions, stored as the comment of `commit`. Increment it in each release that changes them. */
-export const REVISION = 4
+export const REVISION = 5
 
 /**
  * Creates or upgrades everything that Dure has in a database. Every statement is idempotent. `schema` is a quoted
@@ -26,5 +27,6 @@ ${timelineSql(schema, name)}
 ${clientsSql(schema, name)}
 ${commitFunctionSql(schema, name)}
 ${rangeFunctionSql(schema)}
+${addJobFunctionSql(schema)}
 comment on function ${schema}.commit is '${REVISION}';
 `

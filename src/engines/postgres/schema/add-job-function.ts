@@ -1,0 +1,157 @@
+import { NAME_PATTERN } from '../../../foundation/resource-name.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { STAGED_NOTIFICATION } from './clients.ts'
+import { PLAN_SETTINGS } from './plan-settings.ts'
+
+// An engine does not import blocks, so the limits and the row format of queues are repeated here.
+// test/engines/postgres-add-job.test.ts compares both with those of `queue.add`.
+const DATA_BYTES_MAX = 1_000_000
+const KEY_CHARACTERS_MAX = 256
+const PRIORITY_MAX = 9
+const DELAY_DAYS_MAX = 1_000 * 365
+
+/** One client is enough to drain. The second covers a registration whose process has died. */
+const NOTIFIED_CLIENTS = 2
+
+/** `add_job`, which adds a job from SQL. Its signature is public. `schema` is a quoted identifier. */
+export const addJobFunctionSql = (schema: string): string => `
+create or replace function ${schema}.base36(number bigint, width int) returns text language plpgsql immutable as $function$
+declare
+  digits text := '';
+begin
+  for place in 1 .. width loop
+    digits := substr('0123456789abcdefghijklmnopqrstuvwxyz', (number % 36)::int + 1, 1) || digits;
+    number := number / 36;
+  end loop;
+  return digits;
+end
+$function$;
+
+-- Counts UTF-16 code units, as JavaScript does, so that the library accepts every key that passes.
+create or replace function ${schema}.check_job_key(name text, value text, length_max int)
+returns void language plpgsql as $function$
+declare
+  bytes constant bytea := convert_to(value, 'UTF8');
+  units bigint := length(bytes);
+begin
+  if units > length_max then
+    units := length(bytes, 'UTF8');
+    if units <= length_max then
+      units := units + (select count(*) from generate_series(0, length(bytes) - 1) as at where get_byte(bytes, at) >= 240);
+    end if;
+  end if;
+  if units not between 1 and length_max then
+    raise invalid_parameter_value using message = format(
+      'add_job: %s has %s characters: use 1 to %s, or null for none', name, units, length_max);
+  end if;
+end
+$function$;
+
+create or replace function ${schema}.staged_put(key bytea, value text) returns jsonb language sql stable as $function$
+  select jsonb_build_object('kind', 'put', 'key', encode(key, 'base64'), 'value', encode(convert_to(value, 'UTF8'), 'base64'))
+$function$;
+
+-- It runs with the privileges of its owner, so that a caller needs none on the tables.
+create or replace function ${schema}.add_job(
+  queue text, data jsonb, delay interval default null, run_at timestamptz default null, priority int default 0,
+  idempotency_key text default null, key text default null, wake_workers boolean default true)
+returns text language plpgsql security definer set search_path = pg_catalog, pg_temp ${PLAN_SETTINGS} as $function$
+declare
+  zero constant bytea := decode('00', 'hex');
+  now_at constant timestamptz := clock_timestamp();
+  now_us constant bigint := round(extract(epoch from now_at)::numeric * 1000000);
+  added_ms constant bigint := now_us / 1000;
+  -- Orders the jobs of one millisecond.
+  sequence_number constant int := 1 + now_us % 1000;
+  data_text constant text := data::text;
+  data_bytes constant int := length(convert_to(data_text, 'UTF8'));
+  due_ms bigint := added_ms;
+  problem text;
+  digest text;
+  hash text;
+  job_id text;
+  queue_prefix bytea;
+  rank_text text;
+  due_text text;
+  order_text text;
+  job_position bytea;
+  job_value text;
+  watched_key bytea;
+  locator_key bytea;
+  operations jsonb;
+  comparisons jsonb := '[]';
+begin
+  priority := coalesce(priority, 0);
+  problem := case
+    when queue is null or queue !~ '^${NAME_PATTERN}$' then format(
+      'the queue name is %L: use 1 to 63 characters from a-z, 0-9 and ''-'', starting with a letter', left(queue, 100))
+    when data is null then 'data is null: pass a JSON value, such as ''{}'' or ''null'''
+    when data_bytes > ${DATA_BYTES_MAX} then format(
+      'the data of the job has %s bytes: at most ${DATA_BYTES_MAX} are accepted; store it elsewhere, and add its key', data_bytes)
+    when priority not between -${PRIORITY_MAX} and ${PRIORITY_MAX} then format(
+      'priority is %s: use an integer from -${PRIORITY_MAX} to ${PRIORITY_MAX}', priority)
+    when delay is not null and run_at is not null then 'the job has both delay and run_at: use one of them'
+    when delay not between interval '0' and interval '${DELAY_DAYS_MAX} days' then format(
+      'delay is %s: use an interval from 0 to ${DELAY_DAYS_MAX} days', delay)
+    when run_at > now_at + interval '${DELAY_DAYS_MAX} days' then format(
+      'run_at is %s: use a time within ${DELAY_DAYS_MAX} days', run_at)
+  end;
+  if problem is not null then raise invalid_parameter_value using message = 'add_job: ' || problem; end if;
+  perform ${schema}.check_job_key('idempotency_key', idempotency_key, ${limits.idempotencyKeyCharactersMax}),
+    ${schema}.check_job_key('key', key, ${KEY_CHARACTERS_MAX});
+
+  run_at := coalesce(run_at, now_at + delay);
+  if run_at > now_at then due_ms := ceil(round(extract(epoch from run_at)::numeric, 6) * 1000); end if;
+  digest := encode(sha256(convert_to(key, 'UTF8')), 'hex');
+  if key is not null then
+    hash := ${schema}.base36(('x' || substr(digest, 1, 12))::bit(48)::bigint, 6)
+      || ${schema}.base36(('x' || substr(digest, 13, 12))::bit(48)::bigint, 6);
+  end if;
+  job_id := coalesce(idempotency_key, concat(
+    ${schema}.base36(due_ms, 9), ${schema}.base36(sequence_number, 3), ${schema}.base36(priority + ${PRIORITY_MAX}, 1),
+    ${schema}.base36(('x' || right(gen_random_uuid()::text, 12))::bit(48)::bigint, 8), hash));
+
+  queue_prefix := '+queue'::bytea || zero || convert_to(queue, 'UTF8') || zero;
+  rank_text := lpad((${PRIORITY_MAX} - priority)::text, 2, '0');
+  due_text := lpad(to_hex(due_ms), 12, '0');
+  order_text := lpad(to_hex(sequence_number), 4, '0');
+  job_position := rank_text::bytea || zero || (due_text || order_text)::bytea || zero || convert_to(job_id, 'UTF8');
+  job_value := concat('{"id":', to_json(job_id), ',"addedAt":', added_ms, ',"begun":0',
+    case when idempotency_key is not null then ',"isOnce":true' end, ',"group":' || to_json(key)::text, '}', chr(10), data_text);
+  if key is null then
+    watched_key := queue_prefix || 'job'::bytea || zero || job_position;
+    operations := jsonb_build_array(${schema}.staged_put(watched_key, job_value));
+  else
+    -- A job with a key comes with a notice if it is due, and otherwise with a turn at its due time.
+    watched_key := queue_prefix || case when due_ms = added_ms then 'new'::bytea
+      else 'next'::bytea || zero || rank_text::bytea || zero || (due_text || '0000')::bytea end || zero || hash::bytea;
+    operations := jsonb_build_array(
+      ${schema}.staged_put(
+        queue_prefix || 'group'::bytea || zero || hash::bytea || zero || 'e'::bytea || zero || job_position, job_value),
+      ${schema}.staged_put(watched_key,
+        case when due_ms = added_ms then '' else format('{"id":"%s","addedAt":0,"begun":0}', hash) || chr(10) end));
+  end if;
+  if idempotency_key is not null then
+    locator_key := queue_prefix || 'used'::bytea || zero || convert_to(job_id, 'UTF8');
+    comparisons := jsonb_build_array(jsonb_build_array(encode(locator_key, 'base64'), 0));
+    -- PostgreSQL's text cannot contain a zero byte, so its JSON escape is written out.
+    operations := operations || ${schema}.staged_put(locator_key, concat(
+      '{"at":"', rank_text, chr(92), 'u0000', due_text, order_text, chr(92), 'u0000', substr(to_json(job_id)::text, 2),
+      ',"hash":"' || hash || '"', '}'));
+  end if;
+  perform ${schema}.stage(
+    jsonb_build_array(jsonb_build_object('compare', comparisons, 'ranges', '[]'::jsonb, 'operations', operations)), 'null', 0);
+
+  -- No client follows this transaction. The notification is delivered at its COMMIT, and asks for a drain.
+  if wake_workers is not false then
+    perform pg_notify(channel, '${STAGED_NOTIFICATION}') from (
+      select channel from ${schema}.watcher
+      where prefix = queue_prefix and due > now_at and watched_key >= from_key and (to_key is null or watched_key < to_key)
+      group by channel order by max(due) desc limit ${NOTIFIED_CLIENTS}
+    ) as listening;
+  end if;
+  return job_id;
+end
+$function$;
+revoke execute on function ${schema}.add_job from public;
+`

@@ -1,0 +1,187 @@
+import { readFileSync } from 'node:fs'
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { locationInId } from '../../src/blocks/queue/job-id.ts'
+import { DATA_BYTES_MAX, decodeJob } from '../../src/blocks/queue/job-rows.ts'
+import { hashOf } from '../../src/blocks/queue/keys/group-rows.ts'
+import { type JobOptions, newJob } from '../../src/blocks/queue/new-jobs.ts'
+import { Staging } from '../../src/engines/postgres/staging.ts'
+import { type Dure, open } from '../../src/entries/index.ts'
+import { postgres } from '../../src/entries/postgres.ts'
+import { text, utf8 } from '../../src/foundation/bytes.ts'
+import type { StoredRow } from '../../src/ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
+import { nodeTime } from '../../src/runtime/node/node-time.ts'
+import { openRelease } from '../promises/release/release.ts'
+import { PostgresServer, requirePostgres } from './postgres-server.ts'
+
+const PATIENT = { timeout: 30_000 }
+const FUTURE_MS = Date.UTC(2100, 0, 1, 0, 0, 0, 123)
+
+describe.runIf(requirePostgres())('the SQL function add_job', () => {
+  const server = new PostgresServer()
+  let dure: Dure
+  beforeAll(async () => {
+    await server.start()
+    dure = await open({ engine: postgres({ url: server.url }) })
+  })
+  afterAll(async () => {
+    await dure.close()
+    await server[Symbol.asyncDispose]()
+  })
+
+  async function connect(url = server.url): Promise<pg.Client> {
+    const client = new pg.Client({ connectionString: url })
+    await client.connect()
+    onTestFinished(() => client.end())
+    return client
+  }
+
+  async function addJob(client: pg.Client, args: Record<string, unknown>, schema = 'dure'): Promise<string> {
+    const all = { data: '1', ...args }
+    const named = Object.keys(all).map((name, at) => `${name} => $${at + 1}`)
+    const { rows } = await client.query(`select ${schema}.add_job(${named}) as id`, Object.values(all))
+    return rows[0].id
+  }
+
+  const AWKWARD = '주문 "😀"\\\n'
+  const cases = [undefined, AWKWARD].flatMap((key) =>
+    [undefined, AWKWARD].flatMap((idempotencyKey) =>
+      [{ priority: -9 }, { priority: 9, runAt: FUTURE_MS }, { runAt: 0 }].map(
+        (rest): JobOptions => ({ key, idempotencyKey, ...rest }),
+      ),
+    ),
+  )
+  test.each([...cases.entries()])('it writes the rows of queue.add: %d %j', async (at, options) => {
+    const [queue, data] = [`rows-${at}`, JSON.stringify(AWKWARD)]
+    const { key: group, priority = 0, idempotencyKey, runAt } = options
+    const id = await addJob(await connect(), {
+      ...{ queue, data, key: group, priority: options.priority, idempotency_key: idempotencyKey },
+      run_at: runAt === undefined ? undefined : new Date(runAt),
+    })
+    const rows: StoredRow[] = []
+    for await (const row of dure.store.range(prefixRange(utf8(`+queue\0${queue}\0`)))) rows.push(row)
+    const { addedAt, order, dueAt } = decodeJob(rows[0]!)
+    expect(Math.abs(addedAt - Date.now())).toBeLessThan(60_000)
+    // The library builds the same job at the same moment, with the same random digits.
+    const random = { ...nodeTime.random, id: () => Number.parseInt(id.slice(13, 21), 36) } as never
+    const captured = { data: utf8(data), moment: { atMs: addedAt, order: order! }, group }
+    const expected = newJob({ ...nodeTime, random }, queue, captured, options)
+    expect(id).toBe(expected.id)
+    const asText = (row: { key: Uint8Array; value?: Uint8Array }) => [text(row.key), text(row.value!)]
+    expect(rows.map(asText)).toEqual(expected.operations.map(asText))
+    if (idempotencyKey === undefined)
+      expect(locationInId(id)).toEqual({ id, dueAt, order, priority, hash: group && hashOf(group) })
+    expect(await dure.queue(queue).get(id).state()).toMatchObject({ data: AWKWARD })
+    await dure.queue(queue).get(id).cancel()
+    expect(await dure.queue(queue).count()).toMatchObject({ waiting: 0, delayed: 0 })
+  })
+
+  test('a delay counts from the call, and an idempotency key is shared with the library', async () => {
+    const [client, jobs] = [await connect(), dure.queue('once')]
+    const startMs = Date.now()
+    for (const data of ['1', '2'])
+      expect(await addJob(client, { queue: 'once', data, delay: '1 hour', idempotency_key: 'a' })).toBe('a')
+    expect(await jobs.add(3, { idempotencyKey: 'a' })).toMatchObject({ isDuplicate: true })
+    const state = await jobs.get('a').state()
+    expect(state).toMatchObject({ state: 'delayed', data: 1 })
+    expect((state!.dueAtMs! - startMs) / 3_600_000).toBeCloseTo(1, 1)
+  })
+
+  test('the jobs of a key run in the order of the calls', async () => {
+    const client = await connect()
+    await client.query(
+      `select dure.add_job('ordered', to_jsonb(n), key => 'k') from generate_series(0, 59) as n`,
+    )
+    const handled: number[] = []
+    await using _worker = await dure
+      .queue<number>('ordered', { perKey: { concurrency: 1 } })
+      .work(({ data }) => void handled.push(data), { concurrency: 5 })
+    await expect.poll(() => handled, PATIENT).toEqual([...Array(60).keys()])
+  })
+
+  test('its limits are those of the library, and its errors name the argument', async () => {
+    const [client, jobs] = [await connect(), dure.queue('limits')]
+    const data = (sizeBytes: number) => JSON.stringify('é'.repeat(sizeBytes / 2 - 1))
+    const refused: [Record<string, unknown>, string][] = [
+      ...['Mails', '', null, 'a\n', 'a'.repeat(64), '+saga'].map(
+        (queue): [Record<string, unknown>, string] => [{ queue }, 'the queue name is'],
+      ),
+      [{ data: null }, 'data is null'],
+      [{ data: data(DATA_BYTES_MAX + 2) }, 'has 1000002 bytes'],
+      [{ priority: 10 }, 'priority is 10'],
+      [{ delay: '-1 second' }, 'delay is'],
+      [{ run_at: 'infinity' }, 'run_at is infinity'],
+      [{ delay: '1 second', run_at: new Date() }, 'both delay and run_at'],
+      [{ key: '' }, 'key has 0 characters'],
+      [{ key: 'a'.repeat(257) }, 'key has 257 characters'],
+      [{ idempotency_key: '😀'.repeat(65) }, 'idempotency_key has 130 characters'],
+    ]
+    for (const [args, message] of refused)
+      await expect(addJob(client, { queue: 'limits', ...args })).rejects.toMatchObject({
+        code: '22023',
+        message: expect.stringContaining(message),
+      })
+    await expect(jobs.add(1, { key: 'a'.repeat(257) })).rejects.toMatchObject({ code: 'invalid' })
+    const largest = { data: data(DATA_BYTES_MAX), key: '주'.repeat(256), idempotency_key: '😀'.repeat(64) }
+    const id = await addJob(client, { queue: 'limits', run_at: '-infinity', ...largest })
+    await using _worker = await jobs.work(() => undefined)
+    await jobs.get(id).result({ waitMs: 30_000 })
+    await jobs.add(1, { key: largest.key })
+  })
+
+  test('the statements of the guide work for a role with the two grants, and a rollback adds nothing', async () => {
+    const guide = readFileSync(new URL('../../docs/engines/postgres.md', import.meta.url), 'utf8')
+    const section = guide.slice(guide.indexOf('## Adding a job from SQL'))
+    const [calls, trigger, grants] = [...section.matchAll(/```sql\n(.*?)```/gs)].map((found) => found[1]!)
+    const owner = await connect()
+    await owner.query(`create role shop login; create table orders (id int, customer text);
+      grant insert on orders to shop; grant usage on schema dure to shop; ${trigger}`)
+    const shop = await connect(server.url.replace('app@', 'shop@'))
+    await expect(shop.query(calls!)).rejects.toThrow('permission denied for function add_job')
+    await owner.query(grants!)
+    await shop.query(calls!)
+    await expect(shop.query('select from dure.entry')).rejects.toMatchObject({ code: '42501' })
+    await shop.query(`begin; insert into orders values (1, 'carol'); rollback`)
+    await shop.query(`begin isolation level serializable; insert into orders values (2, 'dave')`)
+    const mails = dure.queue('mails')
+    expect(await mails.count()).toMatchObject({ waiting: 1, delayed: 1 })
+    await shop.query('commit')
+    const listed = []
+    for await (const { data } of mails.list({ key: 'dave' })) listed.push(data)
+    expect(listed).toEqual([{ id: 2, customer: 'dave' }])
+    expect(await mails.count()).toMatchObject({ waiting: 2, delayed: 1 })
+  })
+
+  test('a commit notifies an idle worker, and a prepared transaction works without that', async () => {
+    const [client, handled] = [await connect(), [] as number[]]
+    await using _worker = await dure.queue<number>('idle').work(({ data }) => void handled.push(data))
+    const isWatching = `select from dure.watcher where position('halt'::bytea in from_key) > 0 and position('idle'::bytea in prefix) > 0`
+    await expect.poll(async () => (await client.query(isWatching)).rowCount, PATIENT).toBe(1)
+    const drains = vi.spyOn(Staging.prototype, 'drainNow')
+    onTestFinished(() => drains.mockRestore())
+    await client.query(
+      `begin; select dure.add_job('idle', '1', wake_workers => false); prepare transaction 'one'`,
+    )
+    await client.query(`commit prepared 'one'`)
+    await expect.poll(() => handled, PATIENT).toEqual([1])
+    expect(drains).not.toHaveBeenCalled()
+    await addJob(client, { queue: 'idle', data: '2' })
+    await expect.poll(() => [handled, drains.mock.calls.length], PATIENT).toEqual([[1, 2], 1])
+  })
+
+  test('an upgraded schema has the function, and a worker of df238f8 runs its jobs', async () => {
+    const [release, options] = [openRelease('df238f8'), { url: server.url, schema: 'old' }]
+    await using old = await (await release.load()).open({
+      engine: (await release.loadPostgres()).postgres(options),
+    })
+    const handled: number[] = []
+    await using _worker = await old.queue<number>('jobs').work(({ data }) => void handled.push(data))
+    await old.cursor({ timeoutMs: 30_000 })
+    const upgrading = await open({ engine: postgres(options) })
+    await upgrading.cursor({ timeoutMs: 30_000 })
+    await upgrading.close()
+    await addJob(await connect(), { queue: 'jobs' }, 'old')
+    await expect.poll(() => handled, PATIENT).toEqual([1])
+  })
+})
