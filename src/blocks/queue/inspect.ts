@@ -10,8 +10,10 @@ import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
 import { findJob } from './handle/find-job.ts'
+import { JobHandle } from './handle/job-handle.ts'
 import { type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
 import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './job-counts.ts'
+import { awaitResult } from './job-outcome.ts'
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 
@@ -44,6 +46,7 @@ const LAST_ROW_KIND = 'used'
 const SEEK_AFTER_ROWS = 20
 /** Kept small, because the rest of a page is wasted when the scan seeks or the caller stops. */
 const PAGE_ROWS = 256
+const SCANNED_ROWS_MAX = 2_000
 
 /** Counts the queues in name order. Small queues share a page, so a hundred of them cost little more than one. */
 export async function* countQueues(
@@ -124,13 +127,24 @@ export async function readPerKey(
   return concurrency === undefined && perSecond === undefined ? undefined : { concurrency, perSecond }
 }
 
-/** Reads the jobs of a queue whose options this process does not know. */
+/** Reads the jobs of a queue whose options this process does not know, with bounded work per job. */
 export const readerOf = (context: BlockContext, queue: string): QueueReader<unknown> => ({
   context,
   queue,
   keepMs: undefined,
+  scannedRowsMax: SCANNED_ROWS_MAX,
   read: async (bytes) => JSON.parse(text(bytes)),
 })
+
+/** Like `queue.get(id)`, but with the bounds of `readerOf`. */
+export const jobHandleOf = (context: BlockContext, queue: string, id: string): JobHandle =>
+  new JobHandle(
+    {
+      ...readerOf(context, queue),
+      awaitResult: (job, options) => awaitResult(context, queue, job, options, undefined),
+    },
+    id,
+  )
 
 /** The state of a job, and whether it is a dead letter. Returns undefined if there is no such job. */
 export async function readJob(
@@ -139,7 +153,7 @@ export async function readJob(
   id: string,
   options?: CallOptions,
 ): Promise<(JobState & { readonly isDeadLetter: boolean }) | undefined> {
-  const rows = await findJob(context, queue, id, options)
+  const rows = await findJob(context, queue, id, options, SCANNED_ROWS_MAX)
   const state = await stateOf(readerOf(context, queue), id, rows, options)
   return state && { ...state, isDeadLetter: rows.live === undefined && rows.dead !== undefined }
 }

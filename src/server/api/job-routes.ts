@@ -3,7 +3,7 @@ import type { Dure } from '../../app/dure.ts'
 import { discardDeadLetter } from '../../blocks/queue/dead-letters.ts'
 import { hasEnded } from '../../blocks/queue/handle/job-state.ts'
 import { readJobPage } from '../../blocks/queue/handle/list-jobs.ts'
-import { readerOf, readJob } from '../../blocks/queue/inspect.ts'
+import { jobHandleOf, readerOf, readJob } from '../../blocks/queue/inspect.ts'
 import { addJobs } from '../../blocks/queue/new-jobs.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
@@ -82,9 +82,9 @@ interface Change {
 function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: CallOptions): Promise<boolean> {
   switch (action) {
     case 'cancel':
-      return dure.queue(queue).get(id).cancel(reason, call)
+      return jobHandleOf(contextOf(dure), queue, id).cancel(reason, call)
     case 'retry':
-      return dure.queue(queue).get(id).retry(call)
+      return jobHandleOf(contextOf(dure), queue, id).retry(call)
     case 'discard':
       return discardDeadLetter(contextOf(dure), queue, id, call)
   }
@@ -200,7 +200,7 @@ export const jobRoutes: readonly Route[] = [
     async handle({ dure, params: { queue, id }, query, call }) {
       let job = await readJob(contextOf(dure), queue, id, call)
       if (job !== undefined && !hasEnded(job.state) && query.wait_ms) {
-        await waitForEnd(dure.queue(queue).get(id), query.wait_ms, call.signal)
+        await waitForEnd(jobHandleOf(contextOf(dure), queue, id), query.wait_ms, call.signal)
         job = await readJob(contextOf(dure), queue, id, call)
       }
       if (job !== undefined) return jobDetailsOf(job)

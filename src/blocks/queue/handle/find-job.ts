@@ -1,4 +1,5 @@
 import { text } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
 import { getMany } from '../../../ports/key-value/get-many.ts'
 import type { CallOptions, Stored, StoredRow } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
@@ -15,12 +16,16 @@ export interface JobRows {
   readonly checkpoint: Stored
 }
 
-/** Finds a job by its id, with one read, or with two if the id does not contain the job's position. */
+/**
+ * Finds a job by its id, with one read, or with two if the id does not contain the job's position.
+ * `scannedRowsMax` bounds the search for a job of an earlier release.
+ */
 export async function findJob(
   context: BlockContext,
   queue: string,
   id: string,
   options?: CallOptions,
+  scannedRowsMax?: number,
 ): Promise<JobRows> {
   const fixed = (['used', 'dead', 'end', 'checkpoint'] as const).map((kind) => rowKey(queue, kind, id))
   let location = locationInId(id)
@@ -43,7 +48,7 @@ export async function findJob(
     }
     const mayBeUnindexed = locator === undefined ? isEarlierJobId(id) : !locator.hasEnded
     if (dead !== undefined || end !== undefined || !mayBeUnindexed || scans++ === 2) return rows
-    location = await scanFor(context, queue, id, options)
+    location = await scanFor(context, queue, id, { ...options, limit: scannedRowsMax })
   }
 }
 
@@ -65,18 +70,30 @@ export function decodeLocator({ value }: StoredRow): {
   }
 }
 
-/** Earlier releases do not record where a job is, so this reads the keys of the queue. */
+/**
+ * Earlier releases do not record where a job is, so this reads the keys of the queue. A scan that reaches `limit` without
+ * meeting any job of an earlier release concludes that the queue has none.
+ */
 async function scanFor(
   { store }: BlockContext,
   queue: string,
   id: string,
-  options?: CallOptions,
+  options: CallOptions & { readonly limit: number | undefined },
 ): Promise<Location | undefined> {
+  let isInconclusive = false
   for (const kind of ['job', 'run'] as const) {
+    let [rows, hasEarlierJobs] = [0, false]
     for await (const { key } of store.range(partRange(queue, kind), { ...options, valueBytesMax: 0 })) {
       const position = positionOf(key)
       if (position?.id === id) return position
+      hasEarlierJobs ||= position?.order === 0 && isEarlierJobId(position.id)
+      rows++
     }
+    isInconclusive ||= hasEarlierJobs && rows === options.limit
   }
-  return undefined
+  if (!isInconclusive) return undefined
+  throw new DureError(
+    'unsupported',
+    `the job ${JSON.stringify(id)} is not among the first ${options.limit} of the queue ${queue}, and jobs of an earlier release have no index: use queue.get(id) in the library, which scans the whole queue`,
+  )
 }

@@ -70,6 +70,8 @@ export interface QueueReader<Data> {
   readonly context: BlockContext
   readonly queue: string
   readonly keepMs: number | undefined
+  /** Bounds the search for a job of an earlier release. By default it reads the whole queue. */
+  readonly scannedRowsMax?: number
   /** Decodes job data as a worker does. */
   readonly read: (bytes: Uint8Array) => Promise<Data>
 }
