@@ -104,9 +104,9 @@ export function remoteSuite(client: () => Dure, connect?: () => Promise<Dure>): 
   test('requests may alternate between two servers', async () => {
     await using other = await connect()
     const topic = client().topic<string>('remote-two', { key: (data) => data[0]! })
-    const published = [...'abcdef'].flatMap((key) => [`${key}1`, `${key}2`])
+    const published = [...'abcdefghijklmnopqrst'].flatMap((key) => [`${key}1`, `${key}2`])
     for (const data of published) await topic.publish(data)
-    const servers = [client(), other].map((dure) => consumerOf(callApi(dure), 'remote-two', { limit: 10 }))
+    const servers = [client(), other].map((dure) => consumerOf(callApi(dure), 'remote-two', { limit: 100 }))
     const acked: string[] = []
     for (; acked.length < published.length; servers.reverse()) {
       for (const event of await servers[0]!.poll())

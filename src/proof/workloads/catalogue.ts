@@ -1,7 +1,7 @@
 import { DureError } from '../../foundation/errors.ts'
 import { suggest } from '../verify/catalogue/suggest.ts'
 import { bank } from './bank/bank.ts'
-import { elections, locks, permits } from './claims/claims.ts'
+import { elections, locks, permits, remoteLocks } from './claims/claims.ts'
 import { counter } from './counter/counter.ts'
 import { databases } from './databases/databases.ts'
 import { eventStore } from './event-store/event-store.ts'
@@ -31,6 +31,7 @@ import { sagas } from './sagas/sagas.ts'
 import { schedules } from './schedules/schedules.ts'
 import { session, sqlSession } from './session/session.ts'
 import { set } from './set/set.ts'
+import { remoteTopics } from './topics/remote-topics.ts'
 import { topics } from './topics/topics.ts'
 import { listAppend } from './transactions/list-append.ts'
 import { rwRegister } from './transactions/rw-register.ts'
@@ -89,7 +90,7 @@ export const workloads: readonly Workload[] = [
 /** Throws `invalid`, with the list of workloads, if the name is unknown. */
 export function workloadNamed(name: string): Workload {
   // On a store, `session` checks everything that `sql-session` does, so the latter is not listed.
-  const found = [...workloads, sqlSession, ...splitWorkloads].find((workload) => workload.name === name)
+  const found = [...workloads, sqlSession, remoteLocks, remoteTopics, ...splitWorkloads].find((workload) => workload.name === name)
   if (found !== undefined) return found
   const names = workloads.map((workload) => workload.name)
   const meant = suggest(name, names)

@@ -16,7 +16,7 @@ export interface RemoteFailure {
 export interface OpenDelivery {
   readonly state: 'open'
   readonly leaseMs: number
-  /** The rows of the event's claim, as keys and versions. */
+  /** The rows of the event's claim, as keys and versions. The first is the owner row of its slot. */
   readonly claim: readonly (readonly [string, Version])[]
   /** The operations that confirm the event, as keys and values. Null deletes the key. */
   readonly confirmation: readonly (readonly [string, string | null])[]

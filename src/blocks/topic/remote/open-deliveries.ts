@@ -1,8 +1,9 @@
+import type { CommitResult } from '../../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { type GroupRows, partsOf } from '../group/group-rows.ts'
-import { type DeliveryRecord, decodeDelivery, type OpenDelivery, putDelivery } from './delivery-row.ts'
+import { claimComparisons, type DeliveryRecord, decodeDelivery, type OpenDelivery, putDelivery } from './delivery-row.ts'
 
 /** The rows are read again this often, in case one expired before the watch began and before its commit returned. */
 const RESCAN_MS = 5_000
@@ -37,26 +38,31 @@ export class OpenDeliveries {
     return this.#tracked.size
   }
 
-  /** Writes a row for each delivery in one commit, and returns their receipts. */
+  /**
+   * Writes a row for each delivery in one commit, and returns their receipts. The commit compares the owner rows, so a
+   * member that has been fenced off delivers nothing. In that case it returns which of the deliveries are stale.
+   */
   async open(
     deliveries: readonly { readonly record: OpenDelivery; readonly end: Tracked['end'] }[],
     timeoutMs: number | undefined,
-  ): Promise<readonly string[]> {
+  ): Promise<{ readonly receipts: readonly string[] } | { readonly isStale: readonly boolean[] }> {
     const receipts = deliveries.map(() => `${this.#prefix}${(this.#count++).toString(36)}`)
     const tracked = deliveries.map(({ end }) => ({ end, isStored: false }))
     const operations = deliveries.map(({ record }, index) => {
       this.#tracked.set(receipts[index]!, tracked[index]!)
       return putDelivery(this.#rows.delivery(receipts[index]!), record, record.leaseMs)
     })
+    const owners = deliveries.map(({ record }) => claimComparisons(record)[0]!)
+    let result: CommitResult | undefined
     try {
-      await this.#context.store.commit({ operations }, { timeoutMs })
-    } catch (error) {
-      // If the rows are written later, no consumer knows their receipts, and they expire.
-      for (const receipt of receipts) this.forget(receipt)
-      throw error
+      result = await this.#context.store.commit({ comparisons: owners, operations }, { timeoutMs })
+    } finally {
+      // If the rows are written after a timeout, no consumer knows their receipts, and they expire.
+      if (!result?.committed) for (const receipt of receipts) this.forget(receipt)
     }
+    if (!result.committed) return { isStale: result.found.map((found, index) => found !== owners[index]!.version) }
     for (const each of tracked) each.isStored = true
-    return receipts
+    return { receipts }
   }
 
   forget(receipt: string): void {

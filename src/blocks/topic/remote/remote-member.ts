@@ -23,6 +23,8 @@ export const LINGER_MS = 2_000
 const CONCURRENCY = 512
 /** A poll takes no further event once the data of its events has this many characters. */
 const BATCH_CHARACTERS_MAX = 2 << 20
+/** Gives the member time to notice that it has lost a slot, before it offers the slot's event again. */
+const STALE_DELAY_MS = 250
 
 export type MemberOptions = Pick<SubscribeOptions<unknown>, 'attempts' | 'backoffMs' | 'outageMs' | 'from'>
 
@@ -64,10 +66,11 @@ class RemoteError extends Error {
 }
 
 /** Returns an event to its lane without using an attempt. */
-const NOT_DELIVERED: DeliveryOutcome = {
+const notDelivered = (reason: string, snoozeMs: number): DeliveryOutcome => ({
   state: 'failed',
-  failure: { message: 'no consumer has polled for the event', action: { snoozeMs: 0 } },
-}
+  failure: { message: `the event was not delivered: ${reason}`, action: { snoozeMs } },
+})
+const NOT_POLLED = notDelivered('no consumer has polled for it', 0)
 
 /**
  * An ordinary member of a consumer group whose handler passes each event to a long poll. It leaves the group when no
@@ -157,13 +160,20 @@ export class RemoteMember {
       record: openDelivery(leaseMs, confirmationOf(event, this.#context.store)),
       end,
     }))
-    const receipts = await this.#deliveries.open(deliveries, timeoutMs).catch((error: unknown) => {
+    const opened = await this.#deliveries.open(deliveries, timeoutMs).catch((error: unknown) => {
       for (const offer of offers) this.#offer(offer)
       throw error
     })
+    if ('isStale' in opened) {
+      for (const [index, offer] of offers.entries()) {
+        if (opened.isStale[index]) offer.end(notDelivered('the owner of its slot has changed', STALE_DELAY_MS))
+        else this.#offer(offer)
+      }
+      return []
+    }
     const received: ReceivedEvent[] = []
     for (const [index, offer] of offers.entries()) {
-      const receipt = receipts[index]!
+      const receipt = opened.receipts[index]!
       if (signal?.aborted || offer.hasEnded) {
         // No consumer learns this receipt, so its row has no effect until it expires.
         this.#deliveries.forget(receipt)
@@ -189,7 +199,7 @@ export class RemoteMember {
 
   #offer(offer: Offer): void {
     if (offer.hasEnded) return
-    if (this.#stopped !== undefined) return offer.end(NOT_DELIVERED)
+    if (this.#stopped !== undefined) return offer.end(NOT_POLLED)
     this.#offers.add(offer)
     this.#wakePolls()
   }
@@ -234,7 +244,7 @@ export class RemoteMember {
   }
 
   #withdrawOffers(): void {
-    for (const offer of this.#offers) offer.end(NOT_DELIVERED)
+    for (const offer of this.#offers) offer.end(NOT_POLLED)
   }
 
   #stop(reason?: unknown): void {

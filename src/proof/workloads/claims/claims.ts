@@ -1,5 +1,6 @@
 import type { Claim } from '../../../blocks/core/claim/claim.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
+import { hasCode } from '../../../blocks/core/classify-error.ts'
 import { elect } from '../../../blocks/election/elect.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import { Locks } from '../../../blocks/lock/lock.ts'
@@ -23,6 +24,8 @@ const LAST_TURN_MS = 20
 /** A lock or leadership that a worker holds, and the function that releases it. */
 interface Had {
   readonly claim: Claim
+  /** For a remote holder, whose `claim` is only a token: runs a commit with the claims that the token stands for. */
+  holding?(commit: (claims: readonly Claim[]) => Promise<void>, timeoutMs: number): Promise<void>
   end(): Promise<unknown>
 }
 
@@ -45,14 +48,14 @@ const workloadOf = (
     /** The claim that each worker believes it holds. */
     const held = new Map<number, Had>()
     /** The latest claim that each worker has used, which may be stale. */
-    const late = new Map<number, Claim>()
+    const late = new Map<number, Had>()
     // Lock names cannot contain zero bytes, and keyspace names cannot contain slashes.
     const place = prefix.replaceAll('/', '-')
     return {
       load: {
         next({ worker, random }) {
           const token = held.get(worker)?.claim.token
-          const before = late.get(worker)?.token
+          const before = late.get(worker)?.claim.token
           if (token === undefined && before !== undefined && random.next() < LATE_RATE) {
             return call({ f: 'use', value: before })
           }
@@ -77,20 +80,19 @@ const workloadOf = (
               held.set(worker, had)
               return ok(had.claim.token)
             }
-            const had = held.get(worker)
-            const claim = had?.claim ?? late.get(worker)!
-            late.set(worker, claim)
+            const had = held.get(worker) ?? late.get(worker)!
+            const { claim } = had
+            late.set(worker, had)
             // A lost claim is used for this one call, and then dropped.
             if (f === 'release' || claim.signal.aborted) held.delete(worker)
             if (f === 'release') {
-              await had!.end()
+              await had.end()
               return ok(claim.token)
             }
+            const write = (holding: Claim | readonly Claim[]): Promise<void> =>
+              transactions.run((tx) => tx.put(resource, 'used', claim.token), { holding, timeoutMs })
             try {
-              await transactions.run((tx) => tx.put(resource, 'used', claim.token), {
-                holding: claim,
-                timeoutMs,
-              })
+              await (had.holding?.(write, timeoutMs) ?? write(claim))
               return ok(claim.token)
             } catch (error) {
               if (error instanceof DureError && error.code === 'lease-lost') return fail('fenced')
@@ -158,6 +160,33 @@ export const locks: Workload = workloadOf(
   'locks',
   'holds a lock and writes with it; fencing tokens increase, and no write with an older token is accepted',
   takeLock(1),
+)
+
+const REMOTE_LEASE_MS = 1_000
+
+/** Mutual exclusion between remote holders, which every second worker serves, and `lock`. */
+export const remoteLocks: Workload = workloadOf(
+  'remote-locks',
+  'holds a lock by token and heartbeats, beside holders that use lock; no write with an older token is accepted',
+  async (context, session, name, waitMs) => {
+    if (context.worker % 2 === 1) return takeLock(1)(context, session, name, waitMs)
+    const locks = new Locks(context, session)
+    const token = await locks.acquireRemote(name, { waitMs, leaseMs: REMOTE_LEASE_MS, by: 'a remote holder' })
+    const lock = { name, token }
+    const lost = new AbortController()
+    return {
+      claim: { token, signal: lost.signal },
+      async holding(commit, timeoutMs) {
+        // The heartbeat races with the commit on purpose.
+        const heartbeat = locks.remote.heartbeat(lock, undefined, { timeoutMs }).catch((error: unknown) => {
+          if (hasCode(error, 'lease-lost')) lost.abort(error)
+        })
+        await locks.remote.holding([lock], commit, { timeoutMs }).finally(() => heartbeat)
+      },
+      // A lock whose release has failed expires.
+      end: () => locks.remote.release(lock, { timeoutMs: REMOTE_LEASE_MS }).catch(() => undefined),
+    }
+  },
 )
 
 const PERMITS = 3

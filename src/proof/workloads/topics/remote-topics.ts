@@ -1,0 +1,149 @@
+import { sleep } from '../../../blocks/core/block-context.ts'
+import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
+import { Monitor } from '../../../blocks/core/monitor.ts'
+import { RemoteConsumers } from '../../../blocks/topic/remote/remote-consumers.ts'
+import { StoredEventLog } from '../../../blocks/topic/stored-log/stored-event-log.ts'
+import { Topic } from '../../../blocks/topic/topic.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { ok } from '../client.ts'
+import { limit, mix, repeat, retried } from '../generator/combinators.ts'
+import type { WorkerContext, Workload } from '../workload.ts'
+import { checkEvents, isBlocked, isPoison } from './check-events.ts'
+
+const KEYS = 16
+const GROUP = 'group'
+const MEMBER = { attempts: 1_000, backoffMs: 20, outageMs: 0 }
+const LEASE_MS = 1_000
+const WAIT_MS = 50
+/** The shares of the deliveries that are failed, that are renewed, and that are acknowledged as their lease expires. */
+const [FAILS, RENEWS, RACES_EXPIRY] = [0.1, 0.2, 0.03]
+
+const keyOf = (value: number): string => `${value % KEYS}`
+
+interface Delivered {
+  readonly value: number
+  readonly receipt: string
+}
+
+/** What the workers of one run share, as a load balancer would make them. */
+interface Shared {
+  /** Deliveries that one worker has received, and that the next worker to look will end. */
+  readonly delivered: Delivered[]
+  /** In the order in which they were sent. */
+  readonly acks: { readonly value: number; outcome: 'ok' | 'failed' | 'unknown' }[]
+}
+
+/**
+ * Each worker is a server for remote consumers. One worker receives an event, and any worker acknowledges or fails it.
+ * In the end, every event must have been acknowledged successfully once, and those of a key in order.
+ */
+export const remoteTopics: Workload = {
+  name: 'remote-topics',
+  description: 'receives events on one server and acknowledges them on another; each is acknowledged once, in order',
+  appends: true,
+  plan({ prefix }) {
+    let count = 0
+    const nextValue = (): number => (isBlocked(++count) ? ++count : count)
+    const shared: Shared = { delivered: [], acks: [] }
+    const consume = repeat(() => ({ f: 'consume', value: null }))
+    const drain = repeat(() => ({ f: 'drain', value: null }))
+    return {
+      load: mix([repeat(() => ({ f: 'publish', value: nextValue() })), consume, consume]),
+      finalReads: retried(limit(1, drain)),
+      atLeast: { publish: 10, consume: 10 },
+      open(context) {
+        const server = new Server(context, `${prefix.replaceAll('/', '-')}events`, shared)
+        return {
+          async invoke({ f, value }, { timeoutMs }) {
+            if (f === 'drain') return ok(await server.drained(timeoutMs))
+            await (f === 'publish' ? server.topic.publish(value as number, { timeoutMs }) : server.consume(timeoutMs))
+            return ok(value)
+          },
+          close: () => server.close(),
+        }
+      },
+      check: (history) => checkEvents(history),
+    }
+  },
+}
+
+class Server {
+  readonly topic: Topic<number>
+  readonly #context: WorkerContext
+  readonly #shared: Shared
+  readonly #monitor = new Monitor(undefined)
+  readonly #session: ClaimSession
+  readonly #consumers: RemoteConsumers
+
+  constructor(context: WorkerContext, name: string, shared: Shared) {
+    this.#context = context
+    this.#shared = shared
+    this.#session = new ClaimSession(context)
+    const log = new StoredEventLog(context.store)
+    const topicContext = { ...context, log, session: this.#session, monitor: this.#monitor }
+    this.topic = new Topic<number>(topicContext, name, { key: keyOf })
+    this.#consumers = new RemoteConsumers(topicContext)
+  }
+
+  /** Ends the deliveries that other calls have received, and receives more. */
+  async consume(timeoutMs: number): Promise<void> {
+    const { delivered } = this.#shared
+    // The check judges what these calls have done. An event whose call failed is delivered again.
+    await Promise.allSettled(delivered.splice(0).map((each) => this.#end(each, timeoutMs)))
+    const deadline = new AbortController()
+    const timer = this.#context.runtime.timer(timeoutMs, () => deadline.abort())
+    const poll = { limit: 8, waitMs: WAIT_MS, leaseMs: LEASE_MS, timeoutMs, signal: deadline.signal }
+    const received = await this.#consumers.receive(this.topic.name, GROUP, MEMBER, poll).finally(() => timer.cancel())
+    for (const { event, receipt } of received) delivered.push({ value: event.data as number, receipt })
+  }
+
+  /** Returns the final state, once the group has handled all events. */
+  async drained(timeoutMs: number): Promise<Map<string, number[]>> {
+    const { clock } = this.#context.runtime
+    const deadlineMs = clock.monotonicMs() + timeoutMs
+    do {
+      if (clock.monotonicMs() > deadlineMs) throw new DureError('unavailable', 'some events are not handled yet')
+      await this.consume(timeoutMs)
+    } while ((await this.topic.groups())[0]?.events !== 0)
+    const found = new Map<string, number[]>()
+    const add = (list: string, value: number): void => {
+      const name = `${list} ${keyOf(value)}`
+      found.set(name, [...(found.get(name) ?? []), value])
+    }
+    for await (const { data } of this.topic.read({ follow: false })) add('published', data)
+    for await (const { data } of this.topic.deadLetters(GROUP)) add('dead', data)
+    // An ack with an unknown outcome counts only if no other ack of its event does.
+    const { acks } = this.#shared
+    const counted = new Set(acks.filter(({ outcome }) => outcome === 'ok').map(({ value }) => value))
+    for (const { value, outcome } of acks) {
+      if (outcome === 'failed' || (outcome === 'unknown' && counted.has(value))) continue
+      counted.add(value)
+      add('handled', value)
+    }
+    return found
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#monitor.closables].map((member) => member.close({ timeoutMs: 0 })))
+    await this.#session.close()
+  }
+
+  async #end({ value, receipt }: Delivered, timeoutMs: number): Promise<void> {
+    const { runtime } = this.#context
+    const receipts = this.#consumers.receipts(this.topic.name, GROUP)
+    const call = { timeoutMs }
+    if (isPoison(value)) return receipts.fail(receipt, { message: 'poison', action: 'dead-letter' }, call)
+    if (runtime.random.next() < FAILS) return receipts.fail(receipt, { message: 'failed' }, call)
+    if (runtime.random.next() < RENEWS) await receipts.heartbeat(receipt, undefined, call)
+    if (runtime.random.next() < RACES_EXPIRY) await sleep(runtime, LEASE_MS * (0.8 + runtime.random.next() / 2))
+    const ack: Shared['acks'][number] = { value, outcome: 'unknown' }
+    this.#shared.acks.push(ack)
+    try {
+      await receipts.ack(receipt, call)
+      ack.outcome = 'ok'
+    } catch (error) {
+      if (error instanceof DureError) ack.outcome = error.outcome
+      throw error
+    }
+  }
+}
