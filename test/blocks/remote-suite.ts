@@ -61,6 +61,27 @@ export function remoteSuite(client: () => Dure, connect?: () => Promise<Dure>): 
     expect(await call(`${path}/release`, { token })).toMatchObject(LOST)
   })
 
+  test('a commit that names a lock succeeds only while it is held, also during heartbeats', async () => {
+    const call = callApi(client())
+    const { token } = (await call('POST /v1/locks/fenced/acquire')).body
+    const commit = (value: number, init?: RequestInit) =>
+      call(
+        'POST /v1/commit',
+        { holding: [{ lock: 'fenced', token }], puts: [{ key: 'fenced', value }] },
+        init,
+      )
+    for (let value = 0; value < 3; value++) {
+      const both = await Promise.all([call('POST /v1/locks/fenced/heartbeat', { token }), commit(value)])
+      expect(both).toMatchObject([{ status: 200 }, { status: 200 }])
+    }
+    const once = { headers: { 'idempotency-key': 'fenced' } }
+    expect((await commit(3, once)).status).toBe(200)
+    await call('POST /v1/locks/fenced/release', { token })
+    expect((await commit(3, once)).status).toBe(200)
+    expect(await commit(4)).toMatchObject(LOST)
+    expect((await client().keyspace('default').get('fenced')).value).toBe(3)
+  })
+
   test('a remote consumer gets the order, retries and dead letters of the library', async () => {
     const topic = client().topic<string>('remote', { key: () => 'k' })
     for (const data of ['a', 'b', 'c']) await topic.publish(data)

@@ -33,6 +33,8 @@ export interface RemoteLockOptions extends LockOptions {
   readonly leaseMs: number
   /** The name of the holder, shown to operators. */
   readonly by: string
+  /** The timeout of the commit that hands the lock to the holder. */
+  readonly timeoutMs?: number | undefined
 }
 
 const optionNames: Names<LockOptions> = { waitMs: true, permits: true, signal: true }
@@ -113,7 +115,7 @@ export class Locks {
    * `remote` renews and releases it. If this call rejects, the lock is released.
    */
   async acquireRemote(name: string, options: RemoteLockOptions): Promise<number> {
-    const { leaseMs, by, permits = 1, signal } = options
+    const { leaseMs, by, permits = 1, signal, timeoutMs } = options
     checkArguments(name, () => {}, options)
     checkTtl(leaseMs)
     const { clock, random } = this.#context.runtime
@@ -122,7 +124,7 @@ export class Locks {
     const acquired = await this.#acquire([name], { permits, owner, isNested: false }, options)
     const row = acquired.held[0]!.rows[0]!
     try {
-      if (!(await this.remote.detach(row, { permits, owner, by, leaseMs }, {}))) {
+      if (!(await this.remote.detach(row, { permits, owner, by, leaseMs }, { timeoutMs }))) {
         const message = `did not get the lock "${name}": the lease of the server expired while it acquired the lock. Retry`
         throw new DureError('unavailable', message, { retryable: true })
       }

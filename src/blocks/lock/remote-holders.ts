@@ -5,11 +5,19 @@ import type {
   KeyValueStore,
   Operation,
 } from '../../ports/key-value/key-value-store.ts'
+import type { Version } from '../../ports/key-value/version.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { type Claim, claimOf } from '../core/claim/claim.ts'
 import { hasCode } from '../core/classify-error.ts'
 import { checkLockName } from './lock-name.ts'
-import { decodeWaiter, encodeWaiter, queueRange, type Waiter, type WaiterRecord } from './waiter.ts'
+import {
+  decodeWaiter,
+  encodeWaiter,
+  queueRange,
+  type Waiter,
+  type WaiterRecord,
+  waiterKey,
+} from './waiter.ts'
 
 /** Identifies one acquisition of a lock. */
 export interface RemoteLock {
@@ -69,18 +77,23 @@ export class RemoteHolders {
     commit: (claims: readonly Claim[]) => Promise<Result>,
     options: CallOptions,
   ): Promise<Result> {
-    const findAll = (): Promise<Waiter[]> => Promise.all(locks.map((lock) => this.#find(lock, options)))
+    const findAll = () => Promise.all(locks.map((lock) => this.#find(lock, options)))
     const { signal } = new AbortController()
+    // A lock that is not held gets a claim that never matches. The commit is still called, because its idempotency key
+    // may show that it succeeded while the lock was held.
+    const claimFor = ({ name, token }: RemoteLock, holder: Waiter | undefined): Claim => {
+      const { key, version } = holder ?? { key: waiterKey('+lock', name, ''), version: token as Version }
+      return claimOf(this.#store, [{ key, version }], signal)
+    }
     for (let holders = await findAll(); ; ) {
       try {
-        return await commit(
-          holders.map(({ key, version }) => claimOf(this.#store, [{ key, version }], signal)),
-        )
+        return await commit(locks.map((lock, index) => claimFor(lock, holders[index])))
       } catch (error) {
         if (!hasCode(error, 'lease-lost') || (error as DureError).outcome !== 'failed') throw error
         const before = holders
         holders = await findAll()
-        if (holders.every(({ version }, index) => version === before[index]!.version)) throw error
+        if (holders.includes(undefined)) throw notHeldError(locks[holders.indexOf(undefined)]!)
+        if (holders.every((holder, index) => holder?.version === before[index]?.version)) throw error
       }
     }
   }
@@ -93,21 +106,25 @@ export class RemoteHolders {
   ): Promise<Waiter> {
     for (;;) {
       const holder = await this.#find(lock, options)
+      if (holder === undefined) throw notHeldError(lock)
       const comparisons = [{ key: holder.key, version: holder.version }]
       const result = await this.#store.commit({ comparisons, operations: [operationFor(holder)] }, options)
       if (result.committed) return holder
     }
   }
 
-  async #find({ name, token }: RemoteLock, options: CallOptions): Promise<Waiter> {
+  async #find({ name, token }: RemoteLock, options: CallOptions): Promise<Waiter | undefined> {
     checkLockName('lock', name)
     for await (const row of this.#store.range(queueRange('+lock', name), options)) {
       const waiter = decodeWaiter(row)
       if (waiter.token === token) return waiter
     }
-    throw new DureError(
-      'lease-lost',
-      `the lock "${name}" is not held with the token ${token}: it was released, or its lease expired. Another caller may hold it now, so stop the work and acquire it again`,
-    )
+    return undefined
   }
 }
+
+const notHeldError = ({ name, token }: RemoteLock): DureError =>
+  new DureError(
+    'lease-lost',
+    `the lock "${name}" is not held with the token ${token}: it was released, or its lease expired. Another caller may hold it now, so stop the work and acquire it again`,
+  )

@@ -90,7 +90,10 @@ export const workloads: readonly Workload[] = [
 /** Throws `invalid`, with the list of workloads, if the name is unknown. */
 export function workloadNamed(name: string): Workload {
   // On a store, `session` checks everything that `sql-session` does, so the latter is not listed.
-  const found = [...workloads, sqlSession, remoteLocks, remoteTopics, ...splitWorkloads].find((workload) => workload.name === name)
+  // The remote workloads check the server side of the HTTP API, and have a test of their own.
+  const found = [...workloads, sqlSession, remoteLocks, remoteTopics, ...splitWorkloads].find(
+    (workload) => workload.name === name,
+  )
   if (found !== undefined) return found
   const names = workloads.map((workload) => workload.name)
   const meant = suggest(name, names)

@@ -12,6 +12,7 @@ import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { contextOf } from './conversions.ts'
 import { jobOptionsOf, newJobWithKey } from './job-schemas.ts'
+import { heldLock } from './lock-routes.ts'
 import { type Route, route } from './route.ts'
 import { newRun, remoteSaga, runParams, sagaParams, signal } from './saga-routes.ts'
 import { identifier, queueParams, resourceName, topicParams } from './schemas.ts'
@@ -45,6 +46,10 @@ const deduplicated = { idempotency_key: identifier('Skips this item if the key h
 
 const commitRequest = z.strictObject({
   comparisons: listOf(comparison, 'Nothing is written unless all of them hold.'),
+  holding: listOf(
+    heldLock,
+    'Locks that must still be held with these tokens, or the commit fails with `lease-lost`.',
+  ),
   puts: listOf(put, 'Keys to write.'),
   deletes: listOf(entry, 'Keys to delete.'),
   jobs: listOf(newJobWithKey.extend(queueParams.shape), 'Jobs to add.'),
@@ -138,12 +143,16 @@ export const commitRoutes: readonly Route[] = [
     body: commitRequest,
     acceptsIdempotencyKey: true,
     response: commitResult,
-    problems: [412],
+    problems: [409, 412],
     async handle({ dure, body, call, idempotencyKey }) {
       refuseRepeatedWrites(body)
       const topics = new Set(body.events.map(({ topic }) => topic))
       await Promise.all([...topics].map((topic) => refuseExternalTopic(dure, topic, call)))
-      return dure.transact((tx) => stage(dure, tx, body, call), { idempotencyKey, ...call })
+      return dure[internal].locks.remote.holding(
+        body.holding.map(({ lock, token }) => ({ name: lock, token })),
+        (holding) => dure.transact((tx) => stage(dure, tx, body, call), { holding, idempotencyKey, ...call }),
+        call,
+      )
     },
   }),
 ]

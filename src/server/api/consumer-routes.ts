@@ -160,7 +160,7 @@ export const consumerRoutes: readonly Route[] = [
     path: `${path}/ack`,
     tag,
     summary: 'Acknowledges received events, which the group then never receives again.',
-    description: 'Repeating an ack within a minute succeeds.',
+    description: 'Repeating an ack succeeds for `lease_ms`, but at least 5 and at most 60 seconds.',
     access: 'write',
     params,
     body: z.strictObject({ events: batchOf(z.strictObject({ receipt })) }),

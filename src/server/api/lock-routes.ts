@@ -20,7 +20,7 @@ const params = z.strictObject({
 export const heldLock = z.strictObject({ lock: lockName, token })
 
 const contender = z.object({ by: z.string(), since_at_ms: z.number() })
-export const lockSummary = z.object({
+const lockSummary = z.object({
   name: z.string(),
   permits: z.int(),
   holders: z.array(contender.extend({ token })),
@@ -80,7 +80,7 @@ export const lockRoutes: readonly Route[] = [
     problems: [409],
     async handle({ dure, params, body, call }) {
       const { wait_ms: waitMs, lease_ms, permits, by } = body
-      const options = { waitMs, leaseMs: lease_ms, permits, by, signal: call.signal }
+      const options = { waitMs, leaseMs: lease_ms, permits, by, ...call }
       return { token: await dure[internal].locks.acquireRemote(params.lock, options), lease_ms }
     },
   }),

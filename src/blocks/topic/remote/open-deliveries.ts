@@ -3,7 +3,13 @@ import { BackgroundTask } from '../../core/background-task.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { type GroupRows, partsOf } from '../group/group-rows.ts'
-import { claimComparisons, type DeliveryRecord, decodeDelivery, type OpenDelivery, putDelivery } from './delivery-row.ts'
+import {
+  claimComparisons,
+  type DeliveryRecord,
+  decodeDelivery,
+  type OpenDelivery,
+  putDelivery,
+} from './delivery-row.ts'
 
 /** The rows are read again this often, in case one expired before the watch began and before its commit returned. */
 const RESCAN_MS = 5_000
@@ -60,7 +66,8 @@ export class OpenDeliveries {
       // If the rows are written after a timeout, no consumer knows their receipts, and they expire.
       if (!result?.committed) for (const receipt of receipts) this.forget(receipt)
     }
-    if (!result.committed) return { isStale: result.found.map((found, index) => found !== owners[index]!.version) }
+    if (!result.committed)
+      return { isStale: result.found.map((found, index) => found !== owners[index]!.version) }
     for (const each of tracked) each.isStored = true
     return { receipts }
   }

@@ -12,7 +12,7 @@ import {
 } from './delivery-row.ts'
 
 /** How long the outcome of a delivery is kept, so that a request whose response was lost can be repeated. */
-const OUTCOME_TTL_MS = 60_000
+const outcomeTtlMs = ({ leaseMs }: OpenDelivery): number => Math.min(Math.max(leaseMs, 5_000), 60_000)
 
 /**
  * Renews and ends the deliveries of a group by their receipts. It needs only the store, so any process can serve these
@@ -38,15 +38,15 @@ export class Receipts {
   /** Commits the same operations as `tx.confirm`, so the event stays done even if its member never learns of it. */
   ack(receipt: string, options: CallOptions): Promise<void> {
     return this.#change(receipt, 'acked', options, (key, open) => [
-      putDelivery(key, { state: 'acked' }, OUTCOME_TTL_MS),
+      putDelivery(key, { state: 'acked' }, outcomeTtlMs(open)),
       ...confirmOperations(open),
     ])
   }
 
   /** Ends the attempt. The member that delivered the event then retries or dead-letters it. */
   fail(receipt: string, failure: RemoteFailure, options: CallOptions): Promise<void> {
-    return this.#change(receipt, 'failed', options, (key) => [
-      putDelivery(key, { state: 'failed', failure }, OUTCOME_TTL_MS),
+    return this.#change(receipt, 'failed', options, (key, open) => [
+      putDelivery(key, { state: 'failed', failure }, outcomeTtlMs(open)),
     ])
   }
 

@@ -166,7 +166,8 @@ export class RemoteMember {
     })
     if ('isStale' in opened) {
       for (const [index, offer] of offers.entries()) {
-        if (opened.isStale[index]) offer.end(notDelivered('the owner of its slot has changed', STALE_DELAY_MS))
+        if (opened.isStale[index])
+          offer.end(notDelivered('the owner of its slot has changed', STALE_DELAY_MS))
         else this.#offer(offer)
       }
       return []

@@ -39,7 +39,8 @@ interface Shared {
  */
 export const remoteTopics: Workload = {
   name: 'remote-topics',
-  description: 'receives events on one server and acknowledges them on another; each is acknowledged once, in order',
+  description:
+    'receives events on one server and acknowledges them on another; each is acknowledged once, in order',
   appends: true,
   plan({ prefix }) {
     let count = 0
@@ -56,7 +57,9 @@ export const remoteTopics: Workload = {
         return {
           async invoke({ f, value }, { timeoutMs }) {
             if (f === 'drain') return ok(await server.drained(timeoutMs))
-            await (f === 'publish' ? server.topic.publish(value as number, { timeoutMs }) : server.consume(timeoutMs))
+            await (f === 'publish'
+              ? server.topic.publish(value as number, { timeoutMs })
+              : server.consume(timeoutMs))
             return ok(value)
           },
           close: () => server.close(),
@@ -93,7 +96,9 @@ class Server {
     const deadline = new AbortController()
     const timer = this.#context.runtime.timer(timeoutMs, () => deadline.abort())
     const poll = { limit: 8, waitMs: WAIT_MS, leaseMs: LEASE_MS, timeoutMs, signal: deadline.signal }
-    const received = await this.#consumers.receive(this.topic.name, GROUP, MEMBER, poll).finally(() => timer.cancel())
+    const received = await this.#consumers
+      .receive(this.topic.name, GROUP, MEMBER, poll)
+      .finally(() => timer.cancel())
     for (const { event, receipt } of received) delivered.push({ value: event.data as number, receipt })
   }
 
@@ -102,7 +107,8 @@ class Server {
     const { clock } = this.#context.runtime
     const deadlineMs = clock.monotonicMs() + timeoutMs
     do {
-      if (clock.monotonicMs() > deadlineMs) throw new DureError('unavailable', 'some events are not handled yet')
+      if (clock.monotonicMs() > deadlineMs)
+        throw new DureError('unavailable', 'some events are not handled yet')
       await this.consume(timeoutMs)
     } while ((await this.topic.groups())[0]?.events !== 0)
     const found = new Map<string, number[]>()
@@ -135,7 +141,8 @@ class Server {
     if (isPoison(value)) return receipts.fail(receipt, { message: 'poison', action: 'dead-letter' }, call)
     if (runtime.random.next() < FAILS) return receipts.fail(receipt, { message: 'failed' }, call)
     if (runtime.random.next() < RENEWS) await receipts.heartbeat(receipt, undefined, call)
-    if (runtime.random.next() < RACES_EXPIRY) await sleep(runtime, LEASE_MS * (0.8 + runtime.random.next() / 2))
+    if (runtime.random.next() < RACES_EXPIRY)
+      await sleep(runtime, LEASE_MS * (0.8 + runtime.random.next() / 2))
     const ack: Shared['acks'][number] = { value, outcome: 'unknown' }
     this.#shared.acks.push(ack)
     try {
