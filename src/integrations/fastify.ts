@@ -3,14 +3,16 @@ import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { BufferedResponse, sendResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
-import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
-import type { Replacement } from '../blocks/service/incoming/incoming-requests.ts'
+import { checkIdempotentOptions, type IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import type { IncomingBody } from '../blocks/service/incoming/incoming-body.ts'
+import { idempotencyKeyOf, type Replacement } from '../blocks/service/incoming/incoming-requests.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
 import type { SqlSession } from '../sql/replicas/sql-sessions.ts'
 import { adminHandler, targetBelow } from './admin/admin-handler.ts'
 import { nodeRequestParts } from './admin/node-admin-request.ts'
 import { componentsOf } from './components-of.ts'
+import { lastPreHandler } from './fastify-last-hook.ts'
 import { bodyLimitOf, nodeRequestBody } from './node-request-body.ts'
 import { participantEndpoint } from './participant-endpoint.ts'
 import { type RateLimitOptions, rateLimitCheck } from './rate-limit.ts'
@@ -37,12 +39,11 @@ interface Reply {
   readonly request: { readonly raw: IncomingMessage }
 }
 
+type PreHandler = (request: FastifyRequest, reply: Reply, done: (error?: Error) => void) => void
+
 /** The members of a Fastify instance that the plugins use. They are declared here so that any version of Fastify fits. */
 interface Application {
-  addHook(
-    name: 'preHandler',
-    hook: (request: FastifyRequest, reply: Reply, done: (error?: Error) => void) => void,
-  ): unknown
+  addHook(name: 'preHandler', hook: PreHandler): unknown
   addHook(
     name: 'onSend',
     hook: (
@@ -59,7 +60,8 @@ export type FastifyPlugin = (application: object, options: object, done: (error?
 
 /**
  * The `idempotent` middleware of `dure/hono`, as a Fastify plugin. It stores what Fastify writes to the connection, after all `onSend`
- * hooks, so a replay does not pass through those hooks again.
+ * hooks, so a replay does not pass through those hooks again. It looks up the key after all `preHandler` hooks of the route, so
+ * authentication runs before `callerOf` and before a replay.
  *
  * ```ts
  * import { idempotent } from 'dure/fastify'
@@ -71,21 +73,20 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
   options: IdempotentOptions<Request> = {},
 ): FastifyPlugin {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  const { callerOf, rerunAfterCrash } = options
+  checkIdempotentOptions(options)
   const bodyBytesMax = bodyLimitOf(options)
   const plugin: FastifyPlugin = (application, _, done) => {
     const inFlight = new WeakSet<FastifyRequest>()
     const hooks = application as Application
-    hooks.addHook('preHandler', (request, reply, next) => {
+    const headOf = (request: FastifyRequest) => ({
+      method: request.method,
+      path: request.url,
+      header: (name: string) => request.headers[name]?.toString(),
+    })
+    const bodies = new WeakMap<FastifyRequest, Promise<IncomingBody | 'too-large'>>()
+    const handle: PreHandler = (request, reply, next) => {
       let buffered: BufferedResponse | undefined
-      const incoming = {
-        caller: callerOf?.(request as Request),
-        rerunAfterCrash,
-        method: request.method,
-        path: request.url,
-        header: (name: string) => request.headers[name]?.toString(),
-        body: () => nodeRequestBody(reply.request.raw, request, bodyBytesMax),
-      }
+      const incoming = { ...headOf(request), native: request as Request, options, body: () => bodies.get(request)! }
       const run = (willBeStored: boolean): unknown => {
         if (willBeStored) {
           inFlight.add(request)
@@ -104,6 +105,16 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
         .finally(() => buffered?.send())
         .then((replacement) => replacement && sendReplacement(reply, replacement))
         .catch((error: Error) => (buffered === undefined ? next(error) : reply.send(error)))
+    }
+    const handleLast = lastPreHandler('idempotent', handle)
+    hooks.addHook('preHandler', (request, reply, next) => {
+      const head = headOf(request)
+      if (idempotencyKeyOf(head) === undefined) return handle(request, reply, next)
+      // Any later hook may authenticate, so a replay has to wait for all of them. They may also change the body.
+      handleLast(request)
+      const body = nodeRequestBody(reply.request.raw, request, bodyBytesMax)
+      bodies.set(request, body)
+      body.then(() => requests.withDeadline(head, next, async () => statusOf(reply.raw)), next)
     })
     hooks.addHook('onSend', (request, reply, payload, next) => {
       if (!inFlight.has(request) || !reply.raw.destroyed) next(null, payload)
@@ -202,7 +213,8 @@ export function participant<Body = unknown>(
 
 /**
  * The `rateLimit` middleware of `dure/hono`, as a Fastify plugin. It limits the routes of the instance that registers it, in their
- * `preHandler` stage, so `key` sees what authentication hooks have set.
+ * `preHandler` stage, so `key` sees what earlier hooks have set. If `key` returns nothing, it is called again after the route's other
+ * `preHandler` hooks, which may authenticate.
  *
  * ```ts
  * import { rateLimit } from 'dure/fastify'
@@ -216,13 +228,14 @@ export function rateLimit<Request extends FastifyRequest = FastifyRequest>(
   const check = rateLimitCheck(limiter, options)
   const plugin: FastifyPlugin = (application, _, done) => {
     const hooks = application as Application
-    hooks.addHook('preHandler', (request, reply, next) => {
-      check(request as Request).then((refusal) => {
+    const limit = (onNoKey?: (request: Request) => void): PreHandler => (request, reply, next) => {
+      check(request as Request, onNoKey).then((refusal) => {
         if (refusal === undefined) return next()
         for (const [name, value] of Object.entries(refusal.headers)) reply.header(name, value)
         reply.code(refusal.status).send(refusal.text)
       }, next)
-    })
+    }
+    hooks.addHook('preHandler', limit(lastPreHandler('rateLimit', limit())))
     done()
   }
   return Object.assign(plugin, { [Symbol.for('skip-override')]: true })

@@ -2,7 +2,7 @@ import type { Context, Handler, MiddlewareHandler } from 'hono'
 import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
-import type { IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import { checkIdempotentOptions, type IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
 import { bytesPrint, type IncomingBody, rawDigest } from '../blocks/service/incoming/incoming-body.ts'
 import {
   type HandlerResponse,
@@ -30,6 +30,7 @@ import { readAhead, resumedStream } from './read-ahead.ts'
  * - A duplicate gets 409 while the first request is in flight, and permanently if its process died (see `rerunAfterCrash`).
  * - It gets 422 if it is a different request. With `callerOf`, each caller has its own keys; without it, a request with another
  *   `authorization` header gets 422.
+ * - It gets 409 if `callerOf` does not identify its caller. Mount authentication first, because a replay skips later middleware.
  * - It gets 409 if no exact copy of the response could be stored, for example because it exceeds 1 MiB.
  * - Responses are stored for a day. Those with status 429 or 503 are not stored, so the request can be retried.
  *
@@ -37,12 +38,12 @@ import { readAhead, resumedStream } from './read-ahead.ts'
  */
 export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {}): MiddlewareHandler {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  const { callerOf, rerunAfterCrash } = options
+  checkIdempotentOptions(options)
   return async (c, next) => {
     const { pathname, search } = new URL(c.req.url)
     const request = {
-      caller: callerOf?.(c),
-      rerunAfterCrash,
+      native: c,
+options,
       method: c.req.method,
       path: pathname + search,
       header: (name: string) => c.req.header(name),

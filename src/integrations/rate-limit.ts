@@ -39,11 +39,14 @@ const optionNames: Names<RateLimitOptions<unknown>> = {
 }
 const NO_KEY = '(no key)'
 
-/** The part of the `rateLimit` middleware that all frameworks share. The function resolves to undefined for a request that may proceed. */
+/**
+ * The part of the `rateLimit` middleware that all frameworks share. The function resolves to undefined for a request that may proceed.
+ * With `onNoKey`, a request without a key proceeds unchecked, and `onNoKey` has to schedule its check.
+ */
 export function rateLimitCheck<Request>(
   limiter: Limiter,
   options: RateLimitOptions<Request>,
-): (request: Request) => Promise<Refusal | undefined> {
+): (request: Request, onNoKey?: (request: Request) => void) => Promise<Refusal | undefined> {
   if (!(limiter instanceof Limiter))
     refuseArgument(
       `rateLimit expects a limiter first, but got ${described(limiter)}`,
@@ -60,10 +63,14 @@ export function rateLimitCheck<Request>(
   validateCallOptions({ timeoutMs })
   // Logs an outage when it starts and when it ends, and not for each request.
   const task = new BackgroundTask(context, { where: `limiter ${limiter.name}`, action: 'check requests' })
-  return async (request) => {
+  return async (request, onNoKey) => {
     const cost = await costOf(request)
     if (cost === 0) return undefined
     const key = storedKeyOf(await keyOf(request))
+    if (key === NO_KEY && onNoKey !== undefined) {
+      onNoKey(request)
+      return undefined
+    }
     try {
       const { isAllowed, retryAfterMs } = await limiter.take(key, { cost, timeoutMs })
       task.succeeded()

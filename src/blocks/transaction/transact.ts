@@ -28,6 +28,7 @@ import { AdaptiveConsistency } from './adaptive-consistency.ts'
 import { Attempt } from './attempt.ts'
 import { ConflictQueue, type Ticket } from './conflict-queue.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
+import { ReusedKeys } from './reused-keys.ts'
 import { StoredResult } from './stored-result.ts'
 import type { Tx } from './tx.ts'
 
@@ -35,7 +36,7 @@ import type { Tx } from './tx.ts'
 export interface TransactOptions extends SessionOptions {
   /**
    * Makes the transaction commit at most once. For 24 hours, a later call with the same key returns the stored result
-   * without running the function.
+   * without running the function, even if it is a different function. Give each transaction its own key.
    */
   readonly idempotencyKey?: string | undefined
   /** Claims, such as a lock or a leadership. The transaction commits only if all of them are still held. */
@@ -73,6 +74,7 @@ export class Transactions {
   readonly #readPolicy: AdaptiveConsistency
   readonly #readBatcher: ReadBatcher
   readonly #commitBatcher: CommitBatcher
+  readonly #reusedKeys: ReusedKeys
   #openCount = 0
   /** Monotonic counters. */
   readonly counts = { transactions: 0, transactionRuns: 0 }
@@ -80,6 +82,7 @@ export class Transactions {
   constructor(context: BlockContext) {
     this.#context = context
     this.#readPolicy = new AdaptiveConsistency(context.runtime.clock)
+    this.#reusedKeys = new ReusedKeys(context)
     this.#readBatcher = new ReadBatcher(context)
     this.#commitBatcher = new CommitBatcher(context)
   }
@@ -119,7 +122,10 @@ export class Transactions {
     try {
       for (;;) {
         const earlier = storedResult && (await storedResult.read(store, run.callOptions()))
-        if (earlier !== undefined) return earlier.result as Result
+        if (earlier !== undefined) {
+this.#reusedKeys.resolved(idempotencyKey, true)
+return earlier.result as Result
+}
         const { consistency } = this.#readPolicy
         // Nothing is batched after a recent conflict: a conflict costs every transaction in its batch a round trip.
         const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
@@ -134,7 +140,10 @@ export class Transactions {
           attempt,
           () => skipsQueue || this.#conflicts.isEmpty || !this.#conflicts.isReserved(attempt.keys),
         )
-        if (done !== undefined) return done.result
+        if (done !== undefined) {
+this.#reusedKeys.resolved(idempotencyKey, false)
+return done.result
+}
         if (skipsQueue) await sleep(backoffTimers(runtime), run.retryDelayMs, call.signal)
         else await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
       }

@@ -129,7 +129,7 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
     expect([await send({}), await send('alice'), await send({})]).toEqual([
       'charge 1',
       'charge 2',
-      'charge 1',
+      409,
     ])
   })
 

@@ -1,3 +1,6 @@
+import { described } from '../../../foundation/described.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+
 export interface IdempotentOptions<Request> {
   /**
    * Identifies the caller, for example by user id. It must return the same value on every attempt, because a stored
@@ -5,8 +8,17 @@ export interface IdempotentOptions<Request> {
    * the caller. Set this option if you authenticate by cookie, or by a token that may be renewed between attempts.
    *
    * With this option, each caller has its own keys, and `currentCall().idempotencyKey` is a hash of caller and key.
+   * Authentication must run first. If the result is `undefined`, `null` or `''`, the handler still runs once per key,
+   * but its response is never replayed, and retries get a 409.
    */
-  readonly callerOf?: (request: Request) => string | undefined
+  readonly callerOf?: (
+    request: Request,
+  ) => string | number | null | undefined | Promise<string | number | null | undefined>
+  /**
+   * Separates the keys of services that share a store. Give each service its own name, and never change it. Responses
+   * that were stored without a name still replay until they expire.
+   */
+  readonly name?: string
   /**
    * Runs the handler again if the process that was handling the request has crashed. By default, such a retry gets a
    * 409. Set it only if every handler stores `currentCall().idempotencyKey` atomically with its effect, as `transact`
@@ -18,4 +30,18 @@ export interface IdempotentOptions<Request> {
    * (default 64 MiB). A larger request with an idempotency key gets a 413. On Hono, use `hono/body-limit`.
    */
   readonly bodyBytesMax?: number
+}
+
+export function checkIdempotentOptions({ callerOf, name }: IdempotentOptions<never>): void {
+  if (callerOf != null && typeof callerOf !== 'function')
+    refuseArgument(`callerOf is ${described(callerOf)}`, 'pass a function from the request to its user id')
+  if (name !== undefined && (typeof name !== 'string' || name === ''))
+    refuseArgument(`the name of idempotent is ${described(name)}`, 'use a string such as "payments"')
+}
+
+/** Converts a result of `callerOf` to a string. Returns undefined if it does not identify a caller. */
+export function callerIdOf(result: unknown): string | undefined {
+  if (result === undefined || result === null || result === '') return undefined
+  if (typeof result === 'string' || typeof result === 'bigint' || Number.isFinite(result)) return `${result}`
+  return refuseArgument(`callerOf returned ${described(result)}`, 'return a user id: a string or a number')
 }

@@ -9,6 +9,7 @@ import { headers } from '../headers.ts'
 import { idempotencyKeyAdvice, isIdempotencyKey } from '../idempotency-key.ts'
 import { routeOf } from '../route.ts'
 import { hiddenError, logFailedRequest } from './hidden-error.ts'
+import { callerIdOf, type IdempotentOptions } from './idempotent-options.ts'
 import type { IncomingBody } from './incoming-body.ts'
 import { type ClaimResult, type KeyClaim, ResponseStore } from './response-store.ts'
 import {
@@ -21,18 +22,27 @@ import {
 } from './stored-response.ts'
 
 /** A framework-independent view of an incoming request. */
-export interface IncomingRequest {
+export interface IncomingRequest<Native extends object = object> {
   header(name: string): string | undefined
-  /** The result of `callerOf`. If it is undefined, the `authorization` header identifies the caller. */
-  readonly caller?: string | undefined
-  /** See `IdempotentOptions`. */
-  readonly rerunAfterCrash?: boolean | undefined
+  /** The framework's own object for the request, which is passed to `callerOf`. */
+  readonly native: Native
+  readonly options: IdempotentOptions<Native>
   readonly method: string
   /** Includes the query string. */
   readonly path: string
   /** Called only if the request has an idempotency key. */
   body(): Promise<IncomingBody | 'too-large'>
 }
+
+/** The members of a request that do not depend on its framework's type. */
+type RequestHead = Pick<IncomingRequest, 'header' | 'method' | 'path'>
+
+/** The requests whose key an instance of the middleware has claimed, so that a second instance does not claim it again. */
+const claimedRequests = new WeakMap<object, { readonly isScoped: boolean; isUnidentified: boolean }>()
+
+/** Returns the idempotency key of a request, unless its method ignores it. */
+export const idempotencyKeyOf = (request: RequestHead): string | undefined =>
+  SAFE_METHODS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
 
 /** The deadline of a request without `dure-timeout-ms`, and the upper limit for that header. */
 const TIMEOUT_MS = 60_000
@@ -44,6 +54,7 @@ const SAFE_METHODS: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS'])
 /** Longer keys are replaced by their hash, to fit into the idempotency key of an operation and into a row key. */
 const HANDLER_KEY_LENGTH_MAX = 128
 const ROW_KEY_LENGTH_MAX = 255
+const NAME_LENGTH_MAX = 64
 
 /** The adapter through which a web framework runs its downstream handlers. */
 export interface Responder {
@@ -79,14 +90,41 @@ export class IncomingRequests {
   }
 
   /** Returns undefined if `responder` has produced the response. Otherwise returns the response to send instead. */
-  async handle(request: IncomingRequest, responder: Responder): Promise<Replacement | undefined> {
-    const key = SAFE_METHODS.has(request.method) ? undefined : request.header(headers.idempotencyKey)
+  async handle<Native extends object>(request: IncomingRequest<Native>, responder: Responder): Promise<Replacement | undefined> {
+    const key = idempotencyKeyOf(request)
     const deadlineMs = deadlineOf(this.#context.runtime, request)
     if (key === undefined) {
       await this.#respond(request, responder, { deadlineMs })
       return undefined
     }
-    const result = await this.#claim(request, key)
+    const { native, options } = request
+    const outer = claimedRequests.get(native)
+    if (outer !== undefined) {
+      this.#warnOnce(
+        'idempotent-mounted-twice',
+        'it is mounted twice on a route, and only the options of the first instance apply; mount it once per route',
+      )
+      // The first instance cannot tell apart the callers that this one would, so it must not replay the response.
+      if (options.callerOf != null && !outer.isScoped) outer.isUnidentified = true
+      await responder.run(false)
+      return undefined
+    }
+    const caller = callerIdOf(await options.callerOf?.(native))
+    const state = { isScoped: caller !== undefined, isUnidentified: options.callerOf != null && caller === undefined }
+    if (state.isUnidentified) {
+      this.#warnOnce(
+        'caller-not-identified',
+        'callerOf returned no id for a request with an idempotency-key, so its response is not replayed, and retries get 409; run authentication before idempotent()',
+      )
+    } else if (caller === undefined && request.header('cookie') && !request.header('authorization')) {
+      this.#warnOnce(
+        'caller-not-identified',
+        'a request with an idempotency-key has cookies and no authorization header, so any caller with its key can get its response; if you authenticate by cookie, set callerOf',
+      )
+    }
+    let result = await this.#claim(request, key, caller)
+    if (state.isUnidentified && 'kind' in result && result.kind === 'stored')
+      result = { kind: 'unreplayable', reason: unreplayableBecause.unidentified }
     const earlier = responder.earlierHeaders()
     if ('status' in result) return { ...withEarlierHeaders(result, earlier), isFinal: false }
     if (result.kind !== 'new') {
@@ -94,10 +132,8 @@ export class IncomingRequests {
       return { ...withEarlierHeaders(responseFor(result), earlier), isFinal }
     }
     const { claim } = result
-    // Handlers pass this key to transactions and other services, where the keys of two callers must not collide.
-    const idempotencyKey = claim.header.scoped
-      ? this.#fingerprintOf(`${claim.header.caller} ${key}`)
-      : this.#shorten(key, HANDLER_KEY_LENGTH_MAX)
+    claimedRequests.set(native, state)
+    const idempotencyKey = this.#handlerKey(claim, key)
     let response: HandlerResponse = { status: 500, reason: unreplayableBecause.missing }
     try {
       await this.#respond(request, responder, { deadlineMs, idempotencyKey }, async () => {
@@ -105,13 +141,36 @@ export class IncomingRequests {
         return response.status
       })
     } finally {
+      claimedRequests.delete(native)
+      if (state.isUnidentified) response = { status: response.status, reason: unreplayableBecause.unidentified }
       await this.#record(claim, response, earlier)
     }
     return undefined
   }
 
+  /** Gives the caller's deadline to middleware that runs before the key of its request is claimed. */
+  withDeadline(request: RequestHead, run: () => void, sent: () => Promise<unknown>): void {
+    const { runtime } = this.#context
+    const isRetried = request.header(headers.retried) !== undefined
+    const call = new CallContext(runtime.clock, { deadlineMs: deadlineOf(runtime, request), isRetried })
+    abortAtDeadline(runtime, call, sent)()
+    call.run(run)
+  }
+
+  /** Handlers pass this key to transactions and other services, where the keys of two callers or services must not collide. */
+  #handlerKey({ header }: KeyClaim, key: string): string {
+    const ownKey = header.scoped
+      ? this.#fingerprintOf(`${header.caller} ${key}`)
+      : this.#shorten(key, HANDLER_KEY_LENGTH_MAX)
+    return header.name === undefined ? ownKey : this.#fingerprintOf(`${header.name}\0${ownKey}`)
+  }
+
+  #warnOnce(event: string, message: string): void {
+    logOf(this.#context).warnOnce({ event, where: 'idempotent' }, `idempotent: ${message}`)
+  }
+
   /** Returns a response if the request is refused before its key is looked up, or if the store fails. */
-  async #claim(request: IncomingRequest, key: string): Promise<ClaimResult | StoredResponse> {
+  async #claim<Native extends object>(request: IncomingRequest<Native>, key: string, caller: string | undefined): Promise<ClaimResult | StoredResponse> {
     if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is invalid: ${idempotencyKeyAdvice}`)
     const body = await request.body()
     if (body === 'too-large')
@@ -124,15 +183,15 @@ export class IncomingRequests {
     }
     const authorization = request.header('authorization')
     const defaultCaller = authorization === undefined ? '' : this.#fingerprintOf(authorization)
-    // A `callerOf` in JavaScript may return null.
-    const caller = request.caller ?? undefined
+    const { name, rerunAfterCrash } = request.options
     const keyed = {
       key: this.#shorten(key, ROW_KEY_LENGTH_MAX),
       caller: caller === undefined ? defaultCaller : this.#fingerprintOf(caller),
       isScoped: caller !== undefined,
       defaultCaller,
       service: this.#shorten(request.header(headers.service) ?? '', ROW_KEY_LENGTH_MAX),
-      rerunAfterCrash: request.rerunAfterCrash === true,
+      name: name === undefined ? undefined : this.#shorten(name, NAME_LENGTH_MAX),
+      rerunAfterCrash: rerunAfterCrash === true,
       method: request.method,
       path: request.path,
       body,
@@ -164,7 +223,7 @@ export class IncomingRequests {
 
   /** `collect` is provided if the response is to be stored. It reads the response, and returns its status. */
   #respond(
-    request: IncomingRequest,
+    request: RequestHead,
     responder: Responder,
     options: { readonly deadlineMs: number; readonly idempotencyKey?: string },
     collect?: () => Promise<number>,
@@ -199,7 +258,7 @@ export class IncomingRequests {
  * handler accesses the signal, which most never do. Call the returned function when the handler has returned, which may
  * be before the response is `sent`.
  */
-function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => Promise<void>): () => void {
+function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => Promise<unknown>): () => void {
   let hasReturned = false
   let timer: Timer | undefined
   const cancelWhenSent = (): void => {
@@ -218,7 +277,7 @@ function abortAtDeadline(runtime: BlockRuntime, call: CallContext, sent: () => P
   }
 }
 
-function deadlineOf(runtime: BlockRuntime, request: IncomingRequest): number {
+function deadlineOf(runtime: BlockRuntime, request: RequestHead): number {
   const requestedMs = Number(request.header(headers.timeoutMs))
   return runtime.clock.monotonicMs() + (requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MS) : TIMEOUT_MS)
 }

@@ -29,6 +29,8 @@ export interface KeyedRequest {
   readonly defaultCaller: string
   /** The name of the called service, because several services may share a store. */
   readonly service: string
+  /** The `name` option. A named service has its own rows. */
+  readonly name?: string | undefined
   /** Whether the claim of a crashed process may be taken over. */
   readonly rerunAfterCrash: boolean
   readonly method: string
@@ -91,6 +93,8 @@ interface RowHeader {
   readonly scoped?: boolean | undefined
   /** Absent from rows that an earlier release wrote. */
   readonly caller?: string
+  /** The `name` option, if the row is a named service's. */
+  readonly name?: string | undefined
   /** The fencing row key of the session that is handling the request. */
   readonly by: string
   /** Identifies the claim, so that a commit with an unknown outcome can be recognized afterwards. */
@@ -129,7 +133,8 @@ export class ResponseStore {
     const id = this.#context.runtime.random.id().toString(36)
     const inDoubt: InDoubt[] = []
     try {
-      return await this.#claim(request, id, inDoubt)
+      const isEarlier = request.name !== undefined && (await this.#predatesName(request))
+      return await this.#claim(isEarlier ? { ...request, name: undefined } : request, id, inDoubt)
     } catch (error) {
       // The handler will not run, so a claim that may have been committed has to be withdrawn.
       const [commit] = inDoubt
@@ -138,17 +143,30 @@ export class ResponseStore {
     }
   }
 
+  /** Whether this is the retry of a request that was recorded before the service had a name. */
+  async #predatesName(request: KeyedRequest): Promise<boolean> {
+    const unnamed = await this.#readRow({ ...request, name: undefined })
+    if (unnamed === undefined || !isSameRequest(unnamed.header, request)) return false
+    if (!isCallerOf(unnamed.header, request) && !predatesCallerOf(unnamed.header, request)) return false
+    const named = await this.#readRow(request)
+    return named === undefined || !isCallerOf(named.header, request)
+  }
+
+  /** Returns the caller's own row, or else the shared row. */
+  async #readRow(request: KeyedRequest): Promise<Row | undefined> {
+    const { sharedKey, ownKey } = rowKeysOf(request)
+    return (ownKey && (await this.#read(ownKey))) ?? (await this.#read(sharedKey))
+  }
+
   /** Records in `inDoubt` the last commit whose outcome is unknown. */
   async #claim(request: KeyedRequest, id: string, inDoubt: InDoubt[]): Promise<ClaimResult> {
-    const name = `+request\0${request.service}\0${request.key}`
-    const sharedKey = utf8(name)
-    const ownKey = request.isScoped ? utf8(`${name}\0${request.caller}`) : undefined
+    const { sharedKey, ownKey } = rowKeysOf(request)
     const keys = ownKey === undefined ? [sharedKey] : [sharedKey, ownKey]
     const unused: ClaimTarget = { key: sharedKey, comparisons: keys.map((key) => ({ key, version: absent })) }
     for (let target = unused; ; ) {
       const claim = await this.#commit(request, id, target, inDoubt)
       if (claim !== undefined) return { kind: 'new', claim }
-      const row = (ownKey && (await this.#read(ownKey))) ?? (await this.#read(sharedKey))
+      const row = await this.#readRow(request)
       if (row === undefined) {
         target = unused
         continue
@@ -185,6 +203,7 @@ export class ResponseStore {
     const header: RowHeader = {
       ...fingerprintsOf(request),
       caller: request.caller,
+      name: request.name,
       // A rerun must give its handler the idempotency key that the crashed handler had.
       scoped: replaced === undefined ? request.isScoped : replaced.scoped,
       by: text(session.fencingRow.key),
@@ -290,6 +309,14 @@ export class ResponseStore {
   async release(claim: KeyClaim): Promise<void> {
     await this.#persist(() => this.#undo(claim))
   }
+}
+
+function rowKeysOf({ service, key, name, isScoped, caller }: KeyedRequest): {
+  readonly sharedKey: Uint8Array
+  readonly ownKey: Uint8Array | undefined
+} {
+  const shared = `+request\0${service}\0${key}${name === undefined ? '' : `\0\0${name}`}`
+  return { sharedKey: utf8(shared), ownKey: isScoped ? utf8(`${shared}\0${caller}`) : undefined }
 }
 
 /** `scoped` is compared so that an `authorization` header cannot pass for a result of `callerOf`. */

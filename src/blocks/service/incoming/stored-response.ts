@@ -24,6 +24,7 @@ export type HandlerResponse = StoredResponse | Unreplayable
 export const RESPONSE_BYTES_MAX = limits.valueBytesMax
 
 export const unreplayableBecause = {
+  unidentified: 'its caller was not identified',
   tooLarge: 'it was too large to store',
   interrupted: 'it was interrupted before its end',
   missing: 'the handler failed to produce one',

@@ -1,0 +1,30 @@
+import type { BlockContext } from '../core/block-context.ts'
+import { logOf } from '../core/monitor.ts'
+import { currentCall } from '../service/call-context.ts'
+
+/**
+ * Warns if two transactions of one request resolve with the same idempotency key, and one of them was skipped. The store
+ * cannot tell that from a retry, but a request has no reason to retry a transaction that has resolved.
+ */
+export class ReusedKeys {
+  readonly #context: BlockContext
+  /** For each request, whether the last transaction with each key was skipped. */
+  readonly #resolved = new WeakMap<object, Map<string, boolean>>()
+
+  constructor(context: BlockContext) {
+    this.#context = context
+  }
+
+  resolved(key: string | undefined, isSkipped: boolean): void {
+    const call = key === undefined ? undefined : currentCall()
+    if (key === undefined || call === undefined) return
+    const keys = this.#resolved.get(call) ?? new Map<string, boolean>()
+    if (keys.has(key) && (isSkipped || keys.get(key))) {
+      logOf(this.#context).warn(
+        { event: 'idempotency-key-reused', where: 'transact' },
+        `transact: one request used the idempotency key "${key}" for two transactions, so one of them wrote nothing and returned the result of the other; give each its own key, for example by appending "/debit" and "/credit"`,
+      )
+    }
+    this.#resolved.set(call, keys.set(key, isSkipped))
+  }
+}

@@ -1,0 +1,38 @@
+import { DureError } from '../foundation/errors.ts'
+
+type Hook<Request, Reply> = (request: Request, reply: Reply, done: (error?: Error) => void) => void
+
+/**
+ * Returns a function that makes `hook` run for one request, after all other `preHandler` hooks of its route. Call it
+ * from a `preHandler` hook.
+ *
+ * It appends to the route's list of hooks, which is not public. Fastify's `onRoute` is no substitute: it misses the
+ * routes that are declared before a plugin has loaded, such as all those after a `register` that is not awaited.
+ */
+export function lastPreHandler<Request extends object, Reply>(
+  plugin: string,
+  hook: Hook<Request, Reply>,
+): (request: Request) => void {
+  const waiting = new WeakSet<Request>()
+  const last: Hook<Request, Reply> = (request, reply, done) => {
+    if (waiting.delete(request)) hook(request, reply, done)
+    else done()
+  }
+  return (request) => {
+    const hooks = preHandlersOf(request)
+    if (!Array.isArray(hooks)) {
+      throw new DureError(
+        'unsupported',
+        `${plugin} must run after a route's preHandler hooks, but cannot find them in this version of Fastify: use Fastify 4 or 5, or upgrade Dure`,
+      )
+    }
+    if (!hooks.includes(last)) hooks.push(last)
+    waiting.add(request)
+  }
+}
+
+function preHandlersOf(request: object): unknown {
+  const key = Object.getOwnPropertySymbols(request).find(({ description }) => description === 'fastify.context')
+  // Early releases of Fastify 4 have a plain property.
+  return Reflect.get(request, key ?? 'context')?.preHandler
+}
