@@ -39,9 +39,12 @@ await using order = serviceOf('order')
 await using payment = serviceOf('payment')
 await Promise.all([user, order, payment].map((service) => service.start()))
 
+/** The flag that `dure topic` needs to find the events. Dead letters are always in the store. */
+const kafkaFlags = values.kafka ? ['--kafka', brokers.join(',')] : []
+
 /** Prints a command and its output. */
 async function show(...args: readonly string[]): Promise<void> {
-  const places = values.kafka ? ['--kafka', brokers.join(',')] : []
+  const places = args[0] === 'topic' ? kafkaFlags : []
   say(`\n   $ npx dure ${[...args, ...places].join(' ')}`)
   const printed = await runDure([...args, ...places, ...flagsOf(connect)])
   say(printed.trimEnd().replaceAll(/^/gm, '   '))
@@ -141,8 +144,8 @@ say('   They built a projection from past events. The order service was neither 
 say('\nThe code is in examples/shop, and its README explains it.')
 if (values.stay) {
   say(`\nThe shop stays open until Ctrl-C. In a second terminal:`)
-  say(`   npx dure topic list ${flagsOf(connect).join(' ')}`)
-  say(`   npx dure topic read orders ${flagsOf(connect).join(' ')}`)
+  say(`   npx dure topic list ${[...kafkaFlags, ...flagsOf(connect)].join(' ')}`)
+  say(`   npx dure topic read orders ${[...kafkaFlags, ...flagsOf(connect)].join(' ')}`)
   say(`   curl ${order.url}/orders/pot`)
   await once(process, 'SIGINT')
 } else say('To explore it: npm run example:shop -- --stay')

@@ -3,7 +3,10 @@ import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { BufferedResponse, sendResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
-import { checkIdempotentOptions, type IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import {
+  checkedIdempotentOptions,
+  type IdempotentOptions,
+} from '../blocks/service/incoming/idempotent-options.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
 import type { AdminOptions } from '../dashboard/api/admin/admin-options.ts'
 import { adminHandler } from './admin/admin-handler.ts'
@@ -34,13 +37,13 @@ export function idempotent<Request extends ParsedRequest = ParsedRequest>(
   options: IdempotentOptions<Request> = {},
 ): (request: NoInfer<Request>, response: ServerResponse, next: (error?: unknown) => void) => void {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  checkIdempotentOptions(options)
+  const settings = checkedIdempotentOptions(options)
   const bodyBytesMax = bodyLimitOf(options)
   return (request, response, next) => {
     let buffered: BufferedResponse | undefined
     const incoming = {
       native: request,
-options,
+      options: settings,
       method: request.method ?? 'GET',
       path: request.originalUrl ?? request.url ?? '/',
       header: (name: string) => request.headers[name]?.toString(),

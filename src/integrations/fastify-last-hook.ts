@@ -32,7 +32,9 @@ export function lastPreHandler<Request extends object, Reply>(
 }
 
 function preHandlersOf(request: object): unknown {
-  const key = Object.getOwnPropertySymbols(request).find(({ description }) => description === 'fastify.context')
+  const key = Object.getOwnPropertySymbols(request).find(
+    ({ description }) => description === 'fastify.context',
+  )
   // Early releases of Fastify 4 have a plain property.
   return Reflect.get(request, key ?? 'context')?.preHandler
 }

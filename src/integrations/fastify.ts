@@ -3,7 +3,10 @@ import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
 import { BufferedResponse, sendResponse, statusOf } from '../blocks/service/incoming/buffered-response.ts'
-import { checkIdempotentOptions, type IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import {
+  checkedIdempotentOptions,
+  type IdempotentOptions,
+} from '../blocks/service/incoming/idempotent-options.ts'
 import type { IncomingBody } from '../blocks/service/incoming/incoming-body.ts'
 import { idempotencyKeyOf, type Replacement } from '../blocks/service/incoming/incoming-requests.ts'
 import { headerList } from '../blocks/service/incoming/stored-response.ts'
@@ -73,7 +76,7 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
   options: IdempotentOptions<Request> = {},
 ): FastifyPlugin {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  checkIdempotentOptions(options)
+  const settings = checkedIdempotentOptions(options)
   const bodyBytesMax = bodyLimitOf(options)
   const plugin: FastifyPlugin = (application, _, done) => {
     const inFlight = new WeakSet<FastifyRequest>()
@@ -86,7 +89,12 @@ export function idempotent<Request extends FastifyRequest = FastifyRequest>(
     const bodies = new WeakMap<FastifyRequest, Promise<IncomingBody | 'too-large'>>()
     const handle: PreHandler = (request, reply, next) => {
       let buffered: BufferedResponse | undefined
-      const incoming = { ...headOf(request), native: request as Request, options, body: () => bodies.get(request)! }
+      const incoming = {
+        ...headOf(request),
+        native: request as Request,
+        options: settings,
+        body: () => bodies.get(request)!,
+      }
       const run = (willBeStored: boolean): unknown => {
         if (willBeStored) {
           inFlight.add(request)
@@ -228,13 +236,15 @@ export function rateLimit<Request extends FastifyRequest = FastifyRequest>(
   const check = rateLimitCheck(limiter, options)
   const plugin: FastifyPlugin = (application, _, done) => {
     const hooks = application as Application
-    const limit = (onNoKey?: (request: Request) => void): PreHandler => (request, reply, next) => {
-      check(request as Request, onNoKey).then((refusal) => {
-        if (refusal === undefined) return next()
-        for (const [name, value] of Object.entries(refusal.headers)) reply.header(name, value)
-        reply.code(refusal.status).send(refusal.text)
-      }, next)
-    }
+    const limit =
+      (onNoKey?: (request: Request) => void): PreHandler =>
+      (request, reply, next) => {
+        check(request as Request, onNoKey).then((refusal) => {
+          if (refusal === undefined) return next()
+          for (const [name, value] of Object.entries(refusal.headers)) reply.header(name, value)
+          reply.code(refusal.status).send(refusal.text)
+        }, next)
+      }
     hooks.addHook('preHandler', limit(lastPreHandler('rateLimit', limit())))
     done()
   }

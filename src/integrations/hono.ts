@@ -2,7 +2,10 @@ import type { Context, Handler, MiddlewareHandler } from 'hono'
 import type { Dure } from '../app/dure.ts'
 import type { Limiter } from '../blocks/limiter/limiter.ts'
 import type { Holder } from '../blocks/reservation/hold-handler.ts'
-import { checkIdempotentOptions, type IdempotentOptions } from '../blocks/service/incoming/idempotent-options.ts'
+import {
+  checkedIdempotentOptions,
+  type IdempotentOptions,
+} from '../blocks/service/incoming/idempotent-options.ts'
 import { bytesPrint, type IncomingBody, rawDigest } from '../blocks/service/incoming/incoming-body.ts'
 import {
   type HandlerResponse,
@@ -38,12 +41,12 @@ import { readAhead, resumedStream } from './read-ahead.ts'
  */
 export function idempotent(dure: Dure, options: IdempotentOptions<Context> = {}): MiddlewareHandler {
   const requests = componentsOf(dure, 'idempotent').incomingRequests()
-  checkIdempotentOptions(options)
+  const settings = checkedIdempotentOptions(options)
   return async (c, next) => {
     const { pathname, search } = new URL(c.req.url)
     const request = {
       native: c,
-options,
+      options: settings,
       method: c.req.method,
       path: pathname + search,
       header: (name: string) => c.req.header(name),

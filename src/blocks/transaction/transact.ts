@@ -123,9 +123,9 @@ export class Transactions {
       for (;;) {
         const earlier = storedResult && (await storedResult.read(store, run.callOptions()))
         if (earlier !== undefined) {
-this.#reusedKeys.resolved(idempotencyKey, true)
-return earlier.result as Result
-}
+          this.#reusedKeys.resolved(idempotencyKey, true)
+          return earlier.result as Result
+        }
         const { consistency } = this.#readPolicy
         // Nothing is batched after a recent conflict: a conflict costs every transaction in its batch a round trip.
         const canBatch = this.#openCount > 1 && consistency === 'eventual' && tx === undefined
@@ -141,9 +141,9 @@ return earlier.result as Result
           () => skipsQueue || this.#conflicts.isEmpty || !this.#conflicts.isReserved(attempt.keys),
         )
         if (done !== undefined) {
-this.#reusedKeys.resolved(idempotencyKey, false)
-return done.result
-}
+          this.#reusedKeys.resolved(idempotencyKey, false)
+          return done.result
+        }
         if (skipsQueue) await sleep(backoffTimers(runtime), run.retryDelayMs, call.signal)
         else await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
       }

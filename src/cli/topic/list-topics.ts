@@ -1,4 +1,10 @@
-import { type GroupState, inspectTopic, type TopicSummary, topicNames } from '../../blocks/topic/inspect.ts'
+import {
+  type GroupState,
+  inspectTopic,
+  isInExternalLog,
+  type TopicSummary,
+  topicNames,
+} from '../../blocks/topic/inspect.ts'
 import type { EventLog } from '../../ports/event-log/event-log.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say, writeData, writeJson } from '../command-context.ts'
@@ -24,6 +30,11 @@ const memberColumns: readonly Column[] = [
   { title: 'SHARE', align: 'left' },
 ]
 
+interface ListedTopic extends TopicSummary {
+  /** Set if the events are in Kafka and `--kafka` is missing, so that their number and the lag are unknown. */
+  readonly isExternal?: true
+}
+
 /** `dure topic list`: every topic with the lag of its consumer groups, or the group members of one topic. */
 export async function listTopics(
   context: CommandContext,
@@ -33,6 +44,9 @@ export async function listTopics(
   const topics = await withTopics(context, options, 'topic list', ({ store, log }) =>
     read(store, log, only, options),
   )
+  const external = topics.filter(({ isExternal }) => isExternal).map(({ name }) => name)
+  if (external.length > 0 && (only === undefined || options.json))
+    say(context, `the events of ${external.join(', ')} are in Kafka: pass --kafka to count them and the lag`)
   if (options.json) {
     for (const topic of topics) await writeJson(context, topic)
     return
@@ -51,26 +65,30 @@ async function read(
   store: KeyValueStore,
   log: EventLog,
   only: string | undefined,
-  { timeoutMs }: GlobalOptions,
-): Promise<readonly TopicSummary[]> {
-  const topics: TopicSummary[] = []
+  { timeoutMs, kafka }: GlobalOptions,
+): Promise<readonly ListedTopic[]> {
+  const topics: ListedTopic[] = []
   for (const name of await topicNames(store, { timeoutMs })) {
     if (only !== undefined && only !== name) continue
-    topics.push(await inspectTopic(store, log, name))
+    const isExternal = kafka === undefined && (await isInExternalLog(store, log, name, { timeoutMs }))
+    topics.push({ ...(await inspectTopic(store, log, name)), ...(isExternal && { isExternal }) })
   }
   return topics
 }
 
-function rowsOf({ name, events, groups }: TopicSummary): Cell[][] {
-  const own = [{ text: name }, { text: formatCount(events) }]
+function rowsOf({ name, events, groups, isExternal }: ListedTopic): Cell[][] {
+  const own = [{ text: name }, { text: isExternal ? 'in Kafka' : formatCount(events) }]
   if (groups.length === 0) return [[...own, { text: 'no consumers', tone: 'quiet' }, ...blank(4)]]
-  return groups.map((group, i) => [...(i === 0 ? own : blank(2)), ...cellsOf(group)])
+  return groups.map((group, i) => [...(i === 0 ? own : blank(2)), ...cellsOf(group, isExternal)])
 }
 
-const cellsOf = ({ name, members, events, oldestAtMs, deadLetters }: GroupState): Cell[] => [
+const cellsOf = (
+  { name, members, events, oldestAtMs, deadLetters }: GroupState,
+  isExternal = false,
+): Cell[] => [
   { text: name },
   { text: `${members}`, ...(members === 0 && { tone: 'warn' }) },
-  { text: formatCount(events), tone: events > 0 ? 'warn' : 'good' },
+  isExternal ? { text: 'in Kafka' } : { text: formatCount(events), tone: events > 0 ? 'warn' : 'good' },
   { text: oldestAtMs === undefined ? '' : formatDuration(Math.max(0, Date.now() - oldestAtMs)) },
   { text: formatCount(deadLetters), ...(deadLetters > 0 && { tone: 'bad' }) },
 ]

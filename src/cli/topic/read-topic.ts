@@ -1,3 +1,4 @@
+import { isInExternalLog } from '../../blocks/topic/inspect.ts'
 import type { LogEvent } from '../../ports/event-log/event-log.ts'
 import { checkTopicName } from '../../ports/event-log/limits.ts'
 import { after, positionFromText, positionToText } from '../../ports/event-log/position.ts'
@@ -22,7 +23,12 @@ export async function readTopic(
   checkTopicName(topic)
   const { limit = Number.POSITIVE_INFINITY, follow = false } = options
   const signal = context.shell.interrupted
-  await withTopics(context, options, 'topic read', async ({ log }) => {
+  await withTopics(context, options, 'topic read', async ({ store, log }) => {
+    if (
+      options.kafka === undefined &&
+      (await isInExternalLog(store, log, topic, { timeoutMs: options.timeoutMs }))
+    )
+      say(context, `the events of ${topic} are in Kafka: pass --kafka to read them`)
     const { start, end } = await log.extent(topic)
     let next =
       options.from === 'start' ? start : options.from === 'now' ? end : positionFromText(options.from)

@@ -1,5 +1,8 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
+import { utf8 } from '../../foundation/bytes.ts'
+import { positionToText } from '../../ports/event-log/position.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -118,4 +121,16 @@ test('projections are listed, with the version that readers see', async () => {
     ...{ name: 'sold', version: 3, isLive: true, topic: 'sales', behind: 1 },
   })
   await dure.close()
+})
+
+test('a topic in Kafka is not shown as empty if --kafka is missing', async () => {
+  const own = new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })
+  const store = () => new ReferenceStore(own)
+  await store().put(new GroupRows('orders', 'payment').position(0), utf8(positionToText([3, 4])))
+  const topic = (...args: string[]) =>
+    runInProcess(['--connect', '127.0.0.1:7001', 'topic', ...args], { store })
+  const { stdout, stderr } = await topic('list')
+  expect(stdout).toMatch(/\norders +in Kafka +payment +0 +in Kafka /)
+  expect(stderr).toContain('pass --kafka')
+  expect((await topic('read', 'orders')).stderr).toContain('pass --kafka')
 })

@@ -1,4 +1,4 @@
-import { DureError } from '../../foundation/errors.ts'
+import { driverError } from '../../foundation/driver-error.ts'
 import type { Engine } from '../../ports/key-value/engine.ts'
 import { CassandraStore } from './cassandra-store.ts'
 import { type CassandraOptions, settingsOf } from './options.ts'
@@ -28,10 +28,10 @@ async function load(): Promise<Driver> {
   try {
     return (await import('cassandra-driver')).default
   } catch (cause) {
-    throw new DureError(
-      'unsupported',
+    throw driverError(
+      'cassandra-driver',
+      cause,
       'a store on Cassandra needs its driver: npm install cassandra-driver',
-      { cause },
     )
   }
 }

@@ -1,4 +1,4 @@
-import { DureError } from '../../foundation/errors.ts'
+import { driverError } from '../../foundation/driver-error.ts'
 import type { EventEngine } from '../../ports/event-log/event-engine.ts'
 import { KafkaEventLog, type KafkaPackage } from './kafka-event-log.ts'
 import { checkKafkaOptions, type KafkaOptions } from './options.ts'
@@ -25,9 +25,10 @@ async function load(): Promise<KafkaPackage> {
   try {
     return await import('@platformatic/kafka')
   } catch (cause) {
-    const advice = 'npm install @platformatic/kafka, on Node 22.22 or later'
-    throw new DureError('unsupported', `topics on Kafka need a package that is not there: ${advice}`, {
+    throw driverError(
+      '@platformatic/kafka',
       cause,
-    })
+      'topics on Kafka need a package that is not installed: npm install @platformatic/kafka, on Node 22.22 or later',
+    )
   }
 }

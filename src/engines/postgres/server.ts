@@ -1,5 +1,5 @@
 import type { Client, Pool, PoolConfig } from 'pg'
-import { DureError } from '../../foundation/errors.ts'
+import { driverError } from '../../foundation/driver-error.ts'
 import {
   type CheckedOutClient,
   checkOut,
@@ -30,9 +30,7 @@ export interface Server {
 export async function openServers(options: EngineOptions): Promise<readonly Server[]> {
   if (options.pool !== undefined) return [borrowedServer(options.pool as Pool)]
   const { default: pg } = await import('pg').catch((cause: unknown) => {
-    throw new DureError('unsupported', 'the PostgreSQL engine needs the package pg: npm install pg', {
-      cause,
-    })
+    throw driverError('pg', cause, 'the PostgreSQL engine needs the package pg: npm install pg')
   })
   const settings = { application_name: 'dure', keepAlive: true, types: columnTypes, max: CONNECTIONS_MAX }
   return [options.url, ...(options.replicas ?? [])].flatMap(splitHosts).map((url) => {

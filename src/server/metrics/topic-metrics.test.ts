@@ -1,5 +1,8 @@
 import { expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
+import { outboxDeadLetterKey } from '../../blocks/topic/outbox-dead-letters.ts'
+import { outboxTopic } from '../../blocks/topic/stored-log/outbox-topic.ts'
+import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import { ReferenceModel } from '../../ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../ports/key-value/reference/reference-store.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -36,4 +39,16 @@ test('each group has its members, how far it is behind, and its dead letters', a
     'dure_group_dead_letters{topic="orders",group="payment"} 1',
     'dure_group_members{topic="orders",group="payment"} 0',
   ])
+})
+
+test('the dead letters of the outbox are counted for each topic', async () => {
+  const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
+  const store = new ReferenceStore(model)
+  const data = Uint8Array.of(49)
+  const event = { id: 'o-1', key: 'o-1', timeMs: 0, data }
+  await store.commit({ operations: [new StoredEventLog(store).operation(outboxTopic('orders'), [event])] })
+  for (const offset of [0, 1]) await store.put(outboxDeadLetterKey('orders', offset), data)
+  expect(renderPrometheus(await topicMetrics(store, 0))).toContain(
+    'dure_outbox_dead_letters{topic="orders"} 2',
+  )
 })

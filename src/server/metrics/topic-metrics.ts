@@ -1,4 +1,6 @@
+import { RowBudget } from '../../blocks/core/rows/row-budget.ts'
 import { type GroupSample, sampleGroups } from '../../blocks/topic/inspect.ts'
+import { outboxDeadLetterRange, outboxTopicNames } from '../../blocks/topic/outbox-dead-letters.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Metric } from './metric.ts'
@@ -16,6 +18,7 @@ const SHARE = `The share of the keys assigned to each member, out of 16. ${BOUND
 const LAG = `Events that a consumer group has not processed. Every node reports the same value. ${BOUND}`
 const AGE = 'Age of the oldest unprocessed event. It also grows while the group has no members.'
 const DEAD_LETTERS = `Events that a consumer group has dead-lettered, counted up to ${ROWS_MAX_EACH}, or fewer if all groups together exceed ${ROWS_MAX}.`
+const OUTBOX_DEAD_LETTERS = `Events of transactions that Kafka has refused, counted up to ${ROWS_MAX_EACH}, or fewer if all topics together exceed ${ROWS_MAX}. For the first ${GROUPS_MAX} topics.`
 
 /** Metrics of the topics and consumer groups in this node's replica. Empty while the node cannot read. */
 export async function topicMetrics(
@@ -27,7 +30,29 @@ export async function topicMetrics(
   const groups = await sampleGroups(store, new StoredEventLog(store, READING), limits, READING).catch(
     () => [],
   )
-  return groups.flatMap((group) => toMetrics(group, nowMs))
+  const outbox = await outboxMetrics(store, rowsMax).catch(() => [])
+  return [...groups.flatMap((group) => toMetrics(group, nowMs)), ...outbox]
+}
+
+async function outboxMetrics(store: KeyValueStore, rowsMax: number): Promise<Metric[]> {
+  const topics: string[] = []
+  for await (const topic of outboxTopicNames(store, READING)) if (topics.push(topic) === GROUPS_MAX) break
+  const budget = new RowBudget(rowsMax, topics.length)
+  const metrics: Metric[] = []
+  for (const topic of topics) {
+    const limit = budget.next(ROWS_MAX_EACH)
+    let value = 0
+    for await (const _ of store.range(outboxDeadLetterRange(topic), { ...READING, limit })) value++
+    budget.spend(value)
+    metrics.push({
+      name: 'dure_outbox_dead_letters',
+      help: OUTBOX_DEAD_LETTERS,
+      kind: 'gauge',
+      value,
+      labels: { topic },
+    })
+  }
+  return metrics
 }
 
 function toMetrics(sample: GroupSample, nowMs: number): Metric[] {

@@ -126,11 +126,7 @@ describe.each(Object.keys(frameworks))('%s', (name) => {
 
   test('an anonymous request does not block the key of a caller', async () => {
     const { send } = await shop()
-    expect([await send({}), await send('alice'), await send({})]).toEqual([
-      'charge 1',
-      'charge 2',
-      409,
-    ])
+    expect([await send({}), await send('alice'), await send({})]).toEqual(['charge 1', 'charge 2', 409])
   })
 
   test('a record of df238f8 replays to its caller, and only to its caller, until it expires', async () => {

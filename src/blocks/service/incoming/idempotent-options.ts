@@ -32,11 +32,14 @@ export interface IdempotentOptions<Request> {
   readonly bodyBytesMax?: number
 }
 
-export function checkIdempotentOptions({ callerOf, name }: IdempotentOptions<never>): void {
+/** Returns a copy, so that later changes to the caller's object have no effect. */
+export function checkedIdempotentOptions<Request>(options: IdempotentOptions<Request>): IdempotentOptions<Request> {
+  const { callerOf, name } = options
   if (callerOf != null && typeof callerOf !== 'function')
     refuseArgument(`callerOf is ${described(callerOf)}`, 'pass a function from the request to its user id')
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     refuseArgument(`the name of idempotent is ${described(name)}`, 'use a string such as "payments"')
+  return { ...options }
 }
 
 /** Converts a result of `callerOf` to a string. Returns undefined if it does not identify a caller. */

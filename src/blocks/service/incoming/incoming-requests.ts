@@ -90,7 +90,10 @@ export class IncomingRequests {
   }
 
   /** Returns undefined if `responder` has produced the response. Otherwise returns the response to send instead. */
-  async handle<Native extends object>(request: IncomingRequest<Native>, responder: Responder): Promise<Replacement | undefined> {
+  async handle<Native extends object>(
+    request: IncomingRequest<Native>,
+    responder: Responder,
+  ): Promise<Replacement | undefined> {
     const key = idempotencyKeyOf(request)
     const deadlineMs = deadlineOf(this.#context.runtime, request)
     if (key === undefined) {
@@ -110,7 +113,10 @@ export class IncomingRequests {
       return undefined
     }
     const caller = callerIdOf(await options.callerOf?.(native))
-    const state = { isScoped: caller !== undefined, isUnidentified: options.callerOf != null && caller === undefined }
+    const state = {
+      isScoped: caller !== undefined,
+      isUnidentified: options.callerOf != null && caller === undefined,
+    }
     if (state.isUnidentified) {
       this.#warnOnce(
         'caller-not-identified',
@@ -142,7 +148,8 @@ export class IncomingRequests {
       })
     } finally {
       claimedRequests.delete(native)
-      if (state.isUnidentified) response = { status: response.status, reason: unreplayableBecause.unidentified }
+      if (state.isUnidentified)
+        response = { status: response.status, reason: unreplayableBecause.unidentified }
       await this.#record(claim, response, earlier)
     }
     return undefined
@@ -170,7 +177,11 @@ export class IncomingRequests {
   }
 
   /** Returns a response if the request is refused before its key is looked up, or if the store fails. */
-  async #claim<Native extends object>(request: IncomingRequest<Native>, key: string, caller: string | undefined): Promise<ClaimResult | StoredResponse> {
+  async #claim<Native extends object>(
+    request: IncomingRequest<Native>,
+    key: string,
+    caller: string | undefined,
+  ): Promise<ClaimResult | StoredResponse> {
     if (!isIdempotencyKey(key)) return problem(400, `the idempotency-key is invalid: ${idempotencyKeyAdvice}`)
     const body = await request.body()
     if (body === 'too-large')

@@ -63,7 +63,11 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     onTestFinished(() => server.close().closeAllConnections())
     return async (key = 'k', more = {}) => {
       const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`
-      const response = await fetch(url, { method: 'POST', body: 'x', headers: { 'idempotency-key': key, ...more } })
+      const response = await fetch(url, {
+        method: 'POST',
+        body: 'x',
+        headers: { 'idempotency-key': key, ...more },
+      })
       const text = await response.text()
       return response.ok || response.status === 500 ? text : response.status
     }
@@ -105,7 +109,12 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     await (await serve(dure, [options], handler))('earlier')
     const pay = await serve(dure, [{ ...options, name: 'payments' }], handler)
     const ship = await serve(dure, [{ ...options, name: 'shipping' }], handler)
-    expect([await pay(), await ship(), await pay(), await ship()]).toEqual(['run 2', 'run 3', 'run 2', 'run 3'])
+    expect([await pay(), await ship(), await pay(), await ship()]).toEqual([
+      'run 2',
+      'run 3',
+      'run 2',
+      'run 3',
+    ])
     expect([await pay('earlier'), new Set(runs).size]).toEqual(['run 1', 3])
   })
 

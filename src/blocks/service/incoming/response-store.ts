@@ -9,6 +9,7 @@ import type { ClaimSession, Session } from '../../core/claim/claim-session.ts'
 import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
+import { routeOf } from '../route.ts'
 import type { IncomingBody } from './incoming-body.ts'
 import { type HandlerResponse, type StoredResponse, unreplayableBecause } from './stored-response.ts'
 
@@ -267,9 +268,11 @@ export class ResponseStore {
         ? encode({ ...header, status, reason: response.reason })
         : encode({ ...header, status, headers: response.headers, removed: response.removed }, response.body)
     if ('reason' in response) {
+      const [method = '', path = ''] = header.print.split(' ')
+      const route = routeOf(method, path)
       logOf(this.#context).warn(
-        { event: 'response-not-replayable', where: 'idempotent', status },
-        `idempotent: a response cannot be replayed, because ${response.reason}; retries of its request get 409`,
+        { event: 'response-not-replayable', where: 'idempotent', status, route },
+        `idempotent: a response to ${route} cannot be replayed, because ${response.reason}; retries of its request get 409`,
       )
     } else if (value.length > limits.valueBytesMax) {
       return this.save(claim, { status, reason: unreplayableBecause.tooLarge })

@@ -1,13 +1,11 @@
 import type { Pool } from 'mysql2/promise'
-import { DureError } from '../../../foundation/errors.ts'
+import { driverError } from '../../../foundation/driver-error.ts'
 
 const CONNECT_MS = 5_000
 
 export async function openPool(uri: string): Promise<Pool> {
   const { createPool } = await import('mysql2/promise').catch((cause: unknown) => {
-    throw new DureError('unsupported', 'databases on MariaDB need the package mysql2: npm install mysql2', {
-      cause,
-    })
+    throw driverError('mysql2', cause, 'databases on MariaDB need the package mysql2: npm install mysql2')
   })
   // Numbers that JavaScript would round are returned as strings. `trace` would capture a stack for every statement, in
   // case it fails.

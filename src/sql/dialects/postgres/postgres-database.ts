@@ -3,6 +3,7 @@
 
 import type { Pool } from 'pg'
 import { described } from '../../../foundation/described.ts'
+import { driverError } from '../../../foundation/driver-error.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import type { SqlTransaction } from '../../../ports/key-value/sql-transaction.ts'
@@ -80,9 +81,7 @@ export function postgres(urlOrPool: string | Pool): SqlDatabase {
 
 async function openPool(url: string): Promise<Pool> {
   const { default: pg } = await import('pg').catch((cause: unknown) => {
-    throw new DureError('unsupported', 'databases on PostgreSQL need the package pg: npm install pg', {
-      cause,
-    })
+    throw driverError('pg', cause, 'databases on PostgreSQL need the package pg: npm install pg')
   })
   return urlPool(pg, url, { max: 4, connectionTimeoutMillis: CONNECT_MS }, CONNECT_MS).pool
 }

@@ -1,0 +1,13 @@
+import { DureError } from './errors.ts'
+
+/** The error for an optional package whose import failed. `ifMissing` is the message for a package that is not installed. */
+export function driverError(name: string, cause: unknown, ifMissing: string): DureError {
+  const [reason = ''] = String((cause as Partial<Error> | undefined)?.message ?? cause).split('\n')
+  // The name is compared because the missing module may be a dependency of the package.
+  const missing = /(?:cannot find|could not find|could not resolve)[\w :]*['"]([^'"]+)['"]/i.exec(reason)?.[1]
+  const message =
+    missing === name || missing?.startsWith(`${name}/`)
+      ? ifMissing
+      : `the package ${name} failed to load: ${reason}; if this program is a bundle, leave the package out (--external:${name}) and install it beside the bundle; otherwise reinstall it, and check that it supports this version of Node`
+  return new DureError('unsupported', message, { cause })
+}
