@@ -6,6 +6,7 @@ import { TakeBatcher } from '../blocks/limiter/take-batcher.ts'
 import { Locks } from '../blocks/lock/lock.ts'
 import { Outbox } from '../blocks/outbox/outbox.ts'
 import { Reservations } from '../blocks/reservation/reservations.ts'
+import { currentCall } from '../blocks/service/call-context.ts'
 import { IncomingRequests } from '../blocks/service/incoming/incoming-requests.ts'
 import { Service, type ServiceOptions } from '../blocks/service/service.ts'
 import { RemoteConsumers } from '../blocks/topic/remote/remote-consumers.ts'
@@ -48,7 +49,7 @@ export class Components {
     this.#externalLog = externalLog
     this.#outbox = externalLog && new Outbox(context, this.session, externalLog)
     this.log = this.#outbox?.log ?? new StoredEventLog(context.store)
-    this.transactions = new Transactions(context)
+    this.transactions = new Transactions(context, currentCall)
     this.locks = new Locks(context, this.session)
     this.takes = new TakeBatcher(context)
     this.databases = new DatabaseFactory(context, this.session, {

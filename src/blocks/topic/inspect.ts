@@ -8,6 +8,7 @@ import { RowBudget } from '../core/rows/row-budget.ts'
 import { GroupRows, partsOf, SLOTS } from './group/group-rows.ts'
 import { type Lag, lagOf } from './group/lag.ts'
 import { decodeDeadLetter } from './group/stored-dead-letter.ts'
+import { outboxDeadLetterRange, outboxTopicNames } from './outbox-dead-letters.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 
 /** Maximum number of active members in a group. Additional members are assigned no keys, and stand by. */
@@ -165,6 +166,25 @@ export async function sampleGroups(
     const { value } = await store.get(rows.position(0), options)
     const isExternal = value !== undefined && positionFromText(text(value)).length > extent.end.length
     samples.push({ ...state, topic: rows.topic, isExternal })
+  }
+  return samples
+}
+
+/** Counts the outbox's dead letters of each topic. The limits apply to a topic as they do to a group. */
+export async function sampleOutbox(
+  store: KeyValueStore,
+  { groupsMax, rowsMax, rowsPerGroupMax }: SampleLimits,
+  options: ReadOptions,
+): Promise<{ readonly topic: string; readonly deadLetters: number }[]> {
+  const samples: { readonly topic: string; deadLetters: number }[] = []
+  for await (const topic of outboxTopicNames(store, options))
+    if (samples.push({ topic, deadLetters: 0 }) === groupsMax) break
+  const budget = new RowBudget(rowsMax, samples.length)
+  for (const sample of samples) {
+    const limit = budget.next(rowsPerGroupMax)
+    for await (const _ of store.range(outboxDeadLetterRange(sample.topic), { ...options, limit }))
+      sample.deadLetters++
+    budget.spend(sample.deadLetters)
   }
   return samples
 }

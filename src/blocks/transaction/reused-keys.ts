@@ -1,6 +1,5 @@
 import type { BlockContext } from '../core/block-context.ts'
 import { logOf } from '../core/monitor.ts'
-import { currentCall } from '../service/call-context.ts'
 
 /**
  * Warns if two transactions of one request resolve with the same idempotency key, and one of them was skipped. The store
@@ -8,15 +7,17 @@ import { currentCall } from '../service/call-context.ts'
  */
 export class ReusedKeys {
   readonly #context: BlockContext
+  readonly #currentCall: () => object | undefined
   /** For each request, whether the last transaction with each key was skipped. */
   readonly #resolved = new WeakMap<object, Map<string, boolean>>()
 
-  constructor(context: BlockContext) {
+  constructor(context: BlockContext, currentCall: () => object | undefined) {
+    this.#currentCall = currentCall
     this.#context = context
   }
 
   resolved(key: string | undefined, isSkipped: boolean): void {
-    const call = key === undefined ? undefined : currentCall()
+    const call = key === undefined ? undefined : this.#currentCall()
     if (key === undefined || call === undefined) return
     const keys = this.#resolved.get(call) ?? new Map<string, boolean>()
     if (keys.has(key) && (isSkipped || keys.get(key))) {

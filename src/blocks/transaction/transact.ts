@@ -79,10 +79,11 @@ export class Transactions {
   /** Monotonic counters. */
   readonly counts = { transactions: 0, transactionRuns: 0 }
 
-  constructor(context: BlockContext) {
+  /** `currentCall` returns an object that identifies the request that is being handled. */
+  constructor(context: BlockContext, currentCall: () => object | undefined = () => undefined) {
     this.#context = context
     this.#readPolicy = new AdaptiveConsistency(context.runtime.clock)
-    this.#reusedKeys = new ReusedKeys(context)
+    this.#reusedKeys = new ReusedKeys(context, currentCall)
     this.#readBatcher = new ReadBatcher(context)
     this.#commitBatcher = new CommitBatcher(context)
   }

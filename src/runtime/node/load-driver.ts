@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import { DureError } from '../../foundation/errors.ts'
+import { driverError } from '../../foundation/driver-error.ts'
 import { packagesFrom } from './native-package.ts'
 
 /** Loads an optional driver synchronously, for calls that create a database object without awaiting anything. */
@@ -7,6 +7,6 @@ export function loadDriverPackage(name: string, purpose: string): object {
   try {
     return createRequire(packagesFrom)(name)
   } catch (cause) {
-    throw new DureError('unsupported', `${purpose} need the package ${name}: npm install ${name}`, { cause })
+    throw driverError(name, cause, `${purpose} need the package ${name}: npm install ${name}`)
   }
 }

@@ -1,6 +1,4 @@
-import { RowBudget } from '../../blocks/core/rows/row-budget.ts'
-import { type GroupSample, sampleGroups } from '../../blocks/topic/inspect.ts'
-import { outboxDeadLetterRange, outboxTopicNames } from '../../blocks/topic/outbox-dead-letters.ts'
+import { type GroupSample, sampleGroups, sampleOutbox } from '../../blocks/topic/inspect.ts'
 import { StoredEventLog } from '../../blocks/topic/stored-log/stored-event-log.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Metric } from './metric.ts'
@@ -30,29 +28,19 @@ export async function topicMetrics(
   const groups = await sampleGroups(store, new StoredEventLog(store, READING), limits, READING).catch(
     () => [],
   )
-  const outbox = await outboxMetrics(store, rowsMax).catch(() => [])
-  return [...groups.flatMap((group) => toMetrics(group, nowMs)), ...outbox]
-}
-
-async function outboxMetrics(store: KeyValueStore, rowsMax: number): Promise<Metric[]> {
-  const topics: string[] = []
-  for await (const topic of outboxTopicNames(store, READING)) if (topics.push(topic) === GROUPS_MAX) break
-  const budget = new RowBudget(rowsMax, topics.length)
-  const metrics: Metric[] = []
-  for (const topic of topics) {
-    const limit = budget.next(ROWS_MAX_EACH)
-    let value = 0
-    for await (const _ of store.range(outboxDeadLetterRange(topic), { ...READING, limit })) value++
-    budget.spend(value)
-    metrics.push({
-      name: 'dure_outbox_dead_letters',
-      help: OUTBOX_DEAD_LETTERS,
-      kind: 'gauge',
-      value,
-      labels: { topic },
-    })
-  }
-  return metrics
+  const outbox = await sampleOutbox(store, limits, READING).catch(() => [])
+  return [
+    ...groups.flatMap((group) => toMetrics(group, nowMs)),
+    ...outbox.map(
+      ({ topic, deadLetters }): Metric => ({
+        name: 'dure_outbox_dead_letters',
+        help: OUTBOX_DEAD_LETTERS,
+        kind: 'gauge',
+        value: deadLetters,
+        labels: { topic },
+      }),
+    ),
+  ]
 }
 
 function toMetrics(sample: GroupSample, nowMs: number): Metric[] {

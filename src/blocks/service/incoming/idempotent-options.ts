@@ -33,7 +33,9 @@ export interface IdempotentOptions<Request> {
 }
 
 /** Returns a copy, so that later changes to the caller's object have no effect. */
-export function checkedIdempotentOptions<Request>(options: IdempotentOptions<Request>): IdempotentOptions<Request> {
+export function checkedIdempotentOptions<Request>(
+  options: IdempotentOptions<Request>,
+): IdempotentOptions<Request> {
   const { callerOf, name } = options
   if (callerOf != null && typeof callerOf !== 'function')
     refuseArgument(`callerOf is ${described(callerOf)}`, 'pass a function from the request to its user id')
