@@ -67,7 +67,7 @@ const rarely = <Item>(item: fc.Arbitrary<Item>, onceIn: number): fc.Arbitrary<It
 /** Absent more often than not, unless it is required. */
 function valueFor(parameter: Parameter, known: Known): fc.Arbitrary<Value | null> {
   const { schema } = parameter
-  const fits = textOf(schema)
+  const fits = textOf(withoutWaiting(parameter.name, schema))
   const wrong = textThatDoesNotFit(schema)
   const usable = (text: string): boolean =>
     parameter.in === 'header'
@@ -88,6 +88,10 @@ function valueFor(parameter: Parameter, known: Known): fc.Arbitrary<Value | null
       : fc.oneof({ weight: 6, arbitrary: valid }, { weight: 1, arbitrary: invalid })
   return parameter.required ? any : rarely(any, 3)
 }
+
+/** A long poll would wait for as long as it is asked to. */
+const withoutWaiting = (name: string, schema: Schema): Schema =>
+  name === 'wait_ms' ? { ...schema, maximum: schema.minimum } : schema
 
 /** Half of the time one of these, if there are any. */
 const oneOf = (values: readonly string[], dice: number): string | undefined =>
@@ -170,7 +174,8 @@ function bodyOf({ requestBody }: Operation): fc.Arbitrary<Body> {
     )
     .map((value) => ({ text: JSON.stringify(value), headers, isValid: false }))
   const broken = fc
-    .constantFrom('', '{', '{"a":', '\u0000', 'undefined', '[1,2')
+    // An empty body stands for `{}` where the body is optional.
+    .constantFrom(requestBody.required === false ? ' ' : '', '{', '{"a":', '\u0000', 'undefined', '[1,2')
     .map((text) => ({ text, headers, isValid: false }))
   return fc.oneof(
     { weight: 5, arbitrary: valid },
@@ -181,19 +186,29 @@ function bodyOf({ requestBody }: Operation): fc.Arbitrary<Body> {
 
 /** As much of JSON Schema as our bodies use. */
 function jsonOf(schema: Schema): fc.Arbitrary<unknown> {
+  const choices = (schema.anyOf ?? schema.oneOf) as readonly Schema[] | undefined
+  if (choices !== undefined) return fc.oneof(...choices.map(jsonOf))
+  if (Array.isArray(schema.type)) return fc.oneof(...schema.type.map((type) => jsonOf({ ...schema, type })))
+  if (schema.const !== undefined) return fc.constant(schema.const)
   switch (schema.type) {
+    case 'null':
+      return fc.constant(null)
+    case 'boolean':
+      return fc.boolean()
     case 'object': {
       if (schema.properties === undefined) return fc.dictionary(fc.string(), fc.jsonValue())
       const properties = schema.properties as Readonly<Record<string, Schema>>
-      const shape = Object.fromEntries(Object.entries(properties).map(([name, one]) => [name, jsonOf(one)]))
-      return fc.record(shape, { requiredKeys: [...((schema.required ?? []) as string[])] })
+      const shape = Object.fromEntries(Object.entries(properties).map(([name, one]) => [name, jsonOf(withoutWaiting(name, one))]))
+      // The default of `wait_ms` can be long.
+      const required = [...((schema.required ?? []) as string[]), ...('wait_ms' in shape ? ['wait_ms'] : [])]
+      return fc.record(shape, { requiredKeys: [...new Set(required)] })
     }
     case 'array':
-      return fc.array(jsonOf(schema.items as Schema), { maxLength: 5 })
+      return fc.array(jsonOf(schema.items as Schema), { minLength: Number(schema.minItems ?? 0), maxLength: 5 })
     case 'integer':
       return integerOf(schema)
     case 'number':
-      return fc.double({ min: Number(schema.minimum), max: Number(schema.maximum), noNaN: true })
+      return fc.double({ min: Number(schema.minimum ?? -Number.MAX_VALUE), max: Number(schema.maximum ?? Number.MAX_VALUE), noNaN: true })
     case 'string':
       return textOf(schema)
     case undefined:

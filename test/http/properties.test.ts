@@ -2,17 +2,21 @@ import { request as httpRequest } from 'node:http'
 import { buffer } from 'node:stream/consumers'
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js'
 import fc from 'fast-check'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
+import { apiRoutes } from '../../src/server/api/routes.ts'
 import { openApiDocument } from '../../src/server/http/openapi/document.ts'
 import { methods, type Operation } from '../../src/server/http/openapi/openapi.ts'
 import { type GeneratedRequest, type Known, requestsOf } from './arbitrary-requests.ts'
+import { exampleRequest } from './example-requests.ts'
 
 /**
  * Requests that the document allows, and some that it does not, to a node that runs: whatever comes, the answer is one of
  * those that the document names, with a body of that shape, and the node lives.
  */
 const RUNS = 60
+/** The blocks have many routes, which share their validation. */
+const BLOCK_RUNS = Number(process.env.DURE_HTTP_RUNS ?? 12)
 const document = openApiDocument('0.0.0')
 
 /** Their values come from earlier answers: another one is refused, and nobody can tell from its shape. */
@@ -56,13 +60,16 @@ const operations = Object.entries(document.paths).flatMap(([path, item]) =>
   }),
 )
 
+const blockRouteOf = ({ operationId }: Operation) => apiRoutes.find((route) => route.operationId === operationId)
+
 let cluster: ProcessCluster
 beforeAll(async () => {
   cluster = await ProcessCluster.start({ nodeCount: 1 })
 })
 afterAll(() => cluster?.[Symbol.asyncDispose]())
 
-beforeEach(async () => {
+/** Creates the leases and the key that generated requests refer to. */
+async function createKnownValues(): Promise<void> {
   leases.length = 0
   const headers = { 'content-type': 'application/json' }
   for (let i = 0; i < LEASES; i++) {
@@ -71,7 +78,7 @@ beforeEach(async () => {
   }
   const { headers: put } = await send({ method: 'PUT', path: '/v1/keys/kept', body: 'x' })
   etag = String(put.etag)
-})
+}
 
 /** What was generated may have slowed its disk down. */
 afterEach(async () => {
@@ -86,14 +93,20 @@ describe('whatever is asked, the answer is one that the document names', () => {
     '%s',
     async ([, { method, path, item, operation }]) => {
       let succeeded = 0
+      const route = blockRouteOf(operation)
+      if (route === undefined) await createKnownValues()
       await fc.assert(
         fc.asyncProperty(requestsOf(method, path, item, operation, known), async (request) => {
           const answer = await send(request)
           if (operation.operationId === 'setFaults') await send({ method: 'DELETE', path: '/v1/faults' })
           checkAnswer(operation, request, answer)
-          if (answer.status < 400) succeeded++
+          // A generated id or token belongs to nothing.
+          if (answer.status < 400 || (route !== undefined && [404, 409].includes(answer.status))) succeeded++
         }),
-        { numRuns: RUNS },
+        route === undefined
+          ? { numRuns: RUNS }
+          : // A long poll takes at least a second.
+            { numRuns: operation.operationId === 'receiveEvents' ? BLOCK_RUNS / 4 : BLOCK_RUNS, examples: [[{ ...exampleRequest(route, 'demo'), isValid: true }]] },
       )
       // Or the requests have become worthless.
       if (!hardToMeet.has(operation.operationId)) expect(succeeded).toBeGreaterThan(0)
@@ -144,7 +157,10 @@ function checkAnswer(operation: Operation, request: GeneratedRequest, answer: An
 }
 
 /** It fits, and is refused for what no schema says. */
-function mayBeRefused({ path, headers, body }: GeneratedRequest, { requestBody }: Operation): boolean {
+function mayBeRefused({ path, headers, body }: GeneratedRequest, operation: Operation): boolean {
+  // The library has rules that JSON Schema cannot state, such as the syntax of cron expressions.
+  if (blockRouteOf(operation) !== undefined) return true
+  const { requestBody } = operation
   const query = new URLSearchParams(path.split('?')[1] ?? '')
   return (
     [...query.keys()].some((name) => references.has(name)) ||

@@ -1,5 +1,7 @@
+import { setMaxListeners } from 'node:events'
 import { expect, test } from 'vitest'
 import { testDure } from '../../entries/testing.ts'
+import { LONG_POLLS_MAX } from './api-router.ts'
 import { parseBody } from './request-body.ts'
 import { callApi } from './testing/call-api.ts'
 
@@ -31,4 +33,19 @@ test('a body is refused if parsing would change one of its integers', () => {
   expect(() => parse('["\\\\",-1234567890123456789]')).toThrow('send it as a string')
   expect(parse('["\\" 9007199254740993",9007199254740991,0.12345678901234567890]')).toHaveLength(3)
   expect(() => parse('['.repeat(2_000) + ']'.repeat(2_000))).toThrow('nested more than')
+})
+
+test('long polls beyond the limit are refused, until others end', async () => {
+  await using dure = await testDure()
+  await dure.queue('mails').add(1, { idempotencyKey: 'a' })
+  const call = callApi(dure)
+  const client = new AbortController()
+  const poll = () => call('GET /v1/queues/mails/jobs/a?wait_ms=60000', undefined, { signal: client.signal })
+  setMaxListeners(0, client.signal)
+  const waiting = Array.from({ length: LONG_POLLS_MAX }, poll)
+  expect(await poll()).toMatchObject({ status: 503, body: { code: 'overloaded', retryable: true } })
+  expect((await call('GET /v1/queues/mails/jobs/a')).status).toBe(200)
+  client.abort()
+  await Promise.all(waiting)
+  expect((await call('GET /v1/queues/mails/jobs/b?wait_ms=1')).status).toBe(404)
 })

@@ -1,0 +1,180 @@
+/** Every route in `apiRoutes` against every guard, so that a new route cannot be added without them. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { request as httpsRequest } from 'node:https'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { Hono } from 'hono'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { Dure } from '../../src/app/dure.ts'
+import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
+import { type AdminOptions, adminApp } from '../../src/entries/hono.ts'
+import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
+import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
+import { freePorts } from '../../src/proof/clusters/free-ports.ts'
+import { isChange } from '../../src/server/api/operation.ts'
+import type { Route } from '../../src/server/api/route.ts'
+import { apiRoutes } from '../../src/server/api/routes.ts'
+import { createLog } from '../../src/server/log/log.ts'
+import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
+import { type RunningNode, runNode } from '../../src/server/process/run-node.ts'
+import { type RunningServer, type ServerOptions, startServer } from '../../src/server/start-server.ts'
+import { type ExampleRequest, exampleRequest } from './example-requests.ts'
+
+const routes = apiRoutes.map((route, index) => [route.operationId, route, `demo-${index}`] as const)
+
+/** The table in docs/security.md. The first match applies. */
+const documentedRoles: readonly (readonly [RegExp, string])[] = [
+  [/^view /, 'viewer'],
+  [/^read GET \/v1\/schedules$/, 'reader:+queue/*'],
+  [/^read GET \/v1\/declared-schedules$/, 'reader:+schedule/*'],
+  [/^read \w+ \/v1\/queues\//, 'reader:+queue/demo-*'],
+  [/ \/v1\/(queues\/|commit$)/, 'worker:demo-*'],
+  [/^write POST \/v1\/topics\/\{topic\}\/events/, 'publisher:demo-*'],
+  [/ \/v1\/topics\//, 'consumer:demo-*'],
+  [/^read \w+ \/v1\/sagas\//, 'reader:+saga/demo-*'],
+  [/ \/v1\/sagas\//, 'writer:+saga/demo-*'],
+  [/ \/v1\/locks\//, 'locker:demo-*'],
+  [/ \/v1\/limiters\//, 'writer:+limiter/demo-*'],
+]
+
+function roleFor({ access, method, path, operationId }: Route): string {
+  const role = documentedRoles.find(([pattern]) => pattern.test(`${access} ${method} ${path}`))?.[1]
+  if (role === undefined) throw new Error(`${operationId} needs a role here and in docs/security.md`)
+  return role
+}
+
+/** The roles of all blocks but for other names, and of all keyspaces. */
+const WRONG_ROLES = ['worker:', 'writer:+topic/', 'writer:+saga/', 'writer:+limiter/']
+  .map((kind) => `${kind}other`)
+  .concat('writer:*')
+
+describe('on a node', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'dure-authorization-'))
+  const log = createLog({ level: 'error' })
+  const tokens = new Map<string, string>()
+  let node: RunningNode
+  let overTls: RunningServer
+  let ports: readonly number[]
+  let stopped: Promise<void> | undefined
+  const stopNode = () => (stopped ??= node?.stop())
+
+  const run = (...line: readonly string[]) =>
+    runInProcess(['--connect', `127.0.0.1:${ports[1]}`, ...line], { connect: connectRemote })
+
+  async function addUser(roles: readonly string[], ...flags: readonly string[]): Promise<string> {
+    const name = `user-${tokens.size}`
+    const { stdout } = await run('user', 'add', name, ...roles.flatMap((role) => ['--role', role]), ...flags)
+    // Without a token, the test would have full access.
+    expect(stdout).toMatch(/^dure_/)
+    tokens.set([...roles, ...flags].join(), stdout.trim())
+    return stdout.trim()
+  }
+
+  async function send({ path, headers, ...request }: Partial<ExampleRequest>, token?: string) {
+    const authorization: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
+    const response = await fetch(`http://127.0.0.1:${ports[0]}${path}`, { ...request, headers: { ...headers, ...authorization } })
+    return { status: response.status, text: await response.text() }
+  }
+
+  const file = (name: string): Buffer => readFileSync(join(directory, 'certificates', name))
+
+  const sendAnonymously = ({ body, ...request }: ExampleRequest): Promise<number | undefined> =>
+    new Promise((resolve, reject) => {
+      const target = { host: '127.0.0.1', port: overTls.port, servername: 'localhost', ca: file('authority.crt') }
+      httpsRequest({ ...request, ...target }, (response) => resolve(response.resume().statusCode))
+        .once('error', reject)
+        .end(body)
+    })
+
+  beforeAll(async () => {
+    ports = await freePorts(2)
+    const line = `--node-id 1 --cluster-id shop --members 1=127.0.0.1:${ports[1]} --http 127.0.0.1:${ports[0]} --initialize --found`
+    const given = parseNodeArguments([...line.split(' '), '--directory', join(directory, 'node')])
+    node = await runNode(given, log, (reason) => {
+      throw reason
+    })
+    for (const [, role] of documentedRoles) await addUser([role])
+    await addUser(WRONG_ROLES)
+    // A node trusts its own machine, and uses TLS only on other addresses. This is the server that it starts there.
+    await runInProcess(['certificates', 'create', '--nodes', '1', '--hosts', 'localhost', '--out', join(directory, 'certificates')])
+    const identity = { ca: file('authority.crt'), cert: file('node-1.crt'), key: file('node-1.key') }
+    overTls = await startServer({
+      ...{ httpHost: '127.0.0.1', httpPort: 0, log, tls: { current: () => identity } },
+      store: new ReferenceStore(new ReferenceModel()),
+    } as Partial<ServerOptions> as ServerOptions)
+  })
+  afterAll(async () => {
+    await overTls?.close({ timeoutMs: 0 })
+    await stopNode()
+    rmSync(directory, { recursive: true, force: true })
+  })
+
+  test.for(routes)('%s refuses anonymous callers and other roles, and serves its own', async ([, route, name]) => {
+    // With something to act on, a route needs every permission that it can need.
+    for (const [id, seed] of routes) {
+      const isSeed = ['addJob', 'startSaga', 'publishEvent', 'putSchedule'].includes(id)
+      if (!isSeed || seed.path.split('/')[2] !== route.path.split('/')[2]) continue
+      const seeding = exampleRequest(seed, name)
+      const headers = { ...seeding.headers, ...(id === 'addJob' && { 'idempotency-key': '1' }) }
+      expect(await send({ ...seeding, headers })).toMatchObject({ status: 200 })
+    }
+    const request = exampleRequest(route, name)
+    expect(await sendAnonymously(request)).toBe(401)
+    expect(await send(request, 'dure_nobody_00')).toMatchObject({ status: 401 })
+    expect(await send(request, tokens.get(WRONG_ROLES.join())!)).toMatchObject({ status: 403 })
+    if (route.access !== 'view') expect(await send(request, tokens.get('viewer')!)).toMatchObject({ status: 403 })
+    const { status, text } = await send(request, tokens.get(roleFor(route))!)
+    expect([200, 404, 409], text).toContain(status)
+  })
+
+  test("an operator's change is audited with its user, and counted under its route's pattern", async () => {
+    const token = await addUser(['worker:audited'])
+    const headers = { 'content-type': 'application/json' }
+    await send({ method: 'POST', path: '/v1/queues/audited/bulk', headers, body: '{"action":"retry","state":"dead"}' }, token)
+    const records = async () => (await run('audit', '--json')).stdout.trim().split('\n').map((line) => JSON.parse(line))
+    await expect.poll(records).toContainEqual(
+      expect.objectContaining({
+        who: token.split('_')[1],
+        what: 'changeJobs action="retry" state="dead" queue="audited"',
+        served: true,
+      }),
+    )
+    expect((await send({ path: '/metrics' })).text).toContain('route="/v1/queues/{queue}/bulk"')
+  })
+
+  test.for(['viewer', 'worker:limited'])('the rate limit of a user applies to the role %s', async (role) => {
+    const token = await addUser([role], '--per-second', '1')
+    const request = { path: '/v1/queues/limited?timeout_ms=100' }
+    const responses = await Promise.all(Array.from({ length: 10 }, () => send(request, token)))
+    expect(responses.map(({ status }) => status)).toContain(503)
+  })
+
+  // This test stops the node, so it is the last one.
+  test('stopping the node ends a long poll', async () => {
+    const request = { method: 'POST', path: '/v1/queues/demo-idle/claim', body: '{"wait_ms":30000}' }
+    const waiting = send({ ...request, headers: { 'content-type': 'application/json' } }, tokens.get('worker:demo-*')!)
+    // The request for the metrics is in flight too.
+    await expect.poll(async () => (await send({ path: '/metrics' })).text).toMatch(/^dure_http_requests_in_flight 2$/m)
+    await stopNode()
+    expect(await waiting).toMatchObject({ status: 503 })
+  })
+})
+
+describe('in adminApp', () => {
+  test.for(routes)('%s is refused by authorize, across sites and, if it changes data, in read-only mode', async ([id, route, name]) => {
+    await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
+    const { path, ...request } = exampleRequest(route, name)
+    const statusWith = async (options: Partial<AdminOptions<unknown>>, extra: Record<string, string> = {}) => {
+      const app = new Hono().use('/admin/*', adminApp(dure, { authorize: () => true, ...options }))
+      return (await app.request(`/admin${path}`, { ...request, headers: { ...request.headers, ...extra } })).status
+    }
+    const before = await dure.cursor()
+    expect(await statusWith({ authorize: (_, operation) => operation.id !== id })).toBe(403)
+    expect(await statusWith({}, { origin: 'http://other.example' })).toBe(403)
+    for (const site of ['cross-site', 'same-site']) expect(await statusWith({}, { 'sec-fetch-site': site })).toBe(403)
+    expect(isChange(route.access)).toBe(route.method !== 'GET')
+    expect(isChange(route.access) ? [403] : [200, 404]).toContain(await statusWith({ readOnly: true }))
+    expect(await dure.cursor()).toEqual(before)
+  })
+})
