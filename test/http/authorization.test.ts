@@ -155,7 +155,7 @@ describe('on a node', () => {
     const request = { method: 'POST', path: '/v1/queues/demo-idle/claim', body: '{"wait_ms":30000}' }
     const waiting = send({ ...request, headers: { 'content-type': 'application/json' } }, tokens.get('worker:demo-*')!)
     // The request for the metrics is in flight too.
-    await expect.poll(async () => (await send({ path: '/metrics' })).text).toMatch(/^dure_http_requests_in_flight 2$/m)
+    await expect.poll(async () => (await send({ path: '/metrics' })).text).toMatch(/^dure_http_open_requests 2$/m)
     await stopNode()
     expect(await waiting).toMatchObject({ status: 503 })
   })

@@ -15,7 +15,7 @@ import { exampleRequest } from './example-requests.ts'
  * those that the document names, with a body of that shape, and the node lives.
  */
 const RUNS = 60
-/** The blocks have many routes, which share their validation. */
+/** The blocks have many routes, which share their validation. `DURE_HTTP_RUNS=200` searches further, with new seeds. */
 const BLOCK_RUNS = Number(process.env.DURE_HTTP_RUNS ?? 12)
 const document = openApiDocument('0.0.0')
 
@@ -106,7 +106,7 @@ describe('whatever is asked, the answer is one that the document names', () => {
         route === undefined
           ? { numRuns: RUNS }
           : // A long poll takes at least a second.
-            { numRuns: operation.operationId === 'receiveEvents' ? BLOCK_RUNS / 4 : BLOCK_RUNS, examples: [[{ ...exampleRequest(route, 'demo'), isValid: true }]] },
+            { numRuns: operation.operationId === 'receiveEvents' ? Math.ceil(BLOCK_RUNS / 4) : BLOCK_RUNS, ...(process.env.DURE_HTTP_RUNS === undefined && { seed: 1 }), examples: [[{ ...exampleRequest(route, 'demo'), isValid: true }]] },
       )
       // Or the requests have become worthless.
       if (!hardToMeet.has(operation.operationId)) expect(succeeded).toBeGreaterThan(0)

@@ -65,7 +65,7 @@ async function serve(c: Context, served: Served, route: Route, querySchema: z.Zo
   const isLongPoll = waits(query) || waits(body)
   if (isLongPoll && served.longPolls >= LONG_POLLS_MAX) {
     const message = `${LONG_POLLS_MAX} long polls are already waiting: retry later, or request more items with fewer polls`
-    throw new DureError('overloaded', message)
+    throw new DureError('overloaded', message, { retryable: true })
   }
   if (isLongPoll) served.longPolls++
   // `AbortSignal.any` would keep every request's signal alive for as long as the server runs.
