@@ -198,17 +198,26 @@ function jsonOf(schema: Schema): fc.Arbitrary<unknown> {
     case 'object': {
       if (schema.properties === undefined) return fc.dictionary(fc.string(), fc.jsonValue())
       const properties = schema.properties as Readonly<Record<string, Schema>>
-      const shape = Object.fromEntries(Object.entries(properties).map(([name, one]) => [name, jsonOf(withoutWaiting(name, one))]))
+      const shape = Object.fromEntries(
+        Object.entries(properties).map(([name, one]) => [name, jsonOf(withoutWaiting(name, one))]),
+      )
       // The default of `wait_ms` can be long.
       const required = [...((schema.required ?? []) as string[]), ...('wait_ms' in shape ? ['wait_ms'] : [])]
       return fc.record(shape, { requiredKeys: [...new Set(required)] })
     }
     case 'array':
-      return fc.array(jsonOf(schema.items as Schema), { minLength: Number(schema.minItems ?? 0), maxLength: 5 })
+      return fc.array(jsonOf(schema.items as Schema), {
+        minLength: Number(schema.minItems ?? 0),
+        maxLength: 5,
+      })
     case 'integer':
       return integerOf(schema)
     case 'number':
-      return fc.double({ min: Number(schema.minimum ?? -Number.MAX_VALUE), max: Number(schema.maximum ?? Number.MAX_VALUE), noNaN: true })
+      return fc.double({
+        min: Number(schema.minimum ?? -Number.MAX_VALUE),
+        max: Number(schema.maximum ?? Number.MAX_VALUE),
+        noNaN: true,
+      })
     case 'string':
       return textOf(schema)
     case undefined:

@@ -72,8 +72,12 @@ describe('on a node', () => {
   }
 
   async function send({ path, headers, ...request }: Partial<ExampleRequest>, token?: string) {
-    const authorization: Record<string, string> = token === undefined ? {} : { authorization: `Bearer ${token}` }
-    const response = await fetch(`http://127.0.0.1:${ports[0]}${path}`, { ...request, headers: { ...headers, ...authorization } })
+    const authorization: Record<string, string> =
+      token === undefined ? {} : { authorization: `Bearer ${token}` }
+    const response = await fetch(`http://127.0.0.1:${ports[0]}${path}`, {
+      ...request,
+      headers: { ...headers, ...authorization },
+    })
     return { status: response.status, text: await response.text() }
   }
 
@@ -81,7 +85,12 @@ describe('on a node', () => {
 
   const sendAnonymously = ({ body, ...request }: ExampleRequest): Promise<number | undefined> =>
     new Promise((resolve, reject) => {
-      const target = { host: '127.0.0.1', port: overTls.port, servername: 'localhost', ca: file('authority.crt') }
+      const target = {
+        host: '127.0.0.1',
+        port: overTls.port,
+        servername: 'localhost',
+        ca: file('authority.crt'),
+      }
       httpsRequest({ ...request, ...target }, (response) => resolve(response.resume().statusCode))
         .once('error', reject)
         .end(body)
@@ -97,7 +106,16 @@ describe('on a node', () => {
     for (const [, role] of documentedRoles) await addUser([role])
     await addUser(WRONG_ROLES)
     // A node trusts its own machine, and uses TLS only on other addresses. This is the server that it starts there.
-    await runInProcess(['certificates', 'create', '--nodes', '1', '--hosts', 'localhost', '--out', join(directory, 'certificates')])
+    await runInProcess([
+      'certificates',
+      'create',
+      '--nodes',
+      '1',
+      '--hosts',
+      'localhost',
+      '--out',
+      join(directory, 'certificates'),
+    ])
     const identity = { ca: file('authority.crt'), cert: file('node-1.crt'), key: file('node-1.key') }
     overTls = await startServer({
       ...{ httpHost: '127.0.0.1', httpPort: 0, log, tls: { current: () => identity } },
@@ -110,29 +128,40 @@ describe('on a node', () => {
     rmSync(directory, { recursive: true, force: true })
   })
 
-  test.for(routes)('%s refuses anonymous callers and other roles, and serves its own', async ([, route, name]) => {
-    // With something to act on, a route needs every permission that it can need.
-    for (const [id, seed] of routes) {
-      const isSeed = ['addJob', 'startSaga', 'publishEvent', 'putSchedule'].includes(id)
-      if (!isSeed || seed.path.split('/')[2] !== route.path.split('/')[2]) continue
-      const seeding = exampleRequest(seed, name)
-      const headers = { ...seeding.headers, ...(id === 'addJob' && { 'idempotency-key': '1' }) }
-      expect(await send({ ...seeding, headers })).toMatchObject({ status: 200 })
-    }
-    const request = exampleRequest(route, name)
-    expect(await sendAnonymously(request)).toBe(401)
-    expect(await send(request, 'dure_nobody_00')).toMatchObject({ status: 401 })
-    expect(await send(request, tokens.get(WRONG_ROLES.join())!)).toMatchObject({ status: 403 })
-    if (route.access !== 'view') expect(await send(request, tokens.get('viewer')!)).toMatchObject({ status: 403 })
-    const { status, text } = await send(request, tokens.get(roleFor(route))!)
-    expect([200, 404, 409], text).toContain(status)
-  })
+  test.for(routes)(
+    '%s refuses anonymous callers and other roles, and serves its own',
+    async ([, route, name]) => {
+      // With something to act on, a route needs every permission that it can need.
+      for (const [id, seed] of routes) {
+        const isSeed = ['addJob', 'startSaga', 'publishEvent', 'putSchedule'].includes(id)
+        if (!isSeed || seed.path.split('/')[2] !== route.path.split('/')[2]) continue
+        const seeding = exampleRequest(seed, name)
+        const headers = { ...seeding.headers, ...(id === 'addJob' && { 'idempotency-key': '1' }) }
+        expect(await send({ ...seeding, headers })).toMatchObject({ status: 200 })
+      }
+      const request = exampleRequest(route, name)
+      expect(await sendAnonymously(request)).toBe(401)
+      expect(await send(request, 'dure_nobody_00')).toMatchObject({ status: 401 })
+      expect(await send(request, tokens.get(WRONG_ROLES.join())!)).toMatchObject({ status: 403 })
+      if (route.access !== 'view')
+        expect(await send(request, tokens.get('viewer')!)).toMatchObject({ status: 403 })
+      const { status, text } = await send(request, tokens.get(roleFor(route))!)
+      expect([200, 404, 409], text).toContain(status)
+    },
+  )
 
   test("an operator's change is audited with its user, and counted under its route's pattern", async () => {
     const token = await addUser(['worker:audited'])
     const headers = { 'content-type': 'application/json' }
-    await send({ method: 'POST', path: '/v1/queues/audited/bulk', headers, body: '{"action":"retry","state":"dead"}' }, token)
-    const records = async () => (await run('audit', '--json')).stdout.trim().split('\n').map((line) => JSON.parse(line))
+    await send(
+      { method: 'POST', path: '/v1/queues/audited/bulk', headers, body: '{"action":"retry","state":"dead"}' },
+      token,
+    )
+    const records = async () =>
+      (await run('audit', '--json')).stdout
+        .trim()
+        .split('\n')
+        .map((line) => JSON.parse(line))
     await expect.poll(records).toContainEqual(
       expect.objectContaining({
         who: token.split('_')[1],
@@ -153,28 +182,41 @@ describe('on a node', () => {
   // This test stops the node, so it is the last one.
   test('stopping the node ends a long poll', async () => {
     const request = { method: 'POST', path: '/v1/queues/demo-idle/claim', body: '{"wait_ms":30000}' }
-    const waiting = send({ ...request, headers: { 'content-type': 'application/json' } }, tokens.get('worker:demo-*')!)
+    const waiting = send(
+      { ...request, headers: { 'content-type': 'application/json' } },
+      tokens.get('worker:demo-*')!,
+    )
     // The request for the metrics is in flight too.
-    await expect.poll(async () => (await send({ path: '/metrics' })).text).toMatch(/^dure_http_open_requests 2$/m)
+    await expect
+      .poll(async () => (await send({ path: '/metrics' })).text)
+      .toMatch(/^dure_http_open_requests 2$/m)
     await stopNode()
     expect(await waiting).toMatchObject({ status: 503 })
   })
 })
 
 describe('in adminApp', () => {
-  test.for(routes)('%s is refused by authorize, across sites and, if it changes data, in read-only mode', async ([id, route, name]) => {
-    await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
-    const { path, ...request } = exampleRequest(route, name)
-    const statusWith = async (options: Partial<AdminOptions<unknown>>, extra: Record<string, string> = {}) => {
-      const app = new Hono().use('/admin/*', adminApp(dure, { authorize: () => true, ...options }))
-      return (await app.request(`/admin${path}`, { ...request, headers: { ...request.headers, ...extra } })).status
-    }
-    const before = await dure.cursor()
-    expect(await statusWith({ authorize: (_, operation) => operation.id !== id })).toBe(403)
-    expect(await statusWith({}, { origin: 'http://other.example' })).toBe(403)
-    for (const site of ['cross-site', 'same-site']) expect(await statusWith({}, { 'sec-fetch-site': site })).toBe(403)
-    expect(isChange(route.access)).toBe(route.method !== 'GET')
-    expect(isChange(route.access) ? [403] : [200, 404]).toContain(await statusWith({ readOnly: true }))
-    expect(await dure.cursor()).toEqual(before)
-  })
+  test.for(routes)(
+    '%s is refused by authorize, across sites and, if it changes data, in read-only mode',
+    async ([id, route, name]) => {
+      await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
+      const { path, ...request } = exampleRequest(route, name)
+      const statusWith = async (
+        options: Partial<AdminOptions<unknown>>,
+        extra: Record<string, string> = {},
+      ) => {
+        const app = new Hono().use('/admin/*', adminApp(dure, { authorize: () => true, ...options }))
+        return (await app.request(`/admin${path}`, { ...request, headers: { ...request.headers, ...extra } }))
+          .status
+      }
+      const before = await dure.cursor()
+      expect(await statusWith({ authorize: (_, operation) => operation.id !== id })).toBe(403)
+      expect(await statusWith({}, { origin: 'http://other.example' })).toBe(403)
+      for (const site of ['cross-site', 'same-site'])
+        expect(await statusWith({}, { 'sec-fetch-site': site })).toBe(403)
+      expect(isChange(route.access)).toBe(route.method !== 'GET')
+      expect(isChange(route.access) ? [403] : [200, 404]).toContain(await statusWith({ readOnly: true }))
+      expect(await dure.cursor()).toEqual(before)
+    },
+  )
 })

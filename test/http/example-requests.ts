@@ -26,9 +26,14 @@ export function exampleRequest(route: Route, name: string): ExampleRequest {
   const params: Record<string, string> = {}
   const path = route.path.replace(/\{(\w+)\}/g, (_, key: string) => (params[key] = pathValues[key] ?? name))
   const body = bodies[operationId]?.(name) ?? (route.body && smallestOf(schemaOf(route.body, 'input')))
-  const error = route.params?.safeParse(params).error ?? route.body?.safeParse(body).error ?? route.query?.safeParse({}).error
+  const error =
+    route.params?.safeParse(params).error ??
+    route.body?.safeParse(body).error ??
+    route.query?.safeParse({}).error
   if (error !== undefined)
-    throw new Error(`${operationId} needs an example request in test/http/example-requests.ts: ${error.message}`)
+    throw new Error(
+      `${operationId} needs an example request in test/http/example-requests.ts: ${error.message}`,
+    )
   const headers = { 'content-type': 'application/json' }
   return { method, path, headers, body: body === undefined ? undefined : JSON.stringify(body) }
 }

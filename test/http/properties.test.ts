@@ -60,7 +60,8 @@ const operations = Object.entries(document.paths).flatMap(([path, item]) =>
   }),
 )
 
-const blockRouteOf = ({ operationId }: Operation) => apiRoutes.find((route) => route.operationId === operationId)
+const blockRouteOf = ({ operationId }: Operation) =>
+  apiRoutes.find((route) => route.operationId === operationId)
 
 let cluster: ProcessCluster
 beforeAll(async () => {
@@ -106,7 +107,11 @@ describe('whatever is asked, the answer is one that the document names', () => {
         route === undefined
           ? { numRuns: RUNS }
           : // A long poll takes at least a second.
-            { numRuns: operation.operationId === 'receiveEvents' ? Math.ceil(BLOCK_RUNS / 4) : BLOCK_RUNS, ...(process.env.DURE_HTTP_RUNS === undefined && { seed: 1 }), examples: [[{ ...exampleRequest(route, 'demo'), isValid: true }]] },
+            {
+              numRuns: operation.operationId === 'receiveEvents' ? Math.ceil(BLOCK_RUNS / 4) : BLOCK_RUNS,
+              ...(process.env.DURE_HTTP_RUNS === undefined && { seed: 1 }),
+              examples: [[{ ...exampleRequest(route, 'demo'), isValid: true }]],
+            },
       )
       // Or the requests have become worthless.
       if (!hardToMeet.has(operation.operationId)) expect(succeeded).toBeGreaterThan(0)
