@@ -20,7 +20,9 @@ describe.each([
   async function start(handler: (job: Job<number>) => void, { concurrency = 1, backlog = 0 } = {}) {
     const { clock, timer } = nodeTime
     const store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
-    const queue = new Dure(store).queue<number>('work')
+    // Statistics are written by time, and not per job.
+    const { statisticsTimer: _, ...runtime } = nodeTime
+    const queue = new Dure(store, runtime).queue<number>('work')
     await queue.addMany(Array.from({ length: backlog }, (_, i) => i))
     const idle = withResolvers<void>()
     const [watch, commit] = [store.watch.bind(store), store.commit.bind(store)]

@@ -1,4 +1,5 @@
 import { text, utf8 } from '../../foundation/bytes.ts'
+import { checkResourceName } from '../../foundation/resource-name.ts'
 import type {
   CallOptions,
   KeyRange,
@@ -9,6 +10,13 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { RowBudget } from '../core/rows/row-budget.ts'
+import { type KeyBacklogs, readKeyBacklogs } from './activity/key-backlogs.ts'
+import {
+  type ActivitySummary,
+  type Latency,
+  type RecentAttempts,
+  readAttempts,
+} from './activity/read-attempts.ts'
 import { findJob } from './handle/find-job.ts'
 import { JobHandle } from './handle/job-handle.ts'
 import { type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
@@ -17,8 +25,7 @@ import { awaitResult } from './job-outcome.ts'
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
 import { type PerKey, readLimits } from './keys/key-limits.ts'
 
-export { type ActivitySummary, type Latency, readActivity } from './activity/read-activity.ts'
-export type { PerKey }
+export type { ActivitySummary, Latency, PerKey }
 
 export interface QueueSummary extends JobCounts {
   readonly name: string
@@ -184,4 +191,20 @@ export async function sampleQueues(
     queues.push({ name, ...counts })
   }
   return queues
+}
+
+const ACTIVITY_KEYS = 10
+
+/** The attempts of the last hour, and the keys with the largest backlog. Its cost is bounded. */
+export async function readActivity(
+  context: BlockContext,
+  queue: string,
+  options?: ReadOptions,
+): Promise<RecentAttempts & { readonly backlogs: KeyBacklogs }> {
+  checkResourceName('queue', queue)
+  const [attempts, backlogs] = await Promise.all([
+    readAttempts(context, queue, ACTIVITY_KEYS, options),
+    readKeyBacklogs(context.store, queue, ACTIVITY_KEYS, options),
+  ])
+  return { ...attempts, backlogs }
 }

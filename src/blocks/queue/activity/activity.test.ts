@@ -3,11 +3,10 @@ import type { Dure } from '../../../app/dure.ts'
 import { internal } from '../../../foundation/internal.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import { inVirtualTime, type Processes } from '../../core/testing/in-virtual-time.ts'
-import { hasRows } from '../inspect.ts'
+import { hasRows, readActivity } from '../inspect.ts'
 import { partRange } from '../job-rows.ts'
 import { ActivityTally, MINUTE_MS, SHARDS } from './activity-tally.ts'
 import { addDuration, type Histogram, quantileMs } from './histogram.ts'
-import { readActivity } from './read-activity.ts'
 import { flushActivity, recordAttempt } from './record-activity.ts'
 
 const withStatistics = (run: (processes: Processes) => Promise<void>) =>

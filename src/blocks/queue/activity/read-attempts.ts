@@ -1,4 +1,3 @@
-import { checkResourceName } from '../../../foundation/resource-name.ts'
 import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { BlockContext } from '../../core/block-context.ts'
 import {
@@ -10,9 +9,6 @@ import {
   minuteOfKey,
 } from './activity-tally.ts'
 import { type Histogram, quantileMs } from './histogram.ts'
-import { type KeyBacklogs, readKeyBacklogs } from './key-backlogs.ts'
-
-const KEYS_SHOWN = 10
 
 /** Each is within 10% of the true value, and 0 if that is under a millisecond. */
 export interface Latency {
@@ -30,22 +26,21 @@ export interface ActivitySummary {
   readonly run: Latency | undefined
 }
 
-export interface QueueActivity {
+export interface RecentAttempts {
   /** The last 60 minutes, oldest first. An attempt belongs to the minute in which it ended. */
   readonly minutes: readonly (ActivitySummary & { readonly startAtMs: number })[]
   readonly total: ActivitySummary
   /** The keys with the most attempts, with lower bounds of their counts. */
   readonly busiestKeys: readonly KeyActivity[]
-  readonly backlogs: KeyBacklogs
 }
 
-/** Reads what all workers of a queue have done in the last hour. Its cost is bounded, whatever their number and the backlog. */
-export async function readActivity(
+/** Reads what all workers of a queue have done in the last hour. Its cost does not depend on their number. */
+export async function readAttempts(
   { store, runtime }: BlockContext,
   queue: string,
+  keyCount: number,
   options?: ReadOptions,
-): Promise<QueueActivity> {
-  checkResourceName('queue', queue)
+): Promise<RecentAttempts> {
   const first = Math.floor(runtime.clock.wallMs() / MINUTE_MS) - MINUTES + 1
   const minutes = Array.from({ length: MINUTES }, () => new ActivityTally())
   const total = new ActivityTally()
@@ -60,8 +55,7 @@ export async function readActivity(
   return {
     minutes: minutes.map((tally, at) => ({ startAtMs: (first + at) * MINUTE_MS, ...summaryOf(tally) })),
     total: summaryOf(total),
-    busiestKeys: total.busiestKeys(KEYS_SHOWN),
-    backlogs: await readKeyBacklogs(store, queue, KEYS_SHOWN, options),
+    busiestKeys: total.busiestKeys(keyCount),
   }
 }
 
