@@ -51,7 +51,7 @@ test('a poll whose client has gone takes no event, and closing ends a poll', asy
   const client = new AbortController()
   const gone = await receive({ wait_ms: 60_000 }, { signal: client.signal })
   client.abort()
-  expect((await gone.response).body.code).toBe('aborted')
+  expect((await gone.response).body).toMatchObject({ code: 'aborted', retryable: true })
   await topic.publish(1)
   expect(await events()).toMatchObject([{ data: 1, attempt: 1 }])
   const waiting = await receive({ wait_ms: 60_000 })

@@ -22,7 +22,7 @@ test('a waiter whose client has gone leaves the queue', async () => {
   const waiters = async () => (await call('GET /v1/locks')).body.items[0].waiters.length
   await expect.poll(waiters).toBe(1)
   client.abort()
-  expect((await waiting).body.code).toBe('aborted')
+  expect((await waiting).body).toMatchObject({ code: 'aborted', retryable: true })
   await expect.poll(waiters).toBe(0)
 })
 

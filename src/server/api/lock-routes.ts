@@ -1,5 +1,6 @@
 import * as z from 'zod'
 import { listLockPage } from '../../blocks/lock/inspect.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
 import { type Route, route } from './route.ts'
 import { pageOf, pageQuery } from './schemas.ts'
@@ -81,7 +82,13 @@ export const lockRoutes: readonly Route[] = [
     async handle({ dure, params, body, call }) {
       const { wait_ms: waitMs, lease_ms, permits, by } = body
       const options = { waitMs, leaseMs: lease_ms, permits, by, ...call }
-      return { token: await dure[internal].locks.acquireRemote(params.lock, options), lease_ms }
+      try {
+        return { token: await dure[internal].locks.acquireRemote(params.lock, options), lease_ms }
+      } catch (cause) {
+        if (!call.signal.aborted) throw cause
+        const message = `did not get the lock "${params.lock}", because the client has gone or the server is stopping: retry`
+        throw new DureError('aborted', message, { retryable: true, cause })
+      }
     },
   }),
   route({

@@ -2,7 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
-import { aborted, pause, unlessAborted } from '../../core/block-context.ts'
+import { pause, unlessAborted } from '../../core/block-context.ts'
 import { confirmationOf } from '../../core/claim/claim.ts'
 import { errorText } from '../../core/error-text.ts'
 import { type Closable, closable } from '../../core/graceful-close.ts'
@@ -134,7 +134,10 @@ export class RemoteMember {
         if (this.#offers.size === 0) await this.#untilOffer(leftMs, signal)
       }
     } catch (error) {
-      throw signal?.aborted ? aborted(signal) : error
+      if (!signal?.aborted) throw error
+      const message =
+        'the poll has ended without events, because its client has gone or the server is stopping: poll again'
+      throw new DureError('aborted', message, { retryable: true, cause: signal.reason })
     } finally {
       if (--this.#pollCount === 0) this.#startLinger()
     }
