@@ -1,5 +1,5 @@
 /** The parts of the `workers` benchmark. */
-export const WORKER_ROWS = ['postgres', 'scaling', 'slow-jobs', 'cluster', 'backlog', 'keys'] as const
+export const WORKER_ROWS = ['postgres', 'scaling', 'slow-jobs', 'cluster', 'backlog', 'keys', 'http'] as const
 export type WorkerRow = (typeof WORKER_ROWS)[number]
 
 /** The settings passed to every benchmark. */

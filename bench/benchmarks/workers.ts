@@ -103,6 +103,9 @@ const ROWS: Readonly<Record<WorkerRow, readonly Comparison[]>> = {
     run(library, '10,000 keys', { keys: 10_000, backlog: 20_000, rounds: 1 }),
     run(library, 'no keys', { backlog: 20_000, rounds: 1 }),
   ]),
+  http: [
+    ['jobs/s', run(CLUSTER, 'HTTP workers', { tuning: { concurrency: 100, overHttp: true } }), run(CLUSTER)],
+  ],
 }
 
 /** Backlogs that worker processes drain: what a job costs, and how that changes with workers, backlog and keys. */
@@ -175,7 +178,10 @@ async function startSystem(
     const cluster = new DureContender({ directory })
     await cluster.start()
     cleanup.defer(() => cluster.stop())
-    return { target: { library, url: cluster.target.addresses.join() }, serverPids: cluster.pids }
+    return {
+      target: { library, url: cluster.target.addresses.join(), httpAddresses: cluster.httpAddresses },
+      serverPids: cluster.pids,
+    }
   }
   if (library === 'BullMQ') {
     const server = await RedisServer.start(findRedis()!, directory, 'always')

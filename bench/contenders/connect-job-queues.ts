@@ -1,11 +1,11 @@
 import { unreachable } from '../../src/foundation/assert.ts'
 import type { JobQueues, JobTarget } from './job-queues.ts'
 
-export async function connectJobQueues({ library, url }: JobTarget): Promise<JobQueues> {
+export async function connectJobQueues({ library, url, httpAddresses }: JobTarget): Promise<JobQueues> {
   switch (library) {
     case 'Dure':
     case 'Dure on a cluster':
-      return (await import('./dure/dure-queues.ts')).openDureQueues({ library, url })
+      return (await import('./dure/dure-queues.ts')).openDureQueues({ library, url, httpAddresses })
     case 'BullMQ':
       return (await import('./redis/bullmq-jobs.ts')).connectBullmqQueues(url)
     case 'graphile-worker':

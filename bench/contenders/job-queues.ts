@@ -6,6 +6,8 @@ export interface JobTarget {
   readonly library: JobLibrary
   /** The URL of PostgreSQL or Redis, or the addresses of a cluster, separated by commas. */
   readonly url: string
+  /** The HTTP addresses of the nodes of a cluster. */
+  readonly httpAddresses?: readonly string[]
 }
 
 /** What a queue is tuned for, where a library has to choose. */
@@ -18,6 +20,8 @@ export interface FixedTuning {
   readonly jobMs?: number
   /** Dure's option of the same name. */
   readonly keepMs?: number
+  /** Whether Dure's workers use the HTTP API of a cluster instead of the library. */
+  readonly overHttp?: boolean
 }
 
 /** One process's client of a job library. */

@@ -10,7 +10,7 @@ import { TaggedRows } from '../../src/blocks/link/tagged-row.ts'
 import { readRuns, readSchedule } from '../../src/blocks/schedule/schedule-rows.ts'
 import { breakerReporter } from '../../src/blocks/service/breaker-rows.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
-import type { Dure } from '../../src/entries/index.ts'
+import type { Dure, JobTicket } from '../../src/entries/index.ts'
 import { utf8 } from '../../src/foundation/bytes.ts'
 import { withResolvers } from '../../src/foundation/with-resolvers.ts'
 import { idempotent, participant } from '../../src/integrations/hono.ts'
@@ -344,6 +344,7 @@ test.each<[string, (dure: Dure) => Promise<unknown>]>([
   ['consumer:orders', (dure) => dure.topic('orders').subscribe('billing', ignore)],
   ['worker:mail', (dure) => dure.queue('mail').add(1)],
   ['worker:mail', (dure) => dure.queue('mail').work(ignore)],
+  ['worker:mail', (dure) => dure.queue('mail').remote.claim()],
   ['locker:deploy', (dure) => dure.lock('deploy', ignore)],
   ['writer:+saga/trip', (dure) => dure.saga('trip', ignore).start(null, { id: 'b' })],
   ['writer:+stream/carts', (dure) => cartsOf(dure).decide('a', () => [{ type: 'added' }])],
@@ -351,6 +352,25 @@ test.each<[string, (dure: Dure) => Promise<unknown>]>([
 ])('a refusal names the role %s', async (role, use) => {
   const { dure } = await node.user(['writer:other/*'])
   await expect(use(dure)).rejects.toMatchObject({ code: 'forbidden', message: expect.stringContaining(role) })
+})
+
+test('the role worker:NAME is enough for an HTTP worker', async () => {
+  const { token } = await node.user(['worker:remote'])
+  const post = async (action: string, body: object) => {
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' }
+    const init = { method: 'POST', headers, body: JSON.stringify(body) }
+    return (await (await fetch(`${node.web}/v1/queues/remote/${action}`, init)).json()) as {
+      jobs: JobTicket[]
+    }
+  }
+  const added = await node.admin.queue<number, number>('remote').add(1, { key: 'k' })
+  for (const [action, fields] of Object.entries({ fail: { snooze_ms: 0 }, complete: { result: 2 } })) {
+    const { id, token: fence } = (await post('claim', { wait_ms: 20_000 })).jobs[0]!
+    const done = { results: [{ id, ok: true }] }
+    expect(await post('heartbeat', { jobs: [{ id, token: fence, progress: 1 }] })).toEqual(done)
+    expect(await post(action, { jobs: [{ id, token: fence, ...fields }] })).toEqual(done)
+  }
+  expect(await added.result()).toBe(2)
 })
 
 test('the watch limit is reported as overloaded, by the library and over HTTP', async () => {

@@ -67,6 +67,24 @@ export function remoteWorkerSuite(clients: () => readonly [Dure, Dure]): void {
     expect(await queue.get(id).state()).toMatchObject({ state: 'failed', attempts: 3, errorDetails: error })
   })
 
+  test('a commit completes a job together with its writes, once', async () => {
+    const { queue, claim } = open<number, string>('remote-confirm')
+    const added = await queue.add(1)
+    const [job] = await claim()
+    const dure = clients()[1]
+    const confirm = [{ queue: queue.name, ...ticket(job), result: 'paid' }]
+    const commit = (value: number, key: string) =>
+      callApi(dure)(
+        'POST /v1/commit',
+        { confirm, puts: [{ keyspace: 'remote-confirm', key: 'k', value }] },
+        { headers: { 'idempotency-key': `remote-confirm-${key}` } },
+      )
+    for (const _ of [1, 2]) expect(await commit(1, 'first')).toMatchObject({ status: 200 })
+    expect(await commit(2, 'second')).toMatchObject({ status: 409, body: { code: 'lease-lost' } })
+    expect(await added.result({ waitMs })).toBe('paid')
+    expect(await dure.keyspace('remote-confirm').get('k')).toMatchObject({ value: 1 })
+  })
+
   test('the limit of a key holds, and a heartbeat reports a cancellation', async () => {
     const { queue, claim, send } = open<string>('remote-keys')
     for (const data of ['a1', 'a2', 'a3']) await queue.add(data, { key: 'a' })

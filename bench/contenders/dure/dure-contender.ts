@@ -32,6 +32,10 @@ export class DureContender implements Contender {
     return { name: this.name, addresses: this.#cluster.addresses, connections: 1, certificates }
   }
 
+  get httpAddresses(): readonly string[] {
+    return this.#cluster.httpAddresses
+  }
+
   get pids(): readonly number[] {
     return this.#cluster.nodes.flatMap((node) => this.#cluster.pidOf(node) ?? [])
   }

@@ -2,11 +2,12 @@ import { open } from '../../../src/app/open.ts'
 import type { Queue } from '../../../src/blocks/queue/queue.ts'
 import { postgres } from '../../../src/engines/postgres/postgres.ts'
 import type { JobQueues, JobTarget } from '../job-queues.ts'
+import { startHttpWorker } from './http-worker.ts'
 
 /** Dure claims jobs only for free slots, so this corresponds to the local queue of graphile-worker. */
 const CONCURRENCY = 500
 
-export async function openDureQueues({ library, url }: JobTarget): Promise<JobQueues> {
+export async function openDureQueues({ library, url, httpAddresses = [] }: JobTarget): Promise<JobQueues> {
   const dure = await open(library === 'Dure' ? { engine: postgres({ url }) } : { connect: url.split(',') })
   const queues = new Map<string, Queue<object>>()
   const queueOf = (name: string): Queue<object> => {
@@ -19,10 +20,17 @@ export async function openDureQueues({ library, url }: JobTarget): Promise<JobQu
     add: (queue, data) => queueOf(queue).add(data),
     addMany: (queue, all) => queueOf(queue).addMany(all),
     addInTransaction: (tx, queue, data) => queueOf(queue).add(data, { tx }),
-    work: (queue, tuning, handler) =>
-      typeof tuning === 'string'
-        ? queueOf(queue).work(handler, { concurrency: CONCURRENCY })
-        : dure.queue(queue, { keepMs: tuning.keepMs }).work(handler, { concurrency: tuning.concurrency }),
+    async work(queue, tuning, handler) {
+      if (typeof tuning === 'string') return queueOf(queue).work(handler, { concurrency: CONCURRENCY })
+      const { concurrency, keepMs, overHttp } = tuning
+      if (!overHttp) return dure.queue(queue, { keepMs }).work(handler, { concurrency })
+      // The worker processes spread over the nodes, as behind a load balancer.
+      return startHttpWorker(
+        httpAddresses[process.pid % httpAddresses.length]!,
+        { queue, concurrency },
+        handler,
+      )
+    },
     [Symbol.asyncDispose]: () => dure.close(),
   }
 }

@@ -29,6 +29,7 @@ export const workloadNames = [
   'schedules',
   'limiter',
   'job-control',
+  'remote-jobs',
   'event-store',
   'projections',
   'overlap',

@@ -6,7 +6,7 @@ import { counter } from './counter/counter.ts'
 import { databases } from './databases/databases.ts'
 import { eventStore } from './event-store/event-store.ts'
 import { flows } from './flows/flows.ts'
-import { jobControl } from './job-control/job-control.ts'
+import { jobControl, remoteJobs } from './job-control/job-control.ts'
 import { jobs } from './jobs/jobs.ts'
 import { additions } from './leaderless/additions.ts'
 import { carts } from './leaderless/carts.ts'
@@ -68,6 +68,7 @@ export const workloads: readonly Workload[] = [
   schedules,
   limiter,
   jobControl,
+  remoteJobs,
   eventStore,
   projections,
   overlap,

@@ -17,6 +17,7 @@ import { type Route, route } from './route.ts'
 import { newRun, remoteSaga, runParams, sagaParams, signal } from './saga-routes.ts'
 import { identifier, queueParams, resourceName, topicParams } from './schemas.ts'
 import { newEvent, refuseExternalTopic, topicWithKey } from './topic-routes.ts'
+import { confirmedJob } from './worker-routes.ts'
 
 const listOf = <Item extends z.ZodType>(item: Item, description: string) =>
   z.array(item).max(limits.commitOperationsMax).default([]).meta({ description })
@@ -59,6 +60,7 @@ const commitRequest = z.strictObject({
     signal.extend({ ...runParams.shape, ...deduplicated }),
     'Messages to running sagas, at most one for each.',
   ),
+  confirm: listOf(confirmedJob, 'Claimed jobs to complete. If a claim has ended, nothing is written.'),
 })
 type CommitRequest = z.output<typeof commitRequest>
 
@@ -103,6 +105,10 @@ async function stage(
   body: CommitRequest,
   call: CallOptions,
 ): Promise<z.output<typeof commitResult>> {
+  const claims = body.confirm.map(({ queue, ...job }) =>
+    dure.queue<unknown, unknown>(queue).remote.attach(job, call),
+  )
+  for (const claim of await Promise.all(claims)) tx.confirm(claim)
   await Promise.all(body.comparisons.map((each) => compare(dure, tx, each)))
   for (const { keyspace, key, value, value_base64, ttl_ms } of body.puts) {
     const bytes = value_base64 === undefined ? encodeJson(value) : Buffer.from(value_base64, 'base64')

@@ -1,6 +1,5 @@
 import * as z from 'zod'
 import { DELAY_MS_MAX } from '../../blocks/core/failure-policy.ts'
-import { CONCURRENCY_MAX } from '../../blocks/queue/keys/key-limits.ts'
 import { type JobFailure, remoteLimits } from '../../blocks/queue/remote/remote-types.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { type Route, route } from './route.ts'
@@ -16,6 +15,8 @@ const ticket = {
   token: z.int().min(1).describe('The fencing token of the attempt, from the claim.'),
 }
 
+const result = json('Any JSON value of up to 1 MB.')
+
 const batchOf = <Shape extends z.ZodRawShape>(fields: Shape) =>
   z.strictObject({
     jobs: z
@@ -23,6 +24,9 @@ const batchOf = <Shape extends z.ZodRawShape>(fields: Shape) =>
       .min(1)
       .max(jobsMax),
   })
+
+/** A claimed job that a commit completes. */
+export const confirmedJob = queueParams.extend({ ...ticket, result })
 
 const results = z.object({
   results: z
@@ -57,7 +61,7 @@ const claimBody = z.strictObject({
   per_second: z.number().positive().optional().describe('A rate limit, shared by all workers that set it.'),
   per_key: z
     .strictObject({
-      concurrency: z.int().min(1).max(CONCURRENCY_MAX).optional(),
+      concurrency: z.int().min(1).max(1_000).optional(),
       per_second: z.number().min(1e-6).optional(),
     })
     .optional()
@@ -147,7 +151,7 @@ export const workerRoutes: readonly Route[] = [
     summary: 'Completes claimed jobs. The request can be repeated.',
     access: 'write',
     params: queueParams,
-    body: batchOf({ result: json('Any JSON value of up to 1 MB.') }),
+    body: batchOf({ result }),
     response: results,
     async handle({ dure, params, body, call }) {
       return { results: await dure.queue<unknown, unknown>(params.queue).remote.complete(body.jobs, call) }

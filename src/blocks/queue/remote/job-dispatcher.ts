@@ -66,7 +66,7 @@ interface DispatcherOptions {
 }
 
 /** Claims as many jobs of a queue as its waiting polls ask for, and hands them over. It holds no job beyond that. */
-export class JobDispatcher {
+class JobDispatcher {
   readonly #context: BlockContext
   readonly #options: DispatcherOptions
   readonly #where: string

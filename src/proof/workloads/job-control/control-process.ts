@@ -1,17 +1,20 @@
 import { isDeepStrictEqual } from 'node:util'
 import { pause, sleep } from '../../../blocks/core/block-context.ts'
+import type { Claim } from '../../../blocks/core/claim/claim.ts'
 import { ClaimSession } from '../../../blocks/core/claim/claim-session.ts'
 import type { Closable } from '../../../blocks/core/graceful-close.ts'
 import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
 import type { Job } from '../../../blocks/queue/job-handler.ts'
 import { partRange } from '../../../blocks/queue/job-rows.ts'
-import { Queue } from '../../../blocks/queue/queue.ts'
+import { Queue, type QueueOptions } from '../../../blocks/queue/queue.ts'
+import type { RemoteJob } from '../../../blocks/queue/remote/remote-types.ts'
 import { Transactions } from '../../../blocks/transaction/transact.ts'
 import type { Tx } from '../../../blocks/transaction/tx.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { HistoryValue } from '../../verify/history/event.ts'
 import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
+import { RemoteWorkers } from './remote-workers.ts'
 
 const TIMEOUT_MS = 500
 /** Handlers ignore their signal. Most end quickly, and the others confirm around their timeout, or well after it. */
@@ -23,6 +26,8 @@ const TRANSACTION_MS = 2_000
 const DEBOUNCE_MS = 60
 const ADDS_PER_DEBOUNCE_KEY = 4
 const PROBE_WAIT_MS = 1_000
+const JOBS_OPTIONS = { perKey: { concurrency: 2 } } as const
+const DEBOUNCED_OPTIONS = { keepMs: 0 } as const
 /** No job is dead-lettered, so a debounced add always ends in a confirmed run. */
 const WORK_OPTIONS = { timeoutMs: TIMEOUT_MS, attempts: 1_000, backoffMs: 20, outageMs: 0 } as const
 
@@ -44,15 +49,17 @@ export class ControlProcess {
   readonly #debounced: Queue<number>
   readonly #logs: Keyspace<readonly LogEntry[]>
   readonly #closing: Promise<void>[] = []
+  readonly #hasRemoteWorkers: boolean
   #workers: WorkerGroup
 
-  constructor(context: WorkerContext, place: string) {
+  constructor(context: WorkerContext, place: string, hasRemoteWorkers: boolean) {
+    this.#hasRemoteWorkers = hasRemoteWorkers
     this.#context = context
     this.#place = place
     this.#session = new ClaimSession(context)
     this.#transactions = new Transactions(context)
-    this.#jobs = new Queue(context, this.#session, `${place}jobs`, { perKey: { concurrency: 2 } })
-    this.#debounced = new Queue(context, this.#session, `${place}debounced`, { keepMs: 0 })
+    this.#jobs = new Queue(context, this.#session, `${place}jobs`, JOBS_OPTIONS)
+    this.#debounced = new Queue(context, this.#session, `${place}debounced`, DEBOUNCED_OPTIONS)
     this.#logs = new Keyspace(context.store, `${place}logs`)
     this.#workers = this.#newWorkers()
   }
@@ -115,6 +122,8 @@ export class ControlProcess {
   /** Ends the session. The jobs of this process pass to others, while its handlers keep running. */
   die(): Promise<void> {
     this.#workers.stopStarting()
+    // The dead process is not awaited. Its polls are aborted, and its handlers keep running.
+    if (this.#hasRemoteWorkers) void this.#workers.close()
     return this.#session.close()
   }
 
@@ -164,21 +173,42 @@ export class ControlProcess {
       return { [Symbol.asyncDispose]: () => worker.close({ timeoutMs: random.integer(0, CLOSE_MS_MAX) }) }
     }
     const work = (queue: Queue<number>, logOf: (value: number) => string) => () =>
-      impatient(queue.work((job) => this.#handle(job, logOf(job.data)), { ...WORK_OPTIONS, concurrency: 4 }))
+      impatient(
+        queue.work((job) => this.#handle(job, job, logOf(job.data)), {
+          ...WORK_OPTIONS,
+          concurrency: this.#hasRemoteWorkers ? 1 : 4,
+        }),
+      )
     return new WorkerGroup(this.#context.runtime, [
       work(this.#jobs, jobLogOf),
       work(this.#debounced, debounceKeyOf),
+      ...(this.#hasRemoteWorkers ? [async () => this.#startRemoteWorkers()] : []),
     ])
   }
 
-  async #handle(job: Job<number>, log: string): Promise<void> {
+  #startRemoteWorkers(): RemoteWorkers {
+    const workers = new RemoteWorkers(this.#context)
+    const work = (
+      { name }: Queue<number>,
+      options: QueueOptions<number>,
+      logOf: (value: number) => string,
+    ): void =>
+      workers.work(new Queue(workers.context, this.#session, name, options), (job, claim) =>
+        this.#handle(job, claim, logOf(job.data)),
+      )
+    work(this.#jobs, JOBS_OPTIONS, jobLogOf)
+    work(this.#debounced, DEBOUNCED_OPTIONS, debounceKeyOf)
+    return workers
+  }
+
+  async #handle(job: Job<number> | RemoteJob<number>, claim: Claim, log: string): Promise<void> {
     const { runtime } = this.#context
     const append = async (tx: Tx, event: LogEntry[0]): Promise<void> => {
       const { value: before = [] } = await tx.get(this.#logs, log)
       tx.put(this.#logs, log, [...before, [event, job.token, job.data]])
     }
-    await this.#transactions.run((tx) => append(tx, 'start'), { holding: job, timeoutMs: TRANSACTION_MS })
-    void job.report(job.attempt)
+    await this.#transactions.run((tx) => append(tx, 'start'), { holding: claim, timeoutMs: TRANSACTION_MS })
+    if ('report' in job) void job.report(job.attempt)
     await sleep(
       runtime,
       runtime.random.integer(0, WORK_MS[runtime.random.next() < SLOW_RATE ? 'slow' : 'quick']),
@@ -186,7 +216,7 @@ export class ControlProcess {
     await this.#transactions.run(
       async (tx) => {
         await append(tx, 'confirm')
-        tx.confirm(job)
+        tx.confirm(claim)
       },
       { timeoutMs: TRANSACTION_MS },
     )
