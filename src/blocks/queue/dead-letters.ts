@@ -249,16 +249,6 @@ export async function replayDeadLetter(
   return (await context.store.commit({ comparisons: [comparison], operations }, options)).committed
 }
 
-/** Deletes a dead letter by its id. Returns false if the job is not a dead letter. */
-export async function discardDeadLetter(
-  { store }: BlockContext,
-  queue: string,
-  id: string,
-  options?: CallOptions,
-): Promise<boolean> {
-  return (await store.delete(rowKey(queue, 'dead', id), options)).existed
-}
-
 function letterOf<Data>(
   context: BlockContext,
   queue: string,

@@ -20,6 +20,7 @@ import {
 import { findJob } from './handle/find-job.ts'
 import { JobHandle } from './handle/job-handle.ts'
 import { type JobState, type QueueReader, stateOf } from './handle/job-state.ts'
+import { type JobPage, type JobPageOptions, readJobPage } from './handle/list-jobs.ts'
 import { COUNTED_KINDS, countJobs, type JobCounts, JobTally, rowsFor } from './job-counts.ts'
 import { awaitResult } from './job-outcome.ts'
 import { LABEL_BYTES_MAX, partRange, type RowKind } from './job-rows.ts'
@@ -135,13 +136,20 @@ export async function readPerKey(
 }
 
 /** Reads the jobs of a queue whose options this process does not know, with bounded work per job. */
-export const readerOf = (context: BlockContext, queue: string): QueueReader<unknown> => ({
+const readerOf = (context: BlockContext, queue: string): QueueReader<unknown> => ({
   context,
   queue,
   keepMs: undefined,
   scannedRowsMax: SCANNED_ROWS_MAX,
   read: async (bytes) => JSON.parse(text(bytes)),
 })
+
+/** Lists one page of jobs, with bounded work. */
+export const listJobPage = (
+  context: BlockContext,
+  queue: string,
+  options: JobPageOptions,
+): Promise<JobPage> => readJobPage(readerOf(context, queue), options)
 
 /** Like `queue.get(id)`, but with the bounds of `readerOf`. */
 export const jobHandleOf = (context: BlockContext, queue: string, id: string): JobHandle =>

@@ -2,9 +2,8 @@ import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
 import type { Keyspace } from '../../blocks/keyspace/keyspace.ts'
 import { bytesCodec, encodeJson } from '../../blocks/keyspace/value-codec.ts'
-import { sendInTransaction } from '../../blocks/saga/messages.ts'
-import { joinAttempt } from '../../blocks/transaction/attempt.ts'
-import { Creations } from '../../blocks/transaction/creations.ts'
+import { addInTransaction } from '../../blocks/queue/admin.ts'
+import { sendInTransaction } from '../../blocks/saga/admin.ts'
 import type { Tx } from '../../blocks/transaction/tx.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
@@ -89,15 +88,6 @@ async function compare(
   )
 }
 
-/** Like `tx.add`, but returns the id of the job. */
-async function addJob(dure: Dure, tx: Tx, job: CommitRequest['jobs'][number]): Promise<string | null> {
-  const queue = dure.queue(job.queue)[internal]
-  const creating = queue.create(job.data, jobOptionsOf(job))
-  joinAttempt(tx, queue).writeSet(Creations).add(creating)
-  const { id } = await creating
-  return job.debounce === undefined ? id : null
-}
-
 /** The function of the transaction. */
 async function stage(
   dure: Dure,
@@ -121,7 +111,10 @@ async function stage(
     tx.start(remoteSaga(dure, saga, version), input, { id, key })
   for (const { idempotency_key, ...message } of body.signals)
     sendInTransaction(contextOf(dure), tx, { ...message, idempotencyKey: idempotency_key }, call)
-  return { job_ids: await Promise.all(body.jobs.map((job) => addJob(dure, tx, job))) }
+  const ids = body.jobs.map(
+    async (job) => (await addInTransaction(tx, dure.queue(job.queue), job.data, jobOptionsOf(job))) ?? null,
+  )
+  return { job_ids: await Promise.all(ids) }
 }
 
 /** The lists have no order among each other, so neither write could be said to come last. */

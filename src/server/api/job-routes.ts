@@ -1,16 +1,13 @@
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
-import { discardDeadLetter } from '../../blocks/queue/dead-letters.ts'
+import { addEach, discardDeadLetter } from '../../blocks/queue/admin.ts'
 import { hasEnded } from '../../blocks/queue/handle/job-state.ts'
-import { readJobPage } from '../../blocks/queue/handle/list-jobs.ts'
-import { jobHandleOf, readerOf, readJob } from '../../blocks/queue/inspect.ts'
-import { addJobs } from '../../blocks/queue/new-jobs.ts'
+import { jobHandleOf, listJobPage, readJob } from '../../blocks/queue/inspect.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { internal } from '../../foundation/internal.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { problem } from '../http/openapi/response-schemas.ts'
 import { toProblem } from '../http/problem.ts'
-import { contextOf } from './conversions.ts'
+import { contextOf, snakeCased } from './conversions.ts'
 import {
   addedJob,
   jobDetails,
@@ -157,10 +154,8 @@ export const jobRoutes: readonly Route[] = [
     }),
     response: z.object({ jobs: z.array(addedJob) }),
     async handle({ dure, params, body, call }) {
-      const { create } = dure.queue(params.queue)[internal]
-      const jobs = await Promise.all(body.jobs.map((job) => create(job.data, jobOptionsOf(job))))
-      const duplicates = await addJobs(contextOf(dure), jobs, call)
-      return { jobs: jobs.map((job) => ({ id: job.id, is_duplicate: duplicates.has(job) })) }
+      const all = body.jobs.map((job) => ({ data: job.data, options: jobOptionsOf(job) }))
+      return { jobs: (await addEach(contextOf(dure), dure.queue(params.queue), all, call)).map(snakeCased) }
     },
   }),
   route({
@@ -178,7 +173,7 @@ export const jobRoutes: readonly Route[] = [
     }),
     response: jobPage,
     async handle({ dure, params, query: { cursor, ...filter }, call }) {
-      const page = await readJobPage(readerOf(contextOf(dure), params.queue), {
+      const page = await listJobPage(contextOf(dure), params.queue, {
         ...filter,
         after: cursor,
         ...call,
@@ -229,7 +224,7 @@ export const jobRoutes: readonly Route[] = [
         after: cursor,
         limit: BULK_JOBS_MAX,
       } as const
-      const page = state && (await readJobPage(readerOf(contextOf(dure), queue), { ...selection, ...call }))
+      const page = state && (await listJobPage(contextOf(dure), queue, { ...selection, ...call }))
       const ids = [...new Set(page?.jobs.map(({ id }) => id) ?? body.ids)]
       const results: BulkResult['results'] = []
       for (let at = 0; at < ids.length; at += BULK_CONCURRENCY) {

@@ -1,7 +1,7 @@
 import * as z from 'zod'
 import type { JobState } from '../../blocks/queue/handle/job-state.ts'
-import { PRIORITY_MAX } from '../../blocks/queue/job-rows.ts'
-import type { JobOptions } from '../../blocks/queue/new-jobs.ts'
+import type { AddOptions } from '../../blocks/queue/queue.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { errorBodyOf, previewOf, snakeCased } from './conversions.ts'
 import { durationMs, errorDetails, identifier, jsonValue, pageOf } from './schemas.ts'
 
@@ -15,12 +15,7 @@ export const newJob = z.strictObject({
     "The data of the job. Workers validate it, because the server does not have the queue's schema.",
   ),
   key: jobKey.optional(),
-  priority: z
-    .int()
-    .min(-PRIORITY_MAX)
-    .max(PRIORITY_MAX)
-    .optional()
-    .meta({ description: 'Higher runs first (default 0).' }),
+  priority: z.int().min(-9).max(9).optional().meta({ description: 'Higher runs first (default 0).' }),
   delay_ms: durationMs('Delays the first attempt.').optional(),
   run_at_ms: z.number().optional().meta({ description: 'Delays the first attempt until this Unix time.' }),
   expires_in_ms: durationMs('Drops the job if it has not started this long after it became due.').optional(),
@@ -39,7 +34,7 @@ export const newJobWithKey = newJob.extend({
   idempotency_key: identifier('Deduplicates the job, and becomes its id.').optional(),
 })
 
-export const jobOptionsOf = (job: z.output<typeof newJobWithKey>): JobOptions => ({
+export const jobOptionsOf = (job: z.output<typeof newJobWithKey>): Omit<AddOptions, keyof CallOptions> => ({
   key: job.key,
   priority: job.priority,
   delayMs: job.delay_ms,
@@ -103,10 +98,7 @@ export const jobDetails = jobFields.extend({
   error_details: errorDetails.optional(),
 })
 
-export type AddedJob = z.output<typeof addedJob>
-export type JobFilter = z.output<typeof jobFilter>
 export type JobSummary = z.output<typeof jobSummary>
-export type JobPage = z.output<typeof jobPage>
 export type JobDetails = z.output<typeof jobDetails>
 
 type InspectedJob = JobState & { readonly isDeadLetter: boolean; readonly cursor?: string }

@@ -25,11 +25,7 @@ export const identifier = (description: string): z.ZodString =>
     .meta({ description })
 
 /** A whole number in a query. */
-export function queryNumber(
-  minimum: number,
-  maximum: number,
-  description: string,
-): z.ZodType<number, string> {
+function queryNumber(minimum: number, maximum: number, description: string): z.ZodType<number, string> {
   const expected = `use a whole number from ${minimum} to ${maximum}`
   return z
     .string()
@@ -79,11 +75,9 @@ export const jsonValue = (description: string): z.ZodType =>
     .meta({ description })
 
 export const changed = z.object({
-  changed: z
-    .boolean()
-    .meta({
-      description: 'False if it does not exist, or is in a state to which the action does not apply.',
-    }),
+  changed: z.boolean().meta({
+    description: 'False if it does not exist, or is in a state to which the action does not apply.',
+  }),
 })
 export type Changed = z.output<typeof changed>
 

@@ -1,8 +1,7 @@
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
-import { GroupRows } from '../../blocks/topic/group/group-rows.ts'
+import { readDeadEvent, readDeadEventPage, readEventPage } from '../../blocks/topic/admin.ts'
 import { inspectTopic, isInExternalLog, logOf, topicNames } from '../../blocks/topic/inspect.ts'
-import { readDeadEvent, readDeadEventPage, readEventPage } from '../../blocks/topic/read-pages.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
@@ -52,11 +51,9 @@ const groupSummary = z.object({
     .meta({
       description: "The members, each with its share of the group's 16 key slots.",
     }),
-  lag: z
-    .int()
-    .meta({
-      description: 'Events that the group has not handled. A lower bound if one key is blocked far behind.',
-    }),
+  lag: z.int().meta({
+    description: 'Events that the group has not handled. A lower bound if one key is blocked far behind.',
+  }),
   oldest_at_ms: z.number().optional().meta({ description: 'When the oldest unhandled event was published.' }),
   dead_letters: z.int(),
   is_lower_bound: z
@@ -98,9 +95,7 @@ export type GroupSummary = z.output<typeof groupSummary>
 export type TopicSummary = z.output<typeof topicSummary>
 export type TopicPage = z.output<typeof topicPage>
 export type TopicEvent = z.output<typeof topicEvent>
-export type EventPage = z.output<typeof eventPage>
 export type DeadEvent = z.output<typeof deadEvent>
-export type DeadEventPage = z.output<typeof deadEventPage>
 
 /** A topic that publishes with the key of the request. */
 export const topicWithKey = (dure: Dure, name: string, key: string | undefined): Topic<unknown> =>
@@ -223,8 +218,7 @@ export const topicRoutes: readonly Route[] = [
     }),
     response: deadEventPage,
     async handle({ dure, params, query: { cursor, limit }, call }) {
-      const rows = new GroupRows(params.topic, params.group)
-      const page = await readDeadEventPage(dure.store, rows, { after: cursor, limit, ...call })
+      const page = await readDeadEventPage(dure.store, params, { after: cursor, limit, ...call })
       const items = page.items.map(({ replay: _replay, discard: _discard, ...letter }) => ({
         ...snakeCased(letter),
         error_details: errorBodyOf(letter.errorDetails),
@@ -245,12 +239,7 @@ export const topicRoutes: readonly Route[] = [
     }),
     response: changed,
     async handle({ dure, params, body, call }) {
-      const letter = await readDeadEvent(
-        dure.store,
-        new GroupRows(params.topic, params.group),
-        params.position,
-        call,
-      )
+      const letter = await readDeadEvent(dure.store, params, params.position, call)
       return { changed: (await letter?.replay({ ...call, data: body.data })) ?? false }
     },
   }),
@@ -264,12 +253,7 @@ export const topicRoutes: readonly Route[] = [
     params: deadLetterParams,
     response: changed,
     async handle({ dure, params, call }) {
-      const letter = await readDeadEvent(
-        dure.store,
-        new GroupRows(params.topic, params.group),
-        params.position,
-        call,
-      )
+      const letter = await readDeadEvent(dure.store, params, params.position, call)
       return { changed: (await letter?.discard(call)) ?? false }
     },
   }),

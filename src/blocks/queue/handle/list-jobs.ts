@@ -77,6 +77,10 @@ interface ScanOptions extends Omit<ListJobsOptions, 'state' | 'limit'> {
   readonly state?: JobPhase | 'dead' | undefined
 }
 
+export interface JobPageOptions extends ScanOptions {
+  readonly limit: number
+}
+
 export interface JobPage {
   readonly jobs: readonly (ListedJob & { readonly isDeadLetter: boolean })[]
   /** The `after` of the next page, or undefined if this is the last one. */
@@ -86,7 +90,7 @@ export interface JobPage {
 /** Reads one page with bounded work. If a filter rejects many jobs, the page is short or empty, but has `next`. */
 export async function readJobPage(
   reader: QueueReader<unknown>,
-  { limit, ...options }: ScanOptions & { readonly limit: number },
+  { limit, ...options }: JobPageOptions,
 ): Promise<JobPage> {
   const jobs: JobPage['jobs'][number][] = []
   let cost = 0

@@ -7,7 +7,7 @@ import { readDeadLetterData } from '../core/dead-letter.ts'
 import { encodeJson } from '../keyspace/value-codec.ts'
 import type { PublishedEvent } from './event.ts'
 import { type DeadEvent, type EventCodec, requeueIn, toDeadEvent } from './group/dead-letters.ts'
-import { type GroupRows, offsetId, offsetOfKey } from './group/group-rows.ts'
+import { GroupRows, offsetId, offsetOfKey } from './group/group-rows.ts'
 
 /** A page ends once it has read this much. */
 const PAGE_BYTES = 2_000_000
@@ -87,16 +87,22 @@ async function deadEventOf(
   return { ...(await toDeadEvent(store, row, codec, requeueIn(rows))), position }
 }
 
+interface GroupName {
+  readonly topic: string
+  readonly group: string
+}
+
 /** Reads one page of a group's dead letters, after the one at the position `after`. */
 export async function readDeadEventPage(
   store: KeyValueStore,
-  rows: GroupRows,
+  { topic, group }: GroupName,
   {
     after: last,
     limit,
     ...call
   }: CallOptions & { readonly after: string | undefined; readonly limit: number },
 ): Promise<Page<PositionedDeadEvent>> {
+  const rows = new GroupRows(topic, group)
   const all = rows.deadLetters
   const from = last === undefined ? all.from : concatBytes([rows.deadLetter(placeOf(last)), Uint8Array.of(0)])
   const items: PositionedDeadEvent[] = []
@@ -112,10 +118,11 @@ export async function readDeadEventPage(
 /** Returns undefined if the event at this position is not a dead letter of the group. */
 export async function readDeadEvent(
   store: KeyValueStore,
-  rows: GroupRows,
+  { topic, group }: GroupName,
   position: string,
   call: CallOptions,
 ): Promise<PositionedDeadEvent | undefined> {
+  const rows = new GroupRows(topic, group)
   const key = rows.deadLetter(placeOf(position))
   const { value, version } = await store.get(key, call)
   return value && deadEventOf(store, rows, { key, value, version })

@@ -1,0 +1,47 @@
+import { internal } from '../../foundation/internal.ts'
+import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { joinAttempt } from '../transaction/attempt.ts'
+import { Creations } from '../transaction/creations.ts'
+import type { Tx } from '../transaction/tx.ts'
+import { rowKey } from './job-rows.ts'
+import { addJobs, type JobOptions } from './new-jobs.ts'
+import type { Queue } from './queue.ts'
+
+/** Like `queue.addMany`, but each job has its own options. */
+export async function addEach(
+  context: BlockContext,
+  queue: Queue<unknown>,
+  all: readonly { readonly data: unknown; readonly options: Omit<JobOptions, 'debounce'> }[],
+  call: CallOptions,
+): Promise<{ readonly id: string; readonly isDuplicate: boolean }[]> {
+  const { create } = queue[internal]
+  const jobs = await Promise.all(all.map(({ data, options }) => create(data, options)))
+  const duplicates = await addJobs(context, jobs, call)
+  return jobs.map((job) => ({ id: job.id, isDuplicate: duplicates.has(job) }))
+}
+
+/** Like `tx.add`, but returns the id of the job. A debounced job has none, because it may be merged into another. */
+export async function addInTransaction(
+  tx: Tx,
+  queue: Queue<unknown>,
+  data: unknown,
+  options: JobOptions,
+): Promise<string | undefined> {
+  const source = queue[internal]
+  const creations = joinAttempt(tx, source).writeSet(Creations)
+  const creating = source.create(data, options)
+  creations.add(creating)
+  const { id } = await creating
+  return options.debounce === undefined ? id : undefined
+}
+
+/** Deletes a dead letter by its id. Returns false if the job is not a dead letter. */
+export async function discardDeadLetter(
+  { store }: BlockContext,
+  queue: string,
+  id: string,
+  options?: CallOptions,
+): Promise<boolean> {
+  return (await store.delete(rowKey(queue, 'dead', id), options)).existed
+}
