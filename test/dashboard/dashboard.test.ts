@@ -374,6 +374,6 @@ describe.runIf(requireChromium())('in a browser', () => {
     await choose(atMs - 600_000)
     await expect.poll(text).toContain('No list was recorded')
     await page.getByRole('button', { name: 'Back to live' }).click()
-    await panel.getByRole('button', { name: /Pause.*later/ }).waitFor()
+    await panel.getByRole('link', { name: 'later' }).waitFor()
   })
 })

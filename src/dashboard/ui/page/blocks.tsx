@@ -1,11 +1,11 @@
 import type { Contents } from '../../../server/contents/contents-json.ts'
 import { formatCount, formatDuration } from '../common/scale.ts'
 import { timeOfDay } from './clock.ts'
-import { ActionButton } from './commands.tsx'
+import { href } from '../view/address.ts'
 import { Details, type Expansion, useExpansion } from './expandable-row.tsx'
 import { age, messages } from './language.tsx'
 import { asNumber, List } from './list.tsx'
-import { now, offersChanges, shownAt } from './state.ts'
+import { now, shownAt } from './state.ts'
 import { useContents } from './use-contents.ts'
 
 const Count = ({ of, isBad = false }: { readonly of: number; readonly isBad?: boolean }) => (
@@ -73,7 +73,7 @@ export function Queues() {
         <>
           <tr key={name}>
             <th scope="row">
-              {name} {isPaused && <span class="tag">{names.paused}</span>}
+              <a href={href(['queues', name])}>{name}</a> {isPaused && <span class="tag">{names.paused}</span>}
             </th>
             <Count of={waiting} />
             <Count of={delayed} />
@@ -85,14 +85,6 @@ export function Queues() {
             </td>
             <td class="actions">
               {failed > 0 && <DeadLettersButton name={name} {...opening(name)} />}
-              {offersChanges.value && (
-                <ActionButton
-                  action={{ command: isPaused ? 'queue resume' : 'queue pause', queue: name }}
-                  label={(isPaused ? names.resume : names.pause).label(name)}
-                >
-                  {(isPaused ? names.resume : names.pause).text}
-                </ActionButton>
-              )}
             </td>
           </tr>
           <Details of={opening(name)} columns={7}>
@@ -103,6 +95,12 @@ export function Queues() {
     />
   )
 }
+
+const TopicName = ({ of }: { readonly of: string }) => (
+  <th scope="row">
+    <a href={href(['topics', of])}>{of}</a>
+  </th>
+)
 
 export function Topics() {
   const names = messages.value.topics
@@ -124,7 +122,7 @@ export function Topics() {
         <>
           {groups.length === 0 && (
             <tr key={name}>
-              <th scope="row">{name}</th>
+              <TopicName of={name} />
               <Count of={events} />
               <td colSpan={6} class="quiet">
                 {names.nobody}
@@ -134,7 +132,7 @@ export function Topics() {
           {groups.map((group, i) => (
             <>
               <tr key={`${name}/${group.name}`}>
-                {i === 0 ? <th scope="row">{name}</th> : <td />}
+                {i === 0 ? <TopicName of={name} /> : <td />}
                 {i === 0 ? <Count of={events} /> : <td class="number" />}
                 <td>{group.name}</td>
                 <Count of={group.members} />
@@ -167,11 +165,10 @@ function DeadLettersButton({ name, isOpen, toggle }: Expansion & { readonly name
   )
 }
 
-/** The dead letters of a queue or consumer group, with their errors and buttons to replay or discard them. */
+/** The dead letters of a queue or consumer group, with their errors. */
 function DeadLetters({ of }: { readonly of: string }) {
   const looked = useContents('letters', of)
   const atMs = (looked.isPresentInstead ? now : shownAt).value
-  const mayChange = offersChanges.value
   const names = messages.value.letters
   return (
     <List
@@ -182,7 +179,6 @@ function DeadLetters({ of }: { readonly of: string }) {
         messages.value.contents.error,
         asNumber(names.tried),
         names.failed,
-        messages.value.nodes.actions,
       ]}
       empty={names.none}
       row={({ name, key, attempts, error, failedAtMs, data }) => (
@@ -194,24 +190,6 @@ function DeadLetters({ of }: { readonly of: string }) {
           <td class="text problem">{error}</td>
           <td class="number">{attempts}×</td>
           <td>{messages.value.contents.ago(age(atMs - failedAtMs))}</td>
-          <td class="actions">
-            {mayChange && (
-              <>
-                <ActionButton
-                  action={{ command: 'dead-letter replay', of, id: name }}
-                  label={names.replay.label(key)}
-                >
-                  {names.replay.text}
-                </ActionButton>
-                <ActionButton
-                  action={{ command: 'dead-letter discard', of, id: name }}
-                  label={names.discard.label(key)}
-                >
-                  {names.discard.text}
-                </ActionButton>
-              </>
-            )}
-          </td>
         </tr>
       )}
     />

@@ -6,7 +6,6 @@ import { Keyspaces } from './keyspaces.tsx'
 import { messages } from './language.tsx'
 import { Sagas } from './sagas.tsx'
 import { Services } from './services.tsx'
-import { hasNodes } from './state.ts'
 import { Traces } from './traces.tsx'
 import { Users } from './users.tsx'
 
@@ -14,11 +13,10 @@ const tabs = { Keys, Keyspaces, Locks, Queues, Topics, Schedules, Sagas, Traces,
 type Tab = keyof typeof tabs
 
 const shown = signal<Tab>('Keys')
-const ofNodes: readonly Tab[] = ['Keyspaces', 'Traces', 'Users']
+const tabNames = Object.keys(tabs) as Tab[]
 
-/** The tabs with the contents of the store. Only the visible tab makes requests. */
+/** The cluster page's tabs, with the contents of the store at the selected time. Only the visible tab makes requests. */
 export function ContentsSection() {
-  const tabNames = (Object.keys(tabs) as Tab[]).filter((name) => hasNodes.value || !ofNodes.includes(name))
   const Shown = tabs[shown.value]
   const names = messages.value.contents
   const turn = (event: KeyboardEvent): void => {
@@ -29,6 +27,10 @@ export function ContentsSection() {
   }
   return (
     <section aria-label={names.title} class="contents">
+      <div class="head">
+        <h2>{names.title}</h2>
+        <p class="quiet">{names.followsTime}</p>
+      </div>
       <div class="head">
         <div role="tablist" aria-label={names.whatIsIn}>
           {tabNames.map((name) => (

@@ -161,7 +161,7 @@ export class RequestError extends Error {
 export async function change(
   path: string,
   method: string,
-  body: string,
+  body: string | Blob,
   headers: Record<string, string>,
 ): Promise<Response> {
   const request = { method, headers: { 'x-dure-token': token, ...headers }, body }

@@ -5,7 +5,7 @@ import { momentsOf, type NodeHistory } from '../view/histories.ts'
 import { outageOf, partitionsOf } from '../view/partitions.ts'
 import { storeCondition } from '../view/store-condition.ts'
 import { messages } from './language.tsx'
-import { consoleInfo } from './shell/console-info.ts'
+import { consoleInfo, isReadOnly } from './shell/console-info.ts'
 
 /** The latest state from the server. Undefined before the first response. */
 export const dashboardState = signal<DashboardState | undefined>(undefined)
@@ -43,10 +43,7 @@ export const why = computed(() =>
   whyMinorityStopped(histories.value, condition.value, shownAt.value, messages.value),
 )
 
-/** The tabs offer changes only while they show the present. */
-export const offersChanges = computed(
-  () => dashboardState.value?.commands != null && selectedAt.value === undefined,
+/** Actions on nodes are enabled only in the live view, and only if the server allows them and is reachable. */
+export const mayAct = computed(
+  () => dashboardState.value?.commands != null && !isReadOnly.value && selectedAt.value === undefined && lostSince.value === undefined,
 )
-
-/** Actions are enabled only in the live view, and only if the server allows them and is reachable. */
-export const mayAct = computed(() => offersChanges.value && lostSince.value === undefined)

@@ -28,14 +28,17 @@ export function useApi<Result>(path: string, query: Query = {}, intervalMs?: num
   return polled.question === url ? polled : { found: undefined, error: undefined }
 }
 
-/** Makes a change, and reloads what is shown. Rejects with a `RequestError` that has the server's message. */
+/**
+ * Makes a change, and reloads what is shown. A `Blob` is sent as it is, and any other body as JSON. Rejects with a
+ * `RequestError` that has the server's message.
+ */
 export async function send<Result = unknown>(
   method: 'POST' | 'PUT' | 'DELETE',
   path: string,
   body: unknown = {},
 ): Promise<Result> {
   try {
-    const response = await change(path, method, JSON.stringify(body), { 'content-type': 'application/json' })
+    const response = await change(path, method, body instanceof Blob ? body : JSON.stringify(body), { 'content-type': 'application/json' })
     return await response.json()
   } finally {
     refreshContents()

@@ -6,6 +6,7 @@ import { ClusterSection } from '../cluster/cluster-section.tsx'
 import { DataSection } from '../data-section.tsx'
 import { language, setLanguage, shellText } from '../language.tsx'
 import { QueuesSection } from '../queues/queues-section.tsx'
+import { SagasSection } from '../sagas/sagas-section.tsx'
 import { ServicesSection } from '../services.tsx'
 import { hasNodes } from '../state.ts'
 import { TracesSection } from '../traces.tsx'
@@ -16,6 +17,7 @@ import { Badge, NotFound, type SectionProps } from './parts.tsx'
 
 const sections = {
   queues: QueuesSection,
+  sagas: SagasSection,
   data: DataSection,
   services: ServicesSection,
   traces: TracesSection,
@@ -46,7 +48,7 @@ export function App() {
       <header class="bar">
         <div>
           <p class="brand">
-            <b>Dure</b> <span>{consoleInfo.value?.engine}</span>
+            <b>Dure</b> {!hasNodes.value && <span>{consoleInfo.value?.engine}</span>}
           </p>
           <nav aria-label={text.navigation}>
             {offered.value.map((name) => (

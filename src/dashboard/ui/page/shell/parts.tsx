@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact'
-import { formatCount } from '../../common/scale.ts'
+import { formatCount, formatDuration } from '../../common/scale.ts'
 import { age, language, messages, shellText } from '../language.tsx'
 import { now } from '../state.ts'
 
@@ -73,6 +73,10 @@ const HOUR_MS = 3_600_000
 /** A duration in whole units, in days from two days on. */
 export const span = (ms: number): string =>
   ms < 48 * HOUR_MS ? age(ms) : `${Math.floor(ms / (24 * HOUR_MS))}${shellText.value.days}`
+
+/** A measured duration: `850 ms`, `12.4 s`, `2 min 14 s`. */
+export const duration = (ms: number): string =>
+  ms < 1_000 ? `${Math.round(ms)} ms` : ms < 60_000 ? formatDuration(1_000 * ms) : span(ms)
 
 export const fullTime = (ms: number): string =>
   new Date(ms).toLocaleString(language.value, { dateStyle: 'medium', timeStyle: 'long', hour12: false })

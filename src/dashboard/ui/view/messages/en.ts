@@ -136,7 +136,7 @@ export const en = {
   },
   commands: {
     onlyLooks:
-      'This dashboard is read-only. The one of `dure up` can also stop nodes and partition the network.',
+      'This page cannot change the nodes. The dashboard of `dure up` can stop them and partition the network.',
     shownHere: 'Buttons show their commands here',
     done: 'done',
   },
@@ -180,6 +180,7 @@ export const en = {
       Databases: 'Databases',
       Users: 'Users',
     },
+    followsTime: 'These tabs follow the selected time.',
     whatIsIn: 'Contents of the store',
     isNow: 'These details show the current state.',
     notKeptButNow: 'This list was not recorded for the selected time, so it shows the current state.',
@@ -282,8 +283,6 @@ export const en = {
     oldest: 'Oldest wait',
     paused: 'paused',
     isPart: 'of the first 500',
-    pause: button('Pause', (name: string) => `Pause ${name}`),
-    resume: button('Resume', (name: string) => `Resume ${name}`),
   },
   topics: {
     none: 'No topic has events. `dure.topic(name).publish(event)` publishes one.',
@@ -303,8 +302,6 @@ export const en = {
     failed: 'Failed',
     hide: button('Hide', (name: string) => `Hide the dead letters of ${name}`),
     show: button('Dead letters', (name: string) => `Dead letters of ${name}`),
-    replay: button('Replay', (name: string) => `Replay ${name}`),
-    discard: button('Discard', (name: string) => `Discard ${name}`),
   },
   schedules: {
     none: 'Nothing is scheduled. `dure.schedule(name, when, run)` schedules a function.',

@@ -124,7 +124,7 @@ export const ko: Messages = {
   },
   commands: {
     onlyLooks:
-      '이 대시보드는 읽기 전용입니다. `dure up`의 대시보드에서는 노드를 멈추고 네트워크를 분할할 수도 있습니다.',
+      '이 페이지에서는 노드를 바꿀 수 없습니다. `dure up`의 대시보드에서는 노드를 멈추고 네트워크를 분할할 수도 있습니다.',
     shownHere: '버튼을 가리키면 같은 일을 하는 명령이 여기에 보입니다',
     done: '완료',
   },
@@ -168,6 +168,7 @@ export const ko: Messages = {
       Databases: '데이터베이스',
       Users: '사용자',
     },
+    followsTime: '이 탭들은 선택한 시점을 따릅니다.',
     whatIsIn: '저장소의 내용',
     isNow: '이 세부 정보는 현재 상태입니다.',
     notKeptButNow: '선택한 시점의 목록이 남아 있지 않아 현재 상태를 보여 줍니다.',
@@ -262,8 +263,6 @@ export const ko: Messages = {
     oldest: '최장 대기',
     paused: '멈춤',
     isPart: '처음 500개 중',
-    pause: button('멈추기', (name) => `${name} 멈추기`),
-    resume: button('재개', (name) => `${name} 재개`),
   },
   topics: {
     none: '이벤트가 있는 토픽이 없습니다. `dure.topic(name).publish(event)`로 발행합니다.',
@@ -283,8 +282,6 @@ export const ko: Messages = {
     failed: '실패한 때',
     hide: button('숨기기', (name) => `${name}의 데드 레터 숨기기`),
     show: button('데드 레터', (name) => `${name}의 데드 레터`),
-    replay: button('다시 하기', (name) => `${name} 다시 하기`),
-    discard: button('버리기', (name) => `${name} 버리기`),
   },
   schedules: {
     none: '예약된 일이 없습니다. `dure.schedule(name, when, run)`으로 함수를 예약합니다.',

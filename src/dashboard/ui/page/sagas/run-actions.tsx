@@ -1,0 +1,122 @@
+import type { RunDetails, RunStep } from '../../../../server/api/saga-routes.ts'
+import type { Changed } from '../../../../server/api/schemas.ts'
+import { apiPath, send } from '../shell/api.ts'
+import { ChangeButton } from '../shell/change-button.tsx'
+import { sagaText } from './saga-state.tsx'
+
+async function change({ saga, id }: RunDetails, action: string, body?: unknown): Promise<void> {
+  const { changed } = await send<Partial<Changed>>('POST', apiPath`/v1/sagas/${saga}/runs/${id}/${action}`, body)
+  if (changed === false) throw new Error(sagaText.value.unchanged)
+}
+
+/**
+ * Checks the JSON that the user typed, and adds it to a body as it is. `JSON.parse` would round a 64-bit integer that
+ * the server would refuse.
+ */
+function withJson(body: object, field: string, typed: FormDataEntryValue | null): Blob | object {
+  const json = String(typed ?? '').trim()
+  if (json === '') return body
+  try {
+    JSON.parse(json)
+  } catch (cause) {
+    throw new Error(sagaText.value.notJson((cause as Error).message), { cause })
+  }
+  return new Blob([`${JSON.stringify(body).slice(0, -1)},"${field}":${json}}`])
+}
+
+const JsonField = ({ title }: { readonly title: string }) => (
+  <label>
+    {title}
+    <textarea name="json" spellcheck={false} />
+  </label>
+)
+
+/** The buttons that apply to a run in its state. */
+export function RunActions({ run }: { readonly run: RunDetails }) {
+  const { signal, retry, cancel } = sagaText.value
+  const hasEnded = run.ended_at_ms !== undefined
+  const isCompensating = run.state === 'undoing' || run.state === 'undone' || (run.state === 'waiting' && run.error !== undefined)
+  return (
+    <>
+      {run.state === 'stuck' && (
+        <ChangeButton
+          isPrimary
+          confirm={{ ...retry, title: retry.title(run.id) }}
+          run={() => change(run, 'retry').then(() => retry.done(run.id))}
+        >
+          {retry.verb}
+        </ChangeButton>
+      )}
+      {!hasEnded && !isCompensating && (
+        <ChangeButton
+          confirm={{
+            ...signal,
+            title: signal.title(run.id),
+            fields: (
+              <>
+                <label>
+                  {signal.name}
+                  <input name="name" required defaultValue={run.waits_for[0]} />
+                </label>
+                <JsonField title={signal.data} />
+              </>
+            ),
+          }}
+          run={async (fields) => {
+            const name = String(fields.get('name'))
+            await change(run, 'signal', withJson({ name }, 'data', fields.get('json')))
+            return signal.done(name)
+          }}
+        >
+          {signal.verb}
+        </ChangeButton>
+      )}
+      {!isCompensating && (
+        <ChangeButton
+          confirm={{
+            ...cancel,
+            title: cancel.title(run.id),
+            isDestructive: true,
+            fields: (
+              <label>
+                {cancel.reason}
+                <input name="reason" />
+              </label>
+            ),
+          }}
+          run={async (fields) => {
+            await change(run, 'cancel', { reason: fields.get('reason') || undefined })
+            return cancel.done(run.id)
+          }}
+        >
+          {cancel.verb}
+        </ChangeButton>
+      )}
+    </>
+  )
+}
+
+/** Skips a step that waits, or one whose compensation keeps failing. Other steps have no button. */
+export function SkipButton({ run, step }: { readonly run: RunDetails; readonly step: RunStep }) {
+  const { skip } = sagaText.value
+  const isCompensation = run.error !== undefined && step.error !== undefined && step.state === 'done'
+  if (run.ended_at_ms !== undefined || (step.state !== 'waiting' && !isCompensation)) return null
+  return (
+    <ChangeButton
+      label={skip.label(step.name)}
+      confirm={{
+        verb: skip.verb,
+        title: skip.title(step.name),
+        detail: isCompensation ? skip.compensation : skip.detail,
+        isDestructive: isCompensation,
+        fields: !isCompensation && <JsonField title={skip.result} />,
+      }}
+      run={async (fields) => {
+        await change(run, 'skip', withJson({ step: step.name }, 'result', fields.get('json')))
+        return skip.done(step.name)
+      }}
+    >
+      {skip.verb}
+    </ChangeButton>
+  )
+}

@@ -1,0 +1,74 @@
+import type { RunDetails } from '../../../../server/api/saga-routes.ts'
+import { href } from '../../view/address.ts'
+import { shellText } from '../language.tsx'
+import { apiPath, useApi } from '../shell/api.ts'
+import { hasTraces } from '../shell/console-info.ts'
+import { ErrorReport } from '../shell/error-report.tsx'
+import { Loaded } from '../shell/loaded.tsx'
+import { duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
+import { RunActions } from './run-actions.tsx'
+import { StateBadge, sagaText } from './saga-state.tsx'
+import { StepTimeline } from './step-timeline.tsx'
+
+const INTERVAL_MS = 1_000
+
+/** One run of a saga: its state, its steps on a timeline, and its input and result. */
+export function RunPage({ saga, id }: { readonly saga: string; readonly id: string }) {
+  const polled = useApi<RunDetails>(apiPath`/v1/sagas/${saga}/runs/${id}`, {}, INTERVAL_MS)
+  const run = polled.found
+  return (
+    <>
+      <PageHead
+        title={id}
+        crumbs={[
+          [shellText.value.sections.sagas, href(['sagas'])],
+          [saga, href(['sagas', saga])],
+        ]}
+        badge={run && <StateBadge of={run.state} />}
+      >
+        {run && <RunActions run={run} />}
+      </PageHead>
+      <Loaded of={polled}>{(found) => <Run run={found} />}</Loaded>
+    </>
+  )
+}
+
+function Run({ run }: { readonly run: RunDetails }) {
+  const text = sagaText.value
+  const { started_at_ms, ended_at_ms, due_at_ms, trace } = run
+  return (
+    <>
+      {run.error !== undefined && (
+        <div class="banner bad">
+          <ErrorReport message={run.error} details={run.error_details} />
+        </div>
+      )}
+      <Facts
+        of={[
+          [text.started, <Time ms={started_at_ms} />],
+          [text.ended, ended_at_ms !== undefined && <Time ms={ended_at_ms} />],
+          [text.duration, ended_at_ms !== undefined && duration(ended_at_ms - started_at_ms)],
+          [text.waitsFor, run.waits_for.length > 0 && run.waits_for.join(', ')],
+          [text.resumes, due_at_ms !== undefined && <Time ms={due_at_ms} />],
+          [text.key, run.key],
+          [text.version, run.version],
+          [text.generation, run.generation],
+          [text.trace, trace !== undefined && (hasTraces.value ? <a href={href(['traces', trace])}>{trace}</a> : trace)],
+        ]}
+      />
+      <h2>{text.steps}</h2>
+      <StepTimeline run={run} />
+      <div class="side-by-side">
+        {(['input', 'result'] as const).map(
+          (field) =>
+            run[field] !== undefined && (
+              <div key={field}>
+                <h2>{text[field]}</h2>
+                <Json of={run[field]} />
+              </div>
+            ),
+        )}
+      </div>
+    </>
+  )
+}

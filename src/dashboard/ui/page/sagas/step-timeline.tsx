@@ -1,0 +1,94 @@
+import { useState } from 'preact/hooks'
+import type { RunDetails, RunStep } from '../../../../server/api/saga-routes.ts'
+import { formatCount } from '../../common/scale.ts'
+import { href } from '../../view/address.ts'
+import { ErrorReport } from '../shell/error-report.tsx'
+import { Empty } from '../shell/loaded.tsx'
+import { duration, fullTime, Time } from '../shell/parts.tsx'
+import { now } from '../state.ts'
+import { SkipButton } from './run-actions.tsx'
+import { StateBadge, sagaText, tones } from './saga-state.tsx'
+
+const SHOWN_AT_FIRST = 200
+
+/** The steps of a run, each with a bar on a common time axis. */
+export function StepTimeline({ run }: { readonly run: RunDetails }) {
+  const [isWhole, setWhole] = useState(false)
+  const text = sagaText.value
+  const { steps, started_at_ms: fromMs } = run
+  if (steps.length === 0) return <Empty text={text.noSteps} />
+  const isOpen = ({ state }: RunStep): boolean => state === 'running' || state === 'waiting'
+  // The end of a sleep is not always recorded, and then the next step marks it.
+  const ends = steps.map((step, i) =>
+    Math.max(
+      step.began_at_ms,
+      step.ended_at_ms ?? (isOpen(step) ? now.value : (steps[i + 1]?.began_at_ms ?? run.ended_at_ms ?? 0)),
+    ),
+  )
+  const lengthMs = ends.reduce((last, end) => Math.max(last, end), fromMs + 1) - fromMs
+  const share = (ms: number): string => `${(100 * ms) / lengthMs}%`
+  return (
+    <div class="steps card">
+      <div class="axis" aria-hidden="true">
+        <p>
+          <span>0</span>
+          <span>{duration(lengthMs / 2)}</span>
+          <span>{duration(lengthMs)}</span>
+        </p>
+      </div>
+      <ol>
+        {steps.slice(0, isWhole ? undefined : SHOWN_AT_FIRST).map((step, i) => {
+          const beganMs = Math.max(fromMs, step.began_at_ms)
+          const tookMs = Math.max(0, ends[i]! - beganMs)
+          return (
+            <li key={step.name}>
+              <b>{step.name}</b>
+              <span>
+                <StateBadge of={step.state} />
+              </span>
+              <span class="took">{duration(tookMs)}</span>
+              <span class="track" title={fullTime(beganMs)}>
+                <i
+                  class={`${tones[step.state]} ${isOpen(step) ? 'open' : ''}`}
+                  style={{ left: share(beganMs - fromMs), width: share(tookMs) }}
+                />
+              </span>
+              <span class="actions">
+                <SkipButton run={run} step={step} />
+              </span>
+              <StepNotes step={step} />
+            </li>
+          )
+        })}
+      </ol>
+      {!isWhole && steps.length > SHOWN_AT_FIRST && (
+        <button type="button" onClick={() => setWhole(true)}>
+          {text.allSteps(formatCount(steps.length))}
+        </button>
+      )}
+    </div>
+  )
+}
+
+function StepNotes({ step: { failures, due_at_ms, jobs, error, error_details } }: { readonly step: RunStep }) {
+  const text = sagaText.value
+  return (
+    <div class="notes">
+      {failures > 0 && <span>{text.failures(failures)}</span>}
+      {due_at_ms !== undefined && (
+        <span>
+          {text.resumes} <Time ms={due_at_ms} />
+        </span>
+      )}
+      {jobs !== undefined && (
+        <a href={href(['queues', jobs.queue])}>
+          {jobs.queue}:{' '}
+          {jobs.ended === undefined
+            ? text.allJobs(formatCount(jobs.count))
+            : text.jobs(formatCount(jobs.ended), formatCount(jobs.count))}
+        </a>
+      )}
+      {error !== undefined && <ErrorReport message={error} details={error_details} />}
+    </div>
+  )
+}
