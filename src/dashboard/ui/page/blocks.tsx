@@ -1,7 +1,7 @@
 import type { Contents } from '../../../server/contents/contents-json.ts'
 import { formatCount, formatDuration } from '../common/scale.ts'
-import { timeOfDay } from './clock.ts'
 import { href } from '../view/address.ts'
+import { timeOfDay } from './clock.ts'
 import { Details, type Expansion, useExpansion } from './expandable-row.tsx'
 import { age, messages } from './language.tsx'
 import { asNumber, List } from './list.tsx'
@@ -73,7 +73,8 @@ export function Queues() {
         <>
           <tr key={name}>
             <th scope="row">
-              <a href={href(['queues', name])}>{name}</a> {isPaused && <span class="tag">{names.paused}</span>}
+              <a href={href(['queues', name])}>{name}</a>{' '}
+              {isPaused && <span class="tag">{names.paused}</span>}
             </th>
             <Count of={waiting} />
             <Count of={delayed} />
@@ -83,9 +84,7 @@ export function Queues() {
               {oldestAtMs === undefined ? '' : age(shownAt.value - oldestAtMs)}
               {isPart && <span class="quiet"> {names.isPart}</span>}
             </td>
-            <td class="actions">
-              {failed > 0 && <DeadLettersButton name={name} {...opening(name)} />}
-            </td>
+            <td class="actions">{failed > 0 && <DeadLettersButton name={name} {...opening(name)} />}</td>
           </tr>
           <Details of={opening(name)} columns={7}>
             <DeadLetters of={name} />
@@ -173,13 +172,7 @@ function DeadLetters({ of }: { readonly of: string }) {
   return (
     <List
       looked={looked}
-      columns={[
-        names.letter,
-        names.data,
-        messages.value.contents.error,
-        asNumber(names.tried),
-        names.failed,
-      ]}
+      columns={[names.letter, names.data, messages.value.contents.error, asNumber(names.tried), names.failed]}
       empty={names.none}
       row={({ name, key, attempts, error, failedAtMs, data }) => (
         <tr key={name}>

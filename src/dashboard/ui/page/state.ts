@@ -45,5 +45,9 @@ export const why = computed(() =>
 
 /** Actions on nodes are enabled only in the live view, and only if the server allows them and is reachable. */
 export const mayAct = computed(
-  () => dashboardState.value?.commands != null && !isReadOnly.value && selectedAt.value === undefined && lostSince.value === undefined,
+  () =>
+    dashboardState.value?.commands != null &&
+    !isReadOnly.value &&
+    selectedAt.value === undefined &&
+    lostSince.value === undefined,
 )

@@ -7,7 +7,7 @@ import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
 /**
- * A dashboard that a node serves polls half as often, because the node bears the cost and the dashboard is read-only.
+ * A dashboard that a node serves polls half as often, because the node bears the cost.
  */
 const NODE_INTERVAL_FACTOR = 2
 /** The delay between polls is at least this multiple of the response time, so slow queries run less often. */

@@ -5,7 +5,11 @@ import { ChangeButton } from '../shell/change-button.tsx'
 import { sagaText } from './saga-state.tsx'
 
 async function change({ saga, id }: RunDetails, action: string, body?: unknown): Promise<void> {
-  const { changed } = await send<Partial<Changed>>('POST', apiPath`/v1/sagas/${saga}/runs/${id}/${action}`, body)
+  const { changed } = await send<Partial<Changed>>(
+    'POST',
+    apiPath`/v1/sagas/${saga}/runs/${id}/${action}`,
+    body,
+  )
   if (changed === false) throw new Error(sagaText.value.unchanged)
 }
 
@@ -35,7 +39,8 @@ const JsonField = ({ title }: { readonly title: string }) => (
 export function RunActions({ run }: { readonly run: RunDetails }) {
   const { signal, retry, cancel } = sagaText.value
   const hasEnded = run.ended_at_ms !== undefined
-  const isCompensating = run.state === 'undoing' || run.state === 'undone' || (run.state === 'waiting' && run.error !== undefined)
+  const isCompensating =
+    run.state === 'undoing' || run.state === 'undone' || (run.state === 'waiting' && run.error !== undefined)
   return (
     <>
       {run.state === 'stuck' && (
@@ -99,8 +104,13 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
 /** Skips a step that waits, or one whose compensation keeps failing. Other steps have no button. */
 export function SkipButton({ run, step }: { readonly run: RunDetails; readonly step: RunStep }) {
   const { skip } = sagaText.value
-  const isCompensation = run.error !== undefined && step.error !== undefined && step.state === 'done'
-  if (run.ended_at_ms !== undefined || (step.state !== 'waiting' && !isCompensation)) return null
+  const isCompensation = run.error !== undefined
+  const isBlocking = isCompensation
+    ? step.error !== undefined &&
+      (step.state === 'done' ||
+        (step.state === 'failed' && (run.state === 'stuck' || run.waits_for.includes(step.name))))
+    : step.state === 'waiting'
+  if (run.ended_at_ms !== undefined || !isBlocking) return null
   return (
     <ChangeButton
       label={skip.label(step.name)}

@@ -53,7 +53,10 @@ function Run({ run }: { readonly run: RunDetails }) {
           [text.key, run.key],
           [text.version, run.version],
           [text.generation, run.generation],
-          [text.trace, trace !== undefined && (hasTraces.value ? <a href={href(['traces', trace])}>{trace}</a> : trace)],
+          [
+            text.trace,
+            trace !== undefined && (hasTraces.value ? <a href={href(['traces', trace])}>{trace}</a> : trace),
+          ],
         ]}
       />
       <h2>{text.steps}</h2>

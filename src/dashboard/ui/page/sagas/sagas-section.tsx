@@ -12,7 +12,11 @@ import { StateBadge, sagaText } from './saga-state.tsx'
 export function SagasSection({ path: [saga, kind, id] }: SectionProps) {
   if (saga === undefined) return <SagaList />
   if (kind === undefined) return <RunList saga={saga} />
-  return kind === 'runs' && id !== undefined ? <RunPage key={`${saga}/${id}`} saga={saga} id={id} /> : <NotFound />
+  return kind === 'runs' && id !== undefined ? (
+    <RunPage key={`${saga}/${id}`} saga={saga} id={id} />
+  ) : (
+    <NotFound />
+  )
 }
 
 function SagaList() {
@@ -38,11 +42,19 @@ function SagaList() {
         empty={text.none}
         columns={[
           { title: text.saga, kind: 'name', cell: ({ name }) => <a href={href(['sagas', name])}>{name}</a> },
-          { title: text.due, kind: 'number', cell: (saga) => <Count of={saga.due} isLowerBound={saga.is_lower_bound} /> },
+          {
+            title: text.due,
+            kind: 'number',
+            cell: (saga) => <Count of={saga.due} isLowerBound={saga.is_lower_bound} />,
+          },
           count('running'),
           count('waiting'),
           count('stuck'),
-          { title: text.oldestWait, kind: 'number', cell: (saga) => saga.due > 0 && span(saga.oldest_wait_ms) },
+          {
+            title: text.oldestWait,
+            kind: 'number',
+            cell: (saga) => saga.due > 0 && span(saga.oldest_wait_ms),
+          },
         ]}
       />
     </>
@@ -85,8 +97,16 @@ function RunList({ saga }: { readonly saga: string }) {
           { title: text.run, kind: 'name', cell: ({ id }) => <a href={runHref(id)}>{id}</a> },
           { title: text.state, cell: (run) => <StateBadge of={run.state} /> },
           { title: text.started, cell: (run) => <Time ms={run.started_at_ms} /> },
-          { title: text.waitsFor, kind: 'text', cell: (run) => run.waits_for.slice(0, 3).join(', ') || undefined },
-          { title: text.error, kind: 'text', cell: ({ error }) => error && <span class="problem clamp">{error}</span> },
+          {
+            title: text.waitsFor,
+            kind: 'text',
+            cell: (run) => run.waits_for.slice(0, 3).join(', ') || undefined,
+          },
+          {
+            title: text.error,
+            kind: 'text',
+            cell: ({ error }) => error && <span class="problem clamp">{error}</span>,
+          },
         ]}
       />
     </>

@@ -70,7 +70,11 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
   )
 }
 
-function StepNotes({ step: { failures, due_at_ms, jobs, error, error_details } }: { readonly step: RunStep }) {
+function StepNotes({
+  step: { failures, due_at_ms, jobs, error, error_details },
+}: {
+  readonly step: RunStep
+}) {
   const text = sagaText.value
   return (
     <div class="notes">

@@ -38,7 +38,9 @@ export async function send<Result = unknown>(
   body: unknown = {},
 ): Promise<Result> {
   try {
-    const response = await change(path, method, body instanceof Blob ? body : JSON.stringify(body), { 'content-type': 'application/json' })
+    const response = await change(path, method, body instanceof Blob ? body : JSON.stringify(body), {
+      'content-type': 'application/json',
+    })
     return await response.json()
   } finally {
     refreshContents()

@@ -5,10 +5,13 @@ import { tourMessages } from '../../view/tour-messages.ts'
 import { ClusterSection } from '../cluster/cluster-section.tsx'
 import { DataSection } from '../data-section.tsx'
 import { language, setLanguage, shellText } from '../language.tsx'
+import { OverviewSection } from '../overview-section.tsx'
 import { QueuesSection } from '../queues/queues-section.tsx'
 import { SagasSection } from '../sagas/sagas-section.tsx'
+import { SchedulesSection } from '../schedules-section.tsx'
 import { ServicesSection } from '../services.tsx'
 import { hasNodes } from '../state.ts'
+import { TopicsSection } from '../topics/topics-section.tsx'
 import { TracesSection } from '../traces.tsx'
 import { ChangeOverlays } from './change-button.tsx'
 import { consoleInfo, hasTraces, isReadOnly } from './console-info.ts'
@@ -16,7 +19,10 @@ import { address } from './location.ts'
 import { Badge, NotFound, type SectionProps } from './parts.tsx'
 
 const sections = {
+  overview: OverviewSection,
   queues: QueuesSection,
+  schedules: SchedulesSection,
+  topics: TopicsSection,
   sagas: SagasSection,
   data: DataSection,
   services: ServicesSection,
@@ -31,9 +37,9 @@ const offered = computed(() =>
   ),
 )
 
-/** The section of the address. Without one, a cluster opens on its own page, and any other store on the first. */
+/** The section of the address. Without one, a cluster opens on its own page, and any other store on the overview. */
 export const currentSection = computed(() => {
-  const [name = hasNodes.value ? 'cluster' : offered.value[0]] = address.value.path
+  const [name = hasNodes.value ? 'cluster' : 'overview'] = address.value.path
   return offered.value.find((section) => section === name)
 })
 

@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
 import { formatCount, formatDuration } from '../../common/scale.ts'
 import { age, language, messages, shellText } from '../language.tsx'
 import { now } from '../state.ts'
@@ -149,4 +150,17 @@ const PREVIEW_CHARACTERS_MAX = 140
 export function preview(value: unknown): string {
   const text = JSON.stringify(value) ?? ''
   return text.length > PREVIEW_CHARACTERS_MAX ? `${text.slice(0, PREVIEW_CHARACTERS_MAX)}…` : text
+}
+
+/** A value in a table cell. A long one expands to its whole text. */
+export function JsonPreview({ of }: { readonly of: unknown }) {
+  const [isOpen, setOpen] = useState(false)
+  const start = preview(of)
+  if (start.length <= PREVIEW_CHARACTERS_MAX) return <>{start}</>
+  return (
+    <details class="error-report" onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>{start}</summary>
+      {isOpen && <Json of={of} />}
+    </details>
+  )
 }

@@ -58,7 +58,8 @@ export const sagaMessages = sectionMessages(
     cancel: {
       verb: 'Cancel run',
       title: (id: string) => `Cancel ${id}?`,
-      detail: 'Its steps are compensated in reverse order, even if the run has completed. This cannot be undone.',
+      detail:
+        'Its steps are compensated in reverse order, even if the run has completed. This cannot be undone.',
       reason: 'Reason (optional)',
       done: (id: string) => `Cancelled ${id}.`,
     },

@@ -1,0 +1,30 @@
+import { expect, test } from 'vitest'
+import { findingsOf } from './findings.ts'
+
+const idle = { waiting: 0, running: 0, oldest_wait_ms: 0, is_lower_bound: false }
+const queue = { ...idle, delayed: 0, failed: 0, paused: false }
+const group = { members: 1, processes: [], lag: 5, dead_letters: 0, is_lower_bound: false }
+
+test('failures come before backlogs, and work that is moving is no finding', () => {
+  const groups = [
+    { ...group, name: 'current', oldest_at_ms: 999_000 },
+    { ...group, name: 'gone', members: 0, oldest_at_ms: 0 },
+  ]
+  const blocks = {
+    queues: [
+      { ...queue, name: 'busy', waiting: 9_000, oldest_wait_ms: 2_000 },
+      { ...queue, name: 'held', waiting: 1, paused: true },
+      { ...queue, name: 'mails', failed: 2, waiting: 3, oldest_wait_ms: 61_000 },
+    ],
+    sagas: [{ ...idle, name: 'trip', due: 0, stuck: 4 }],
+    topics: [{ name: 'orders', events: 5, is_external: false, groups }],
+    schedules: [{ name: 'new', when: 'every 1000 ms', runs: [] }],
+  }
+  expect(findingsOf(blocks, 1_000_000).map(({ what, href }) => `${what} ${href}`)).toEqual([
+    'stuckRuns #/sagas/trip?state=stuck',
+    'failedJobs #/queues/mails?state=failed',
+    'noMembers #/topics/orders/groups/gone',
+    'backlog #/queues/mails?state=waiting',
+    'paused #/queues/held?state=waiting',
+  ])
+})

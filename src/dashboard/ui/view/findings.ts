@@ -1,0 +1,101 @@
+import type { QueueSummary } from '../../../server/api/queue-routes.ts'
+import type { SagaCounts } from '../../../server/api/saga-routes.ts'
+import type { DeclaredSchedule } from '../../../server/api/schedule-routes.ts'
+import type { TopicSummary } from '../../../server/api/topic-routes.ts'
+import { href } from './address.ts'
+
+/** Work that has been ready for this long counts as a backlog. */
+const LATE_MS = 60_000
+
+/** Something on the overview that needs an operator's attention. */
+export interface Finding {
+  readonly what:
+    | 'failedJobs'
+    | 'stuckRuns'
+    | 'deadEvents'
+    | 'failedSchedule'
+    | 'paused'
+    | 'backlog'
+    | 'dueRuns'
+    | 'noMembers'
+    | 'lag'
+  readonly section: 'queues' | 'sagas' | 'topics' | 'schedules'
+  readonly name: string
+  readonly href: string
+  readonly count: number
+  readonly isLowerBound: boolean
+  /** How long the oldest item has waited. Undefined for a failure. */
+  readonly waitMs?: number
+}
+
+export interface Blocks {
+  readonly queues: readonly QueueSummary[]
+  readonly sagas: readonly SagaCounts[]
+  readonly topics: readonly TopicSummary[]
+  readonly schedules: readonly DeclaredSchedule[]
+}
+
+/** Failures first, the largest on top, and then backlogs, the oldest on top. */
+export function findingsOf({ queues, sagas, topics, schedules }: Blocks, nowMs: number): Finding[] {
+  const all = [
+    ...queues.flatMap(ofQueue),
+    ...sagas.flatMap(ofSaga),
+    ...topics.flatMap((topic) => ofTopic(topic, nowMs)),
+    ...schedules.map(ofSchedule),
+  ].filter(({ what, count, waitMs = LATE_MS }) => count > 0 && (waitMs >= LATE_MS || what === 'paused'))
+  return [
+    ...all.filter(({ waitMs }) => waitMs === undefined).sort((left, right) => right.count - left.count),
+    ...all.filter(({ waitMs }) => waitMs !== undefined).sort((left, right) => right.waitMs! - left.waitMs!),
+  ]
+}
+
+function ofQueue({ name, failed, waiting, paused, oldest_wait_ms, is_lower_bound }: QueueSummary): Finding[] {
+  const common = { section: 'queues', name, isLowerBound: is_lower_bound } as const
+  const inState = (state: string): string => href(['queues', name], { state })
+  return [
+    { ...common, what: 'failedJobs', count: failed, href: inState('failed') },
+    {
+      ...common,
+      what: paused ? 'paused' : 'backlog',
+      count: waiting,
+      href: inState('waiting'),
+      waitMs: oldest_wait_ms,
+    },
+  ]
+}
+
+function ofSaga({ name, stuck, due, oldest_wait_ms, is_lower_bound }: SagaCounts): Finding[] {
+  const common = { section: 'sagas', name, isLowerBound: is_lower_bound } as const
+  return [
+    { ...common, what: 'stuckRuns', count: stuck, href: href(['sagas', name], { state: 'stuck' }) },
+    { ...common, what: 'dueRuns', count: due, href: href(['sagas', name]), waitMs: oldest_wait_ms },
+  ]
+}
+
+const ofTopic = (topic: TopicSummary, nowMs: number): Finding[] =>
+  topic.groups.flatMap(({ name, members, lag, oldest_at_ms = nowMs, dead_letters, is_lower_bound }) => {
+    const common = {
+      section: 'topics',
+      name: `${topic.name} / ${name}`,
+      href: href(['topics', topic.name, 'groups', name]),
+    } as const
+    return [
+      { ...common, what: 'deadEvents', count: dead_letters, isLowerBound: is_lower_bound },
+      {
+        ...common,
+        what: members === 0 ? 'noMembers' : 'lag',
+        count: topic.is_external ? 0 : lag,
+        isLowerBound: false,
+        waitMs: nowMs - oldest_at_ms,
+      },
+    ]
+  })
+
+const ofSchedule = ({ name, runs: [last] }: DeclaredSchedule): Finding => ({
+  what: 'failedSchedule',
+  section: 'schedules',
+  name,
+  href: href(['schedules', 'declared']),
+  count: last?.error === undefined ? 0 : 1,
+  isLowerBound: false,
+})

@@ -1,0 +1,63 @@
+import { sectionMessages } from './section-messages.ts'
+
+const counted = (count: string, noun: string): string => `${count} ${noun}${count === '1' ? '' : 's'}`
+
+export const overviewMessages = sectionMessages(
+  {
+    totals: {
+      failedJobs: 'Failed jobs',
+      waitingJobs: 'Waiting jobs',
+      runningJobs: 'Running jobs',
+      stuckRuns: 'Stuck sagas',
+      lag: 'Consumer lag',
+      deadEvents: 'Dead events',
+    },
+    attention: 'Needs attention',
+    allWell: 'Nothing has failed or is stuck, and nothing has waited for more than a minute.',
+    nothingYet: 'There are no queues, topics or sagas yet. `dure.queue(name).add(data)` adds a first job.',
+    isPartial:
+      'This store has more than one page of queues, topics or sagas. The overview covers the first page of each.',
+    more: (count: number) => `${count} more`,
+    findings: {
+      failedJobs: (count: string) => counted(count, 'failed job'),
+      stuckRuns: (count: string) => counted(count, 'stuck run'),
+      deadEvents: (count: string) => counted(count, 'dead letter'),
+      failedSchedule: (_: string) => 'The last run failed',
+      paused: (count: string) => `Paused, with ${counted(count, 'waiting job')}`,
+      backlog: (count: string) => counted(count, 'waiting job'),
+      dueRuns: (count: string) => `${counted(count, 'run')} waiting for a worker`,
+      noMembers: (count: string) => `No members, and ${counted(count, 'event')} behind`,
+      lag: (count: string) => `${counted(count, 'event')} behind`,
+    },
+    oldest: (age: string) => `the oldest for ${age}`,
+    kinds: { queues: 'Queue', sagas: 'Saga', topics: 'Group', schedules: 'Schedule' },
+  },
+  {
+    totals: {
+      failedJobs: '실패한 작업',
+      waitingJobs: '대기 중인 작업',
+      runningJobs: '실행 중인 작업',
+      stuckRuns: '막힌 사가',
+      lag: '컨슈머 지연',
+      deadEvents: '실패한 이벤트',
+    },
+    attention: '확인이 필요한 것',
+    allWell: '실패하거나 막힌 것이 없고, 1분 넘게 기다린 것도 없습니다.',
+    nothingYet: '아직 큐, 토픽, 사가가 없습니다. `dure.queue(name).add(data)`로 첫 작업을 넣습니다.',
+    isPartial: '큐, 토픽 또는 사가가 한 페이지를 넘습니다. 개요는 각각의 첫 페이지만 다룹니다.',
+    more: (count) => `${count}개 더 보기`,
+    findings: {
+      failedJobs: (count) => `실패한 작업 ${count}개`,
+      stuckRuns: (count) => `막힌 실행 ${count}개`,
+      deadEvents: (count) => `데드 레터 ${count}개`,
+      failedSchedule: () => '마지막 실행이 실패했습니다',
+      paused: (count) => `멈춤, 대기 중인 작업 ${count}개`,
+      backlog: (count) => `대기 중인 작업 ${count}개`,
+      dueRuns: (count) => `워커를 기다리는 실행 ${count}개`,
+      noMembers: (count) => `구성원 없음, 밀린 이벤트 ${count}개`,
+      lag: (count) => `밀린 이벤트 ${count}개`,
+    },
+    oldest: (age) => `최장 ${age}`,
+    kinds: { queues: '큐', sagas: '사가', topics: '그룹', schedules: '스케줄' },
+  },
+)
