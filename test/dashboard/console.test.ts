@@ -7,6 +7,8 @@ import { Hono } from 'hono'
 import type { Browser, Page } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { Dure } from '../../src/app/dure.ts'
+import { rowKey } from '../../src/blocks/saga/storage/saga-rows.ts'
+import { utf8 } from '../../src/foundation/bytes.ts'
 import { adminApp } from '../../src/integrations/hono.ts'
 import { ReferenceModel } from '../../src/ports/key-value/reference/reference-model.ts'
 import { ReferenceStore } from '../../src/ports/key-value/reference/reference-store.ts'
@@ -62,10 +64,9 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     await click('link', 'trip')
     await click('link', run.id)
     await page.reload()
-    await expect.poll(() => page.locator('.steps li').allTextContents()).toEqual([
-      expect.stringContaining('roomDone'),
-      expect.stringContaining('approvalWaiting'),
-    ])
+    await expect
+      .poll(() => page.locator('.steps li').allTextContents())
+      .toEqual([expect.stringContaining('roomDone'), expect.stringContaining('approvalWaiting')])
     await page.evaluate(axe.source)
     const { violations } = await page.evaluate(() => (globalThis as unknown as { axe: typeof axe }).axe.run())
     expect(violations.map(({ id, nodes }) => `${id}: ${nodes[0]!.html}`)).toEqual([])
@@ -86,6 +87,23 @@ describe.runIf(requireChromium())('the console, mounted in an application', () =
     expect(undone).toEqual(['room'])
     await page.goBack()
     await page.getByRole('heading', { name: 'trip' }).waitFor()
+  })
+
+  test('the overview leads to a stuck saga, which continues once it is repaired and retried', async () => {
+    const refund = dure.saga('refund', (steps) => steps.step('pay', () => 'paid'))
+    const run = await refund.start(undefined, { id: 'r-1' })
+    const input = rowKey('refund', 'log', 'r-1', '')
+    const { value } = await dure.store.get(input)
+    await dure.store.put(input, utf8('{'))
+    await using _worker = await refund.work()
+    await expect.poll(async () => (await run.state())?.state).toBe('stuck')
+    await click('link', 'Overview')
+    await click('link', /refund 1 stuck run/)
+    await click('link', 'r-1')
+    await dure.store.put(input, value!)
+    await click('button', 'Retry')
+    await confirm('Retry')
+    expect(await run.result()).toBe('paid')
   })
 
   test('the overview leads to a dead letter, which is delivered again', async () => {

@@ -149,8 +149,8 @@ const FindingRow = ({ what, section, name, href, count, isLowerBound, waitMs }: 
     <a href={href} class={waitMs === undefined ? 'bad' : 'warn'}>
       <small>{text.value.kinds[section]}</small> <b>{name}</b>{' '}
       <span>
-        {text.value.findings[what](`${formatCount(count)}${isLowerBound ? '+' : ''}`)}
-        {waitMs !== undefined && <span class="quiet">, {text.value.oldest(span(waitMs))}</span>}
+        {text.value.findings[what](`${formatCount(count)}${isLowerBound ? '+' : ''}`)}{' '}
+        {waitMs !== undefined && <small>{text.value.oldest(span(waitMs))}</small>}
       </span>
     </a>
   </li>

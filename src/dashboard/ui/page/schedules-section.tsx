@@ -2,7 +2,7 @@ import type { DeclaredSchedule, ScheduleSummary } from '../../../server/api/sche
 import { formatCount } from '../common/scale.ts'
 import { href } from '../view/address.ts'
 import { scheduleMessages } from '../view/messages/schedule-messages.ts'
-import { localized, shellText } from './language.tsx'
+import { localized, messages, shellText } from './language.tsx'
 import { apiPath, send } from './shell/api.ts'
 import { ChangeButton } from './shell/change-button.tsx'
 import { ErrorReport } from './shell/error-report.tsx'
@@ -18,6 +18,7 @@ import {
   Time,
 } from './shell/parts.tsx'
 import { PagedTable, usePage } from './shell/table.tsx'
+import { now } from './state.ts'
 
 const text = localized(scheduleMessages)
 
@@ -40,8 +41,33 @@ export function SchedulesSection({ path: [kind] }: SectionProps) {
   )
 }
 
-const Next = ({ ms }: { readonly ms: number | undefined }) =>
-  ms === undefined ? <span class="quiet">{text.value.never}</span> : <Time ms={ms} />
+/** An occurrence is late only after this long, because the list is a few seconds old. */
+const DUE_MS = 10_000
+
+function Next({ ms }: { readonly ms: number | undefined }) {
+  if (ms === undefined) return <span class="quiet">{text.value.never}</span>
+  if (ms > now.value + 1_500) return <Time ms={ms} />
+  return ms > now.value - DUE_MS ? (
+    <span>{text.value.isDue}</span>
+  ) : (
+    <span class="problem">
+      <Time ms={ms} />
+    </span>
+  )
+}
+
+/** An interval in the largest unit that divides it: `90 s`, `6 h`. */
+function interval(ms: number): string {
+  const { hours, minutes, seconds } = messages.value.units
+  const units = [
+    [86_400_000, shellText.value.days],
+    [3_600_000, hours],
+    [60_000, minutes],
+    [1_000, seconds],
+  ] as const
+  const [unitMs, unit] = units.find(([each]) => ms % each === 0) ?? [1, ' ms']
+  return `${formatCount(ms / unitMs)}${unit}`
+}
 
 function Stored() {
   const names = text.value
@@ -78,7 +104,7 @@ function Stored() {
                 <code>{cron}</code> <span class="quiet">{time_zone}</span>
               </>
             ) : (
-              names.every(duration(every_ms))
+              names.every(interval(every_ms))
             ),
         },
         {

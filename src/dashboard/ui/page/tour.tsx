@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import { useEffect, useState } from 'preact/hooks'
-import type { Action } from '../../api/dashboard-state.ts'
 import { formatCount } from '../common/scale.ts'
+import type { ButtonAction } from '../view/command-line.ts'
 import { type TourFacts, tourMessages } from '../view/tour-messages.ts'
 import { run } from './commands.tsx'
 import { language } from './language.tsx'
@@ -172,7 +172,7 @@ const steps: readonly TourStep[] = [
   { act: () => does({ command: 'heal' }), hasHappened: () => condition.value.level === 'well' },
 ]
 
-async function does(action: Action): Promise<readonly Answer[]> {
+async function does(action: ButtonAction): Promise<readonly Answer[]> {
   await run(action)
   return []
 }

@@ -2,7 +2,7 @@ import type { RunDetails, RunStep } from '../../../../server/api/saga-routes.ts'
 import type { Changed } from '../../../../server/api/schemas.ts'
 import { apiPath, send } from '../shell/api.ts'
 import { ChangeButton } from '../shell/change-button.tsx'
-import { sagaText } from './saga-state.tsx'
+import { isCompensating, isCompensationFailing, sagaText } from './saga-state.tsx'
 
 async function change({ saga, id }: RunDetails, action: string, body?: unknown): Promise<void> {
   const { changed } = await send<Partial<Changed>>(
@@ -39,8 +39,7 @@ const JsonField = ({ title }: { readonly title: string }) => (
 export function RunActions({ run }: { readonly run: RunDetails }) {
   const { signal, retry, cancel } = sagaText.value
   const hasEnded = run.ended_at_ms !== undefined
-  const isCompensating =
-    run.state === 'undoing' || run.state === 'undone' || (run.state === 'waiting' && run.error !== undefined)
+  const isCancellable = run.state !== 'undone' && !isCompensating(run)
   return (
     <>
       {run.state === 'stuck' && (
@@ -52,7 +51,7 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
           {retry.verb}
         </ChangeButton>
       )}
-      {!hasEnded && !isCompensating && (
+      {!hasEnded && isCancellable && (
         <ChangeButton
           confirm={{
             ...signal,
@@ -76,7 +75,7 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
           {signal.verb}
         </ChangeButton>
       )}
-      {!isCompensating && (
+      {isCancellable && (
         <ChangeButton
           confirm={{
             ...cancel,
@@ -104,12 +103,13 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
 /** Skips a step that waits, or one whose compensation keeps failing. Other steps have no button. */
 export function SkipButton({ run, step }: { readonly run: RunDetails; readonly step: RunStep }) {
   const { skip } = sagaText.value
-  const isCompensation = run.error !== undefined
-  const isBlocking = isCompensation
-    ? step.error !== undefined &&
-      (step.state === 'done' ||
-        (step.state === 'failed' && (run.state === 'stuck' || run.waits_for.includes(step.name))))
-    : step.state === 'waiting'
+  // A run that is stuck for another reason, such as an `undo` that was removed, does not say which step blocks it.
+  const isCandidate =
+    run.state === 'stuck' &&
+    step.state !== 'undone' &&
+    !run.steps.some((each) => isCompensationFailing(run, each))
+  const isCompensation = isCandidate || isCompensationFailing(run, step)
+  const isBlocking = isCompensation || (step.state === 'waiting' && run.error === undefined)
   if (run.ended_at_ms !== undefined || !isBlocking) return null
   return (
     <ChangeButton

@@ -7,7 +7,7 @@ import { ErrorReport } from '../shell/error-report.tsx'
 import { Loaded } from '../shell/loaded.tsx'
 import { duration, Facts, Json, PageHead, Time } from '../shell/parts.tsx'
 import { RunActions } from './run-actions.tsx'
-import { StateBadge, sagaText } from './saga-state.tsx'
+import { RunBadge, sagaText } from './saga-state.tsx'
 import { StepTimeline } from './step-timeline.tsx'
 
 const INTERVAL_MS = 1_000
@@ -24,7 +24,7 @@ export function RunPage({ saga, id }: { readonly saga: string; readonly id: stri
           [shellText.value.sections.sagas, href(['sagas'])],
           [saga, href(['sagas', saga])],
         ]}
-        badge={run && <StateBadge of={run.state} />}
+        badge={run && <RunBadge run={run} />}
       >
         {run && <RunActions run={run} />}
       </PageHead>

@@ -1,4 +1,4 @@
-import type { RunState, RunStep } from '../../../../server/api/saga-routes.ts'
+import type { RunState, RunStep, RunSummary } from '../../../../server/api/saga-routes.ts'
 import { sagaMessages } from '../../view/messages/saga-messages.ts'
 import { localized } from '../language.tsx'
 import { Badge, type Tone } from '../shell/parts.tsx'
@@ -18,3 +18,20 @@ export const tones: Readonly<Record<RunState | RunStep['state'], Tone>> = {
 export const StateBadge = ({ of }: { readonly of: keyof typeof tones }) => (
   <Badge tone={tones[of]}>{sagaText.value.states[of]}</Badge>
 )
+
+/** A run that waits to retry a compensation is `waiting`, and has the error that started the compensation. */
+export const isCompensating = ({ state, error }: RunSummary): boolean =>
+  state === 'undoing' || (state === 'waiting' && error !== undefined)
+
+export const RunBadge = ({ run }: { readonly run: RunSummary }) => (
+  <>
+    <StateBadge of={run.state} />{' '}
+    {run.state === 'waiting' && isCompensating(run) && <StateBadge of="undoing" />}
+  </>
+)
+
+/** The state of a step describes its action, and does not change while its compensation fails. */
+export const isCompensationFailing = (run: RunSummary, step: RunStep): boolean =>
+  step.state !== 'undone' &&
+  (run.waits_for.includes(`undo ${step.name}`) ||
+    (run.state === 'stuck' && run.error?.startsWith(`${step.name} could not be compensated`) === true))

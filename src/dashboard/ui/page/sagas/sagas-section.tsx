@@ -6,7 +6,7 @@ import { address, hrefWith, navigate } from '../shell/location.ts'
 import { Count, LinkTabs, NotFound, PageHead, type SectionProps, span, Time } from '../shell/parts.tsx'
 import { PagedTable, usePage } from '../shell/table.tsx'
 import { RunPage } from './run-page.tsx'
-import { StateBadge, sagaText } from './saga-state.tsx'
+import { RunBadge, sagaText } from './saga-state.tsx'
 
 /** `#/sagas`, `#/sagas/NAME?state=` and `#/sagas/NAME/runs/ID`. */
 export function SagasSection({ path: [saga, kind, id] }: SectionProps) {
@@ -95,7 +95,7 @@ function RunList({ saga }: { readonly saga: string }) {
         empty={text.noRuns}
         columns={[
           { title: text.run, kind: 'name', cell: ({ id }) => <a href={runHref(id)}>{id}</a> },
-          { title: text.state, cell: (run) => <StateBadge of={run.state} /> },
+          { title: text.state, cell: (run) => <RunBadge run={run} /> },
           { title: text.started, cell: (run) => <Time ms={run.started_at_ms} /> },
           {
             title: text.waitsFor,

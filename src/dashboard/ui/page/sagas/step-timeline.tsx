@@ -4,10 +4,10 @@ import { formatCount } from '../../common/scale.ts'
 import { href } from '../../view/address.ts'
 import { ErrorReport } from '../shell/error-report.tsx'
 import { Empty } from '../shell/loaded.tsx'
-import { duration, fullTime, Time } from '../shell/parts.tsx'
+import { Badge, duration, fullTime, Time } from '../shell/parts.tsx'
 import { now } from '../state.ts'
 import { SkipButton } from './run-actions.tsx'
-import { StateBadge, sagaText, tones } from './saga-state.tsx'
+import { isCompensationFailing, StateBadge, sagaText, tones } from './saga-state.tsx'
 
 const SHOWN_AT_FIRST = 200
 
@@ -39,12 +39,17 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
       <ol>
         {steps.slice(0, isWhole ? undefined : SHOWN_AT_FIRST).map((step, i) => {
           const beganMs = Math.max(fromMs, step.began_at_ms)
+          const isBlocked = isCompensationFailing(run, step)
           const tookMs = Math.max(0, ends[i]! - beganMs)
           return (
             <li key={step.name}>
               <b>{step.name}</b>
               <span>
-                <StateBadge of={step.state} />
+                {isBlocked ? (
+                  <Badge tone="bad">{text.compensationFailing}</Badge>
+                ) : (
+                  <StateBadge of={step.state} />
+                )}
               </span>
               <span class="took">{duration(tookMs)}</span>
               <span class="track" title={fullTime(beganMs)}>

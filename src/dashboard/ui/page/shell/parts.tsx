@@ -144,7 +144,7 @@ export const Json = ({ of }: { readonly of: unknown }) => (
   <CodeBlock text={JSON.stringify(of, null, 2) ?? ''} />
 )
 
-const PREVIEW_CHARACTERS_MAX = 140
+const PREVIEW_CHARACTERS_MAX = 100
 
 /** The start of an application's value, for a table cell. */
 export function preview(value: unknown): string {
@@ -156,10 +156,10 @@ export function preview(value: unknown): string {
 export function JsonPreview({ of }: { readonly of: unknown }) {
   const [isOpen, setOpen] = useState(false)
   const start = preview(of)
-  if (start.length <= PREVIEW_CHARACTERS_MAX) return <>{start}</>
+  if (start.length <= PREVIEW_CHARACTERS_MAX) return <span class="json">{start}</span>
   return (
     <details class="error-report" onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary>{start}</summary>
+      <summary class="json">{start}</summary>
       {isOpen && <Json of={of} />}
     </details>
   )

@@ -1,9 +1,10 @@
 import type { ComponentChildren } from 'preact'
+import { useLayoutEffect, useRef } from 'preact/hooks'
 import type { Query } from '../../view/address.ts'
 import { shellText } from '../language.tsx'
 import { type Page, useApi } from './api.ts'
 import { Empty, Loaded } from './loaded.tsx'
-import { address, hrefWith } from './location.ts'
+import { address, hrefWith, replaceAddress } from './location.ts'
 
 export interface Column<Item> {
   readonly title: string
@@ -65,6 +66,8 @@ export function Table<Item>({
 }
 
 const PAGE_SIZE = '50'
+/** A request scans a bounded number of rows, so a filter can produce empty pages. This many are skipped in a row. */
+const SKIPPED_PAGES_MAX = 40
 
 /** Polls the page of a list whose cursor is in the address. */
 export const usePage = <Item,>(path: string, query: Query = {}) =>
@@ -78,6 +81,13 @@ export function PagedTable<Item>({
   const { firstPage, nextPage, emptyPage } = shellText.value
   const isFirst = address.value.query.cursor === undefined
   const next = of.found?.next ?? undefined
+  const skipped = useRef(0)
+  useLayoutEffect(() => {
+    if (of.found === undefined) return
+    const isSkipped = of.found.items.length === 0 && next !== undefined && skipped.current < SKIPPED_PAGES_MAX
+    skipped.current = isSkipped ? skipped.current + 1 : 0
+    if (isSkipped) replaceAddress(hrefWith({ cursor: next }))
+  }, [next, of.found === undefined])
   return (
     <>
       <Loaded of={of}>
