@@ -30,6 +30,7 @@ const reference = (await Promise.all(listPages('docs/reference').map(readProgram
 /** Guides whose code is one program. */
 const guides = await Promise.all(
   [
+    'docs/admin-app.md',
     'docs/placement.md',
     'docs/time.md',
     'docs/crdt.md',

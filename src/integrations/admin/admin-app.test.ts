@@ -142,7 +142,7 @@ describe.each(Object.keys(frameworks))('%s', (framework) => {
     const waiting = get(`${JOBS}/a?wait_ms=20000`)
     await expect.poll(() => authorize).toHaveBeenCalled()
     await dure.close()
-    expect((await waiting).status).toBe(503)
+    expect(await (await waiting).json()).toMatchObject({ code: 'closed', retryable: true })
   })
 })
 

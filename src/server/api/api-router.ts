@@ -79,7 +79,9 @@ async function serve(c: Context, served: Served, route: Route, querySchema: z.Zo
     return c.json((await route.handle({ dure, params, query, body, call, idempotencyKey })) as object)
   } catch (error) {
     if (error instanceof NotFound) return respondNotFound(c, error.message)
-    throw error
+    // The reason tells the client that it can retry on another server.
+    const isAborted = error instanceof DureError && error.code === 'aborted' && error.outcome === 'failed'
+    throw isAborted && host.stopping?.aborted ? host.stopping.reason : error
   } finally {
     if (isLongPoll) served.longPolls--
     for (const source of sources) source.removeEventListener('abort', abort)
