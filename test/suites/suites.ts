@@ -40,6 +40,7 @@ const programSuites: readonly Suite[] = [
     name: 'browser',
     paths: [
       'test/report/report.test.ts',
+      'test/dashboard/console.test.ts',
       'test/dashboard/dashboard.test.ts',
       'test/dashboard/stories.test.ts',
       'test/dashboard/tour.test.ts',

@@ -30,7 +30,7 @@ test.for([
   ['direct I/O stays in the folders that may do it', checkForbiddenCalls],
   ['the package uses what Node 20 has', checkOldestNode],
   ['delays grow by the one backoff formula', checkBackoff],
-  ['every file is reached', checkDeadFiles],
+  ['every file is reached', (files: readonly SourceFile[]) => checkDeadFiles([...files, ...readPages(root)])],
   [
     'every export is used',
     (files: readonly SourceFile[]) => checkUnusedExports([...files, ...readPages(root)]),

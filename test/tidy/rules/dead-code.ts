@@ -41,4 +41,6 @@ export function checkUnusedExports(files: readonly SourceFile[]): string[] {
 }
 
 const isEntry = (path: string) => packageEntries.includes(path) || programs.includes(path)
-const isRoot = (path: string) => isEntry(path) || path.endsWith('.test.ts') || path.startsWith('examples/')
+const isPageEntry = (path: string) => /\/page\/main\.tsx?$/.test(path)
+const isRoot = (path: string) =>
+  isEntry(path) || isPageEntry(path) || path.endsWith('.test.ts') || path.startsWith('examples/')
