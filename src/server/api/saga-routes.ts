@@ -99,7 +99,6 @@ export type SagaCounts = z.output<typeof sagaCounts>
 export type SagaPage = z.output<typeof sagaPage>
 export type RunState = z.output<typeof runState>
 export type RunSummary = z.output<typeof runSummary>
-export type RunPage = z.output<typeof runPage>
 export type RunStep = z.output<typeof step>
 export type RunDetails = z.output<typeof runDetails>
 
