@@ -42,6 +42,7 @@ const programSuites: readonly Suite[] = [
       'test/report/report.test.ts',
       'test/dashboard/console.test.ts',
       'test/dashboard/dashboard.test.ts',
+      'test/dashboard/queues.test.ts',
       'test/dashboard/stories.test.ts',
       'test/dashboard/tour.test.ts',
     ],

@@ -1,11 +1,53 @@
-import { Queues } from '../blocks.tsx'
+import type { QueueSummary } from '../../../../server/api/queue-routes.ts'
+import { href } from '../../view/address.ts'
 import { shellText } from '../language.tsx'
-import { PageHead, type SectionProps } from '../shell/parts.tsx'
+import { Badge, NotFound, PageHead, type SectionProps, span } from '../shell/parts.tsx'
+import { PagedTable, usePage } from '../shell/table.tsx'
+import { JobPage } from './job-page.tsx'
+import { COUNTED_STATES, queueText } from './job-state.tsx'
+import { JobCount, PauseButton, QueuePage } from './queue-page.tsx'
 
-/** `#/queues`. */
-export const QueuesSection = (_: SectionProps) => (
-  <>
-    <PageHead title={shellText.value.sections.queues} />
-    <Queues />
-  </>
-)
+/** `#/queues`, `#/queues/NAME?state=&key=` and `#/queues/NAME/jobs/ID`. */
+export function QueuesSection({ path: [queue, kind, ...id] }: SectionProps) {
+  if (queue === undefined) return <QueueList />
+  if (kind === undefined) return <QueuePage key={queue} queue={queue} />
+  // In an address that was typed, the slashes of an id are not escaped.
+  return kind === 'jobs' && id.length > 0 ? <JobPage queue={queue} id={id.join('/')} /> : <NotFound />
+}
+
+function QueueList() {
+  const text = queueText.value
+  return (
+    <div class="queue-list">
+      <PageHead title={shellText.value.sections.queues} />
+      <PagedTable
+        of={usePage<QueueSummary>('/v1/queues')}
+        keyOf={({ name }) => name}
+        empty={text.none}
+        columns={[
+          {
+            title: text.queue,
+            kind: 'name',
+            cell: ({ name, paused }) => (
+              <>
+                <a href={href(['queues', name])}>{name}</a>{' '}
+                {paused && <Badge tone="warn">{text.paused}</Badge>}
+              </>
+            ),
+          },
+          ...COUNTED_STATES.map((state) => ({
+            title: text.states[state],
+            kind: 'number' as const,
+            cell: (queue: QueueSummary) => <JobCount queue={queue} state={state} />,
+          })),
+          {
+            title: text.oldestWait,
+            kind: 'number',
+            cell: (queue) => queue.waiting > 0 && span(queue.oldest_wait_ms),
+          },
+          { title: shellText.value.actions, kind: 'actions', cell: (queue) => <PauseButton queue={queue} /> },
+        ]}
+      />
+    </div>
+  )
+}

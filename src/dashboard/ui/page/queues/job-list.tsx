@@ -1,0 +1,220 @@
+import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import type { JobSummary } from '../../../../server/api/job-schemas.ts'
+import type { QueueSummary } from '../../../../server/api/queue-routes.ts'
+import { href } from '../../view/address.ts'
+import { shellText } from '../language.tsx'
+import { apiPath } from '../shell/api.ts'
+import { isReadOnly } from '../shell/console-info.ts'
+import { address, hrefWith, navigate } from '../shell/location.ts'
+import { Count, LinkTabs, Time } from '../shell/parts.tsx'
+import { type Column, PagedTable, usePage } from '../shell/table.tsx'
+import { actionsOf, JobActions, SelectionActions, StateActions } from './job-actions.tsx'
+import { COUNTED_STATES, isCounted, queueText, StateBadge } from './job-state.tsx'
+
+const STATES = [...COUNTED_STATES, 'done', 'cancelled', 'expired'] as const
+
+interface JobListProps {
+  readonly queue: string
+  readonly counts: QueueSummary | undefined
+}
+
+/** The jobs that match the filter in the address. */
+export function JobList({ queue, counts }: JobListProps) {
+  const { list, job, states } = queueText.value
+  const { state, key } = address.value.query
+  const section = useRef<HTMLElement>(null)
+  // The counts and keys above the list are filters too, and their result would otherwise be out of sight.
+  useLayoutEffect(() => {
+    const isOutOfSight = section.current!.getBoundingClientRect().top > 0.75 * innerHeight
+    if ((state ?? key) !== undefined && isOutOfSight) section.current!.scrollIntoView()
+  }, [state, key])
+  return (
+    <section class="job-list" ref={section}>
+      <div class="job-filters">
+        <h2>{list.title}</h2>
+        {key !== undefined && <a href={hrefWith({ key: undefined })}>{list.clearKey}</a>}
+        <Search
+          label={job.key}
+          verb={list.filter}
+          applied={key}
+          hrefOf={(typed) => hrefWith({ key: typed || undefined })}
+        />
+        <Search
+          label={job.id}
+          verb={list.open}
+          isRequired
+          hrefOf={(id) => href(['queues', queue, 'jobs', id])}
+        />
+      </div>
+      <LinkTabs
+        label={list.byState}
+        tabs={[undefined, ...STATES].map((each) => ({
+          text: each === undefined ? shellText.value.all : states[each],
+          href: hrefWith({ state: each }),
+          isCurrent: each === state,
+          // The counts are those of the whole queue, so they would be wrong for one key.
+          count:
+            counts !== undefined && key === undefined && isCounted(each) ? (
+              <Count of={counts[each]} isLowerBound={counts.is_lower_bound} isBad={each === 'failed'} />
+            ) : undefined,
+        }))}
+      />
+      {/* The key clears the selection when the filter or the page changes. */}
+      <JobTable key={href([], address.value.query)} queue={queue} />
+    </section>
+  )
+}
+
+interface SearchProps {
+  readonly label: string
+  readonly verb: string
+  readonly applied?: string | undefined
+  readonly isRequired?: boolean
+  readonly hrefOf: (typed: string) => string
+}
+
+function Search({ label, verb, applied = '', isRequired, hrefOf }: SearchProps) {
+  const [typed, setTyped] = useState(applied)
+  useLayoutEffect(() => setTyped(applied), [applied])
+  return (
+    <form
+      onSubmit={(event) => {
+        event.preventDefault()
+        navigate(hrefOf(typed))
+      }}
+    >
+      <input
+        aria-label={label}
+        placeholder={label}
+        required={isRequired}
+        value={typed}
+        onInput={(event) => setTyped(event.currentTarget.value)}
+      />
+      <button type="submit">{verb}</button>
+    </form>
+  )
+}
+
+function JobTable({ queue }: { readonly queue: string }) {
+  const { list, job: text } = queueText.value
+  const { state, key } = address.value.query
+  // The Failed tab has the dead letters, like its count. Jobs that were discarded are only among all jobs.
+  const polled = usePage<JobSummary>(apiPath`/v1/queues/${queue}/jobs`, {
+    state: state === 'failed' ? 'dead' : state,
+    key,
+  })
+  const [selectedIds, setSelectedIds] = useState<readonly string[]>([])
+  const jobs = polled.found?.items ?? []
+  const selectable = isReadOnly.value ? [] : jobs.filter((job) => actionsOf(job).length > 0)
+  // A job that has left the page is no longer selected, so an action affects only what the user sees.
+  const selected = selectable.filter(({ id }) => selectedIds.includes(id))
+  const checkbox = (job: JobSummary) =>
+    selectable.includes(job) && (
+      <input
+        type="checkbox"
+        aria-label={list.select(job.id)}
+        checked={selected.includes(job)}
+        onChange={({ currentTarget: { checked } }) =>
+          setSelectedIds((ids) => (checked ? [...ids, job.id] : ids.filter((id) => id !== job.id)))
+        }
+      />
+    )
+  const columns: readonly (Column<JobSummary> | false)[] = [
+    selectable.length > 0 && {
+      title: list.selection,
+      header: <span class="unseen">{list.selection}</span>,
+      kind: 'select',
+      cell: checkbox,
+    },
+    {
+      title: list.job,
+      kind: 'name',
+      cell: (job) => (
+        <>
+          <a href={href(['queues', queue, 'jobs', job.id])} title={job.id}>
+            {job.id}
+          </a>
+          <Summary job={job} />
+        </>
+      ),
+    },
+    state === undefined && { title: text.state, cell: (job) => <StateBadge of={job.state} /> },
+    jobs.some((job) => job.key !== undefined) && {
+      title: text.key,
+      cell: ({ key }) =>
+        key && (
+          <a class="job-key" href={hrefWith({ key })} title={key}>
+            {key}
+          </a>
+        ),
+    },
+    { title: text.attempts, kind: 'number', cell: (job) => <Count of={job.attempts} /> },
+    { title: list.time, cell: (job) => <JobTime job={job} /> },
+    selectable.length > 0 && {
+      title: shellText.value.actions,
+      kind: 'actions',
+      cell: (job) => <JobActions queue={queue} job={job} />,
+    },
+  ]
+  return (
+    <>
+      {selectable.length > 0 && (
+        <div class="job-selection">
+          <label>
+            <input
+              type="checkbox"
+              checked={selected.length === selectable.length}
+              indeterminate={selected.length > 0 && selected.length < selectable.length}
+              onChange={(event) =>
+                setSelectedIds(event.currentTarget.checked ? selectable.map(({ id }) => id) : [])
+              }
+            />
+            {list.selectPage}
+          </label>
+          <span role="status" class="quiet">
+            {selected.length > 0 && list.selected(selected.length)}
+          </span>
+          <div class="buttons">
+            {selected.length > 0 ? (
+              <SelectionActions queue={queue} jobs={selected} onDone={() => setSelectedIds([])} />
+            ) : (
+              isCounted(state) && <StateActions queue={queue} state={state} jobKey={key} />
+            )}
+          </div>
+        </div>
+      )}
+      <PagedTable
+        of={polled}
+        keyOf={({ id }) => id}
+        empty={list.none}
+        columns={columns.filter((column) => column !== false)}
+      />
+    </>
+  )
+}
+
+/** The time that matters most in the job's state. */
+function JobTime({ job }: { readonly job: JobSummary }) {
+  const text = queueText.value.job
+  const [label, ms] =
+    job.ended_at_ms !== undefined
+      ? [text.ended, job.ended_at_ms]
+      : job.state === 'delayed'
+        ? [text.due, job.due_at_ms]
+        : [text.added, job.added_at_ms]
+  return ms === undefined ? null : (
+    <>
+      <span class="quiet">{label}</span> <Time ms={ms} />
+    </>
+  )
+}
+
+function Summary({ job }: { readonly job: JobSummary }) {
+  const value = (job.state === 'running' && job.progress_preview) || (job.result_preview ?? job.data_preview)
+  return (
+    <>
+      {job.error !== undefined && <p class={job.state === 'cancelled' ? 'quiet' : 'problem'}>{job.error}</p>}
+      {value !== undefined && <p class="quiet">{value}</p>}
+    </>
+  )
+}

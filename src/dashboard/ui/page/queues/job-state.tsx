@@ -1,0 +1,28 @@
+import type { JobSummary } from '../../../../server/api/job-schemas.ts'
+import { queueMessages } from '../../view/messages/queue-messages.ts'
+import { localized } from '../language.tsx'
+import { Badge, type Tone } from '../shell/parts.tsx'
+
+export const queueText = localized(queueMessages)
+
+export type JobState = JobSummary['state']
+
+/** The states that a queue counts. Jobs in the others have ended, and need nothing from an operator. */
+export const COUNTED_STATES = ['waiting', 'delayed', 'running', 'failed'] as const
+export type CountedState = (typeof COUNTED_STATES)[number]
+export const isCounted = (state: string | undefined): state is CountedState =>
+  COUNTED_STATES.some((each) => each === state)
+
+const tones: Readonly<Record<JobState, Tone>> = {
+  waiting: 'warn',
+  delayed: 'neutral',
+  running: 'busy',
+  done: 'good',
+  failed: 'bad',
+  cancelled: 'neutral',
+  expired: 'neutral',
+}
+
+export const StateBadge = ({ of }: { readonly of: JobState }) => (
+  <Badge tone={tones[of]}>{queueText.value.states[of]}</Badge>
+)
