@@ -23,6 +23,7 @@ import { characters } from '../../src/protocols/partitions/split-rule.ts'
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 import { createApplication } from '../../src/server/http/application.ts'
 import type { RouteDependencies } from '../../src/server/http/environment.ts'
+import { apiPatternOf } from '../../src/server/http/route-names.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { addFirstUser, readFirstUser } from '../../src/server/process/first-user.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
@@ -161,6 +162,7 @@ const doors: Readonly<Record<string, readonly [path: string, served: string, bod
   'GET /v1/traces': ['/v1/traces', ''],
   'GET /v1/traces/:id': [`/v1/traces/${'a'.repeat(32)}`, ''],
   'GET /v1/service-graph': ['/v1/service-graph', ''],
+  'GET /v1/console': ['/v1/console', ''],
   'GET /v1/contents': ['/v1/contents?kind=keyspaces', ''],
   'GET /v1/dashboard': ['/v1/dashboard', ''],
   'GET /v1/dashboard/service-graph': ['/v1/dashboard/service-graph', ''],
@@ -173,7 +175,10 @@ const doors: Readonly<Record<string, readonly [path: string, served: string, bod
 
 test('every route refuses a stranger, and those whose roles are for something else', async () => {
   const { routes } = createApplication({ log: { debug() {} } } as unknown as RouteDependencies)
-  const found = routes.filter(({ method }) => method !== 'ALL').map(({ method, path }) => `${method} ${path}`)
+  // test/http/authorization.test.ts covers the API of the blocks.
+  const found = routes
+    .filter(({ method, path }) => method !== 'ALL' && apiPatternOf(path) === undefined)
+    .map(({ method, path }) => `${method} ${path}`)
   expect(Object.keys(doors).sort()).toEqual([...new Set(found)].sort())
 
   await administrator.keyspace('plain').put('zone', 'seoul')
