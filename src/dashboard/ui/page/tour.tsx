@@ -6,6 +6,7 @@ import { type TourFacts, tourMessages } from '../view/tour-messages.ts'
 import { run } from './commands.tsx'
 import { language } from './language.tsx'
 import { goLive } from './selected-time.ts'
+import { isReadOnly } from './shell/console-info.ts'
 import { condition, dashboardState, mayAct, moments } from './state.ts'
 import { Stories, StoriesButton } from './stories.tsx'
 
@@ -14,7 +15,7 @@ const KEY = 'tour'
 const step = signal<number | undefined>(undefined)
 
 export function TourButton() {
-  if (dashboardState.value?.commands == null || moments.value.length < 3) return null
+  if (dashboardState.value?.commands == null || isReadOnly.value || moments.value.length < 3) return null
   const open = (): void => {
     goLive()
     step.value = 0
