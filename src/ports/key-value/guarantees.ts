@@ -22,4 +22,10 @@ export interface Guarantees {
   readonly leaderless?: boolean
   /** Whether a keyspace can be split into partitions with separate leaders (default false). */
   readonly partitions?: boolean
+  /**
+   * Whether the engine marks foreign writes for secondary indexes (default false). A keyspace is tracked while the row
+   * `+index\0KEYSPACE\0defs` exists. A commit that changes one of its rows without maintaining the indexes also writes a
+   * change mark for that row, whichever client sent the commit. Expiry marks nothing.
+   */
+  readonly changeTracking?: boolean
 }

@@ -129,6 +129,15 @@ export interface KeyValueStore extends AsyncDisposable {
   claim?(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult>
 
   /**
+   * For a store without `guarantees.changeTracking`: writes the change marks of a keyspace that has secondary indexes.
+   * Index reads call it before they read the marks. Only etcd implements this method.
+   *
+   * Guarantee: when it resolves, every existing row that was last put before the call by a commit that did not maintain
+   * the indexes has been marked. Deleted rows are not marked.
+   */
+  syncChangeMarks?(keyspace: string, options?: CallOptions): Promise<void>
+
+  /**
    * Streams the changes to the keys with `from` <= key < `to` that are committed after the cursor `options.from`, or by
    * default after this call. The watch resumes automatically after a lost connection or a leader change.
    *

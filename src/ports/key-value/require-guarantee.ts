@@ -15,6 +15,7 @@ const levels = {
   sqlTransactions: [false, true],
   leaderless: [false, true],
   partitions: [false, true],
+  changeTracking: [false, true],
 } as const satisfies { [Name in keyof RequiredGuarantees]-?: readonly NonNullable<Guarantees[Name]>[] }
 
 /**

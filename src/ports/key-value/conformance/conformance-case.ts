@@ -20,6 +20,7 @@ export type Requirement =
   | 'watch'
   | 'leases'
   | 'idempotentRetries'
+  | 'changeTracking'
   | 'abandon'
   | 'faults'
 

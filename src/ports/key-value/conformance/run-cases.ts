@@ -125,6 +125,7 @@ function missing(need: Requirement, guarantees: Guarantees, context: Conformance
     case 'watch':
     case 'leases':
     case 'idempotentRetries':
+    case 'changeTracking':
       return guarantees[need] ? undefined : `the engine "${guarantees.engine}" does not support ${need}`
     case 'abandon':
       return context.abandon === undefined ? 'this environment cannot simulate a client crash' : undefined

@@ -1,5 +1,6 @@
 import { compareBytes, equalBytes } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
+import { IndexKeys, isAccountedFor, markOf, trackableNameBytes } from '../change-marks.ts'
 import type { ClaimedRow, ClaimRequest, ClaimResult } from '../claim.ts'
 import { isClaimable, operationsOfMove, rangeOfSource } from '../claim-rows.ts'
 import { type Cursor, cursorFromText } from '../cursor.ts'
@@ -130,7 +131,7 @@ export class ReferenceModel {
       }
       return { rows, mayHaveMore: false }
     })
-    return { committed: true, version: operations.length === 0 ? absent : this.#change(operations), selected }
+    return { committed: true, version: operations.length === 0 ? absent : this.#write(operations), selected }
   }
 
   grant(ttlMs: number): ModelLease {
@@ -222,7 +223,7 @@ export class ReferenceModel {
     const numbers = operations.map((operation) =>
       operation.kind === 'append' ? this.#assignNumbers(operation) : 0,
     )
-    const version = this.#change(
+    const version = this.#write(
       operations.map((operation, i) =>
         operation.kind === 'append'
           ? { ...operation, kind: 'put', key: numberedKey(operation.key, numbers[i]!) }
@@ -249,6 +250,19 @@ export class ReferenceModel {
         rows.some((row) => equalBytes(row.key, key) && row.version === version),
       )
     )
+  }
+
+  /** Applies a client's operations, followed by the change marks for its foreign writes, as one commit. */
+  #write(operations: readonly Exclude<Operation, Append>[]): Version {
+    const all = [...operations]
+    for (const { kind, key } of operations) {
+      const nameBytes = trackableNameBytes(key)
+      if (nameBytes === 0 || (kind === 'delete' && this.#find(key) === undefined)) continue
+      const keys = new IndexKeys(key.subarray(0, nameBytes))
+      if (this.#find(keys.definitions) !== undefined && !isAccountedFor(keys, key, all))
+        all.push({ kind: 'put', key: markOf(key), value: new Uint8Array(0) })
+    }
+    return this.#change(all)
   }
 
   /** Applies the operations as one commit. No other method modifies the rows. */

@@ -57,6 +57,7 @@ export class ReferenceStore implements KeyValueStore {
     commit: 'partition',
     watch: true,
     leases: true,
+    changeTracking: true,
   }
   readonly #model: ReferenceModel
   readonly #watches = new Set<ReferenceWatch>()

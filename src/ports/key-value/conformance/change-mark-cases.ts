@@ -1,0 +1,139 @@
+import { concatBytes, text, utf8 } from '../../../foundation/bytes.ts'
+import { IndexKeys } from '../change-marks.ts'
+import { claimRows } from '../claim-rows.ts'
+import type { KeyValueStore, Operation } from '../key-value-store.ts'
+import { limits } from '../limits.ts'
+import { numberedKey } from '../numbered-key.ts'
+import { prefixRange } from '../prefix-range.ts'
+import { absent } from '../version.ts'
+import {
+  type ConformanceCase,
+  type ConformanceContext,
+  collect,
+  expectEqual,
+  withStore,
+} from './conformance-case.ts'
+import { eventually, within } from './waiting.ts'
+
+const one = utf8('1')
+const put = (key: Uint8Array): Operation => ({ kind: 'put', key, value: one })
+const remove = (key: Uint8Array): Operation => ({ kind: 'delete', key })
+
+interface Tracked {
+  readonly context: ConformanceContext
+  readonly store: KeyValueStore
+  readonly keys: IndexKeys
+  /** The store key of a row of the tracked keyspace. */
+  key(name: string): Uint8Array
+  /** The names of the marked rows. */
+  marked(): Promise<string[]>
+}
+
+/** A case on a tracked keyspace. Its index rows lie outside the case's prefix, so they are removed afterwards. */
+const tracked = (name: string, run: (tracked: Tracked) => Promise<void>): ConformanceCase => ({
+  name,
+  guarantee: 'change tracking: a commit marks the rows that it writes without maintaining their indexes',
+  needs: ['changeTracking'],
+  run: (context) =>
+    withStore(context, async (store) => {
+      const keys = new IndexKeys(`${context.prefix.replaceAll('\0', '/').replace(/^\+/, '')}tracked`)
+      const rowsUnder = (prefix: Uint8Array) => collect(store.range(prefixRange(prefix)))
+      await store.put(keys.definitions, utf8('{}'))
+      await run({
+        context,
+        store,
+        keys,
+        key: (row) => concatBytes([keys.keyspacePrefix, utf8(row)]),
+        marked: async () =>
+          (await rowsUnder(keys.markPrefix)).map(({ key }) => text(key.subarray(keys.markPrefix.length))),
+      })
+      await store.delete(keys.definitions)
+      const rows = [...(await rowsUnder(keys.prefix)), ...(await rowsUnder(keys.keyspacePrefix))]
+      if (rows.length > 0) await store.commit({ operations: rows.map(({ key }) => remove(key)) })
+    }),
+})
+
+export const changeMarkCases: readonly ConformanceCase[] = [
+  tracked('a foreign put or delete writes a mark with its version', async ({ store, keys, key, marked }) => {
+    const mark = keys.mark(utf8('a'))
+    for (let i = 0; i < 2; i++) {
+      const { version } = await store.put(key('a'), one)
+      const found = await store.get(mark)
+      expectEqual([found.version, found.value?.length], [version, 0], 'the version and size of the mark')
+    }
+    await store.delete(mark)
+    await store.delete(key('a'))
+    await store.delete(key('never written'))
+    await store.commit({ comparisons: [{ key: mark, version: absent }], operations: [put(key('refused'))] })
+    expectEqual(await marked(), ['a'], 'the marked rows')
+  }),
+  tracked('a commit that maintains a row does not mark it', async ({ store, keys, key, marked }) => {
+    const rowOf = (name: string): Uint8Array => keys.row(utf8(name))
+    const operations = [put(key('a')), put(rowOf('a')), put(key('b')), remove(rowOf('c')), put(key('c'))]
+    const result = await store.commit({ operations })
+    expectEqual(result.committed && result.existed.length, 5, 'the number of results')
+    expectEqual(await marked(), ['b'], 'the marked rows')
+    await store.commit({ operations: [put(key('b')), remove(keys.mark(utf8('b')))] })
+    await store.commit({ operations: [put(keys.mark(utf8('d'))), put(key('d'))] })
+    expectEqual(await marked(), ['d'], 'the marked rows after commits that wrote marks themselves')
+  }),
+  tracked('only a keyspace with definitions is tracked', async ({ store, keys, key, marked }) => {
+    const neighbour = new IndexKeys(concatBytes([keys.keyspacePrefix.subarray(0, -1), one]))
+    const other = concatBytes([neighbour.keyspacePrefix, one])
+    await store.put(other, one)
+    await store.delete(other)
+    expectEqual((await store.get(neighbour.mark(one))).exists, false, 'whether another keyspace has a mark')
+    await store.delete(keys.definitions)
+    await store.put(key('a'), one)
+    await store.put(keys.definitions, utf8('{}'))
+    await store.put(key('b'), one)
+    expectEqual(await marked(), ['b'], 'the marked rows')
+  }),
+  tracked('a key too long for its mark marks every row', async ({ store, keys, key, marked }) => {
+    const longest = 'x'.repeat(limits.keyBytesMax - keys.markPrefix.length)
+    await store.commit({ operations: [longest, `${longest}1`, `${longest}2`].map((name) => put(key(name))) })
+    expectEqual(await marked(), ['', longest], 'the marked rows')
+  }),
+  tracked('appends, claims and concurrent writes are marked', async ({ store, key, keys, marked }) => {
+    await store.commit({ operations: [{ kind: 'append', key: key('log/'), value: one }] })
+    await store.commit({ operations: [put(key('from/a')), put(keys.row(utf8('from/a')))] })
+    const sources = [{ prefix: key('from/'), from: utf8(''), into: key('into/') }]
+    await claimRows(store, { selections: [{ sources, limit: 1 }], label: one })
+    const names = Array.from({ length: 20 }, (_, i) => `many/${10 + i}`)
+    await Promise.all(names.map((name) => store.put(key(name), one)))
+    const appended = text(numberedKey(utf8('log/'), 1))
+    expectEqual(await marked(), ['from/a', 'into/a', appended, ...names], 'the marked rows')
+  }),
+  tracked(
+    'expiry marks nothing, and a mark does not expire',
+    async ({ context, store, keys, key, marked }) => {
+      const ttlMs = limits.ttlMsMin
+      const lease = await store.lease({ ttlMs: 60_000 })
+      await store.commit({
+        operations: [
+          { kind: 'put', key: key('timed'), value: one, ttlMs },
+          { kind: 'put', key: key('leased'), value: one, lease },
+          { kind: 'put', key: key('foreign'), value: one, ttlMs },
+          put(keys.row(utf8('timed'))),
+          put(keys.row(utf8('leased'))),
+        ],
+      })
+      await lease.release()
+      const isEmpty = async () => (await collect(store.range(prefixRange(keys.keyspacePrefix)))).length === 0
+      await eventually(context, 'the rows expire', isEmpty)
+      expectEqual(await marked(), ['foreign'], 'the marked rows')
+    },
+  ),
+  tracked('a watch reports a mark', async ({ context, store, keys, key }) => {
+    const from = await store.cursor()
+    const { version } = await store.put(key('a'), one)
+    const changes = store.watch(prefixRange(keys.markPrefix), { from })[Symbol.asyncIterator]()
+    const { value } = await within(context, 'the watch reports the mark', changes.next())
+    expectEqual(
+      [value?.kind, value?.key, value?.version],
+      ['put', keys.mark(utf8('a')), version],
+      'the change',
+    )
+    await changes.return?.()
+  }),
+]
