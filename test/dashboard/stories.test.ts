@@ -36,7 +36,7 @@ test('the server plays a protocol, and refuses a story that it does not have', a
     ask('protocol=raft&fault=one-lies'),
   ])
   const { steps, isAgreed } = (await known.json()) as Story
-  expect([steps[0]!.said.en, isAgreed]).toEqual(['Node 1 asked all others: can you commit?', false])
+  expect([steps[0]!.said.en, isAgreed]).toEqual(['Node 1 asked all others to prepare and vote.', false])
   expect(unknown.status).toBe(400)
   expect(await unknown.text()).toContain('this protocol has no such story')
 })

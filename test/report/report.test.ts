@@ -104,8 +104,10 @@ describe.runIf(requireChromium())('a report in a browser', () => {
       .poll(() => column(page, 3))
       .toSatisfy((texts: string[]) => texts.every((text) => text === '0'))
     await filterOf(page).getByLabel('Process').fill('')
-    await filterOf(page).getByLabel('Value, answer or error').fill('no such value')
-    await expect.poll(() => page.locator('#list tbody').textContent()).toContain('No operation is like that')
+    await filterOf(page).getByLabel('Value, response or error').fill('no such value')
+    await expect
+      .poll(() => page.locator('#list tbody').textContent())
+      .toContain('No operation matches the filter')
     await page.getByRole('button', { name: 'Clear' }).click()
     await filterOf(page).getByLabel('only in anomalies').check()
     await expect.poll(() => found(page)).toMatch(/^2 of /)

@@ -83,7 +83,7 @@ function recordOf(
       seed,
       faultKinds: ['kill', 'pause', 'partition'],
       options: {
-        rate: `${ratePerSecond} calls a second`,
+        rate: `${ratePerSecond} calls per second`,
         concurrency: WORKERS,
         'time limit': `${durationMs / 1_000} s`,
       },

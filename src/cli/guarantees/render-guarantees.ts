@@ -13,7 +13,7 @@ export function renderGuarantees(cells: readonly Cell[], seeds: number): string 
     levelNames.map((level) => [level, ...kinds.map((kind) => markOf(cellOf(kind, level)))]),
   )
   const columns = table(
-    ['kind', 'after `dure keyspace create NAME`', 'the next stronger promise'],
+    ['kind', 'after `dure keyspace create NAME`', 'the next stronger guarantee'],
     kinds.map((kind) => [
       kind.name,
       commandOf(kind),

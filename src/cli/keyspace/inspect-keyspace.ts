@@ -39,7 +39,8 @@ export async function repair(context: CommandContext, name: string, options: Glo
   }
   const more = repaired > shown.length && shown.length > 0 ? `, ${shown.length} of which are shown` : ''
   const equal = away.length === 0 ? 'all replicas are equal' : 'the replicas that were compared are equal'
-  const result = repaired === 0 ? equal : `${formatCount(repaired)} stale replicas were repaired${more}`
+  const stale = repaired === 1 ? '1 stale replica was' : `${formatCount(repaired)} stale replicas were`
+  const result = repaired === 0 ? equal : `${stale} repaired${more}`
   say(context, `${context.styles.stderr(away.length === 0 ? 'good' : 'warn', 'done')}  ${name}: ${result}`)
   if (away.length > 0)
     say(context, `      not compared, because they do not answer: nodes ${away.join(', ')}`)

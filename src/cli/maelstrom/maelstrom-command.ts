@@ -49,8 +49,11 @@ function addNodeCommand(maelstrom: Command, { shell }: CommandContext): void {
 
 function addTestCommand(maelstrom: Command, context: CommandContext): void {
   withExamples(maelstrom.command('test'), [
-    ['dure maelstrom test --workload echo --bin ./echo.py', 'does it speak the protocol?'],
-    ['dure maelstrom test --workload lin-kv --bin ./kv.py --nemesis partition', 'is it linearizable?'],
+    ['dure maelstrom test --workload echo --bin ./echo.py', 'check that it implements the protocol'],
+    [
+      'dure maelstrom test --workload lin-kv --bin ./kv.py --nemesis partition',
+      'check linearizability under network partitions',
+    ],
     ['dure maelstrom test --workload broadcast --bin ./node --node-count 25 --latency 100', ''],
     ['dure maelstrom test --workload lin-kv --bin node -- ./server.js --verbose', 'pass arguments'],
   ])

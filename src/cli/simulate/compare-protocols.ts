@@ -13,12 +13,12 @@ import { renderTable } from '../output/table.ts'
 
 /** Each protocol runs with the fewest nodes that tolerate one faulty node. */
 const protocols = [
-  { name: 'raft', nodes: 3, survives: '1 dead node', begin: study(() => raftNodes, 3) },
-  { name: 'paxos', nodes: 3, survives: '1 dead node', begin: study(() => paxosNodes, 3) },
-  { name: 'zab', nodes: 3, survives: '1 dead node', begin: study(() => zabNodes, 3) },
-  { name: 'pbft', nodes: 4, survives: '1 liar', begin: study(pbftNodes, 4) },
+  { name: 'raft', nodes: 3, survives: '1 crash', begin: study(() => raftNodes, 3) },
+  { name: 'paxos', nodes: 3, survives: '1 crash', begin: study(() => paxosNodes, 3) },
+  { name: 'zab', nodes: 3, survives: '1 crash', begin: study(() => zabNodes, 3) },
+  { name: 'pbft', nodes: 4, survives: '1 Byzantine node', begin: study(pbftNodes, 4) },
   { name: 'two-phase', nodes: 3, survives: 'all, by waiting', begin: commit(2) },
-  { name: 'three-phase', nodes: 3, survives: '1 dead node, no cut', begin: commit(3) },
+  { name: 'three-phase', nodes: 3, survives: '1 crash, no partition', begin: commit(3) },
 ] as const
 
 function study<Message extends object, Saved>(
@@ -37,11 +37,11 @@ const columns = [
   'NODES',
   'SURVIVES',
   'DISAGREED',
-  'IN A ROW',
+  'DELAYS',
   'MESSAGES',
   'BYTES',
   'WAIT: CRASH',
-  'CUT',
+  'PARTITION',
 ]
 
 /** `dure compare`: runs each protocol on the same seeds, and prints a row with its costs. */
@@ -88,6 +88,6 @@ export async function compareProtocols(
   await writeData(context, renderTable(titles, cells, context.styles.stdout))
   say(
     context,
-    'IN A ROW, MESSAGES, BYTES: sequential messages, all messages and their size for one decision without faults, heartbeats included. WAIT: the longest wait for a decision during crashes (CRASH) and network partitions (CUT).',
+    'DELAYS, MESSAGES, BYTES: sequential messages, all messages and their size for one decision without faults, heartbeats included. WAIT: the longest wait for a decision during crashes (CRASH) and network partitions (PARTITION).',
   )
 }

@@ -5,17 +5,19 @@ import { protocolNames } from '../../protocols/story/protocol-names.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
 
 const page = join(import.meta.dirname, '../../../docs/consensus.md')
-const example = /```\n\$ npx dure ([^\n]*)\n[\s\S]*?```/g
+const example = /```text\n\$ npx dure ([^\n]*)\n[\s\S]*?```/g
 /** It runs a hundred seeds per protocol, so only `.ci/run` enables it. */
 const isLong = (command: string) => command === 'compare' && process.env.DURE_COMPARE === undefined
 
-test('the page shows what its commands say; -u writes it anew', async () => {
+test('the page shows the output of its commands; -u regenerates it', async () => {
   const text = readFileSync(page, 'utf8')
   let written = text
-  for (const [block, command] of text.matchAll(example)) {
+  const examples = [...text.matchAll(example)]
+  expect(examples.length).toBeGreaterThan(protocolNames.length)
+  for (const [block, command] of examples) {
     if (isLong(command!)) continue
     const { stdout } = await runInProcess(command!.split(' '))
-    written = written.replace(block, () => `\`\`\`\n$ npx dure ${command}\n${stdout}\`\`\``)
+    written = written.replace(block, () => `\`\`\`text\n$ npx dure ${command}\n${stdout}\`\`\``)
   }
   await expect(written).toMatchFileSnapshot(page)
 })

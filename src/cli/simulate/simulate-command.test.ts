@@ -52,6 +52,13 @@ test('a rare path that no seed reached is named, and is no failure', async () =>
   expect(code).toBe(exitCodes.fine)
 })
 
+test('the text output counts the rare paths without listing them', async () => {
+  reportOf = (seed) => reportWith(seed, ['storage/torn-tail-cut'])
+  const { stdout } = await simulate('--seeds', '3')
+  expect(stdout).toMatch(new RegExp(`rare code paths reached +1 of ${markNames.length} `))
+  expect(stdout).not.toContain('storage/torn-tail-cut')
+})
+
 test('an invalid seed is named, with what broke, and the exit code is 1', async () => {
   reportOf = (seed) => ({
     ...reportWith(seed, markNames),

@@ -273,18 +273,23 @@ function render(
   missed: readonly string[],
 ): string {
   const number = (value: number) => Math.round(value).toLocaleString('en')
+  const hits = Object.values(tally.marks)
   const rows: [string, string][] = [
-    ['operations', `${number(tally.operations)}, ${number(tally.acknowledged)} answered`],
+    ['operations', `${number(tally.operations)}, ${number(tally.acknowledged)} acknowledged`],
     ['crashes, pauses', `${number(tally.faults.crashes)}, ${number(tally.faults.pauses)}`],
     ['partitions, clogged links', `${number(tally.faults.partitions)}, ${number(tally.faults.clogs)}`],
     ['disk faults, clock jumps', `${number(tally.faults.diskFaults)}, ${number(tally.faults.clockJumps)}`],
     [
-      'watches moved, compacted',
+      'watches reopened, compacted',
       `${number(tally.faults.watchesReopened)}, ${number(tally.faults.watchesCompacted)}`,
     ],
     [
       'leases granted, expired',
       `${number(tally.faults.leasesGranted)}, ${number(tally.faults.leasesExpired)}`,
+    ],
+    [
+      'rare code paths reached',
+      `${hits.filter((count) => count > 0).length} of ${hits.length} (--json lists them)`,
     ],
     ['events', `${number(tally.events)}, ${number(tally.events / seconds)} per second`],
     [
@@ -301,14 +306,6 @@ function render(
     rows.map((row) => row.map((text) => ({ text }))),
     styles.stdout,
   )
-  const marks = Object.entries(tally.marks).map(([name, count]) => [
-    { text: name },
-    { text: number(count), tone: count === 0 ? ('warn' as const) : ('plain' as const) },
-  ])
-  const markColumns = [
-    { title: 'RARE PATH', align: 'left' },
-    { title: 'HITS', align: 'right' },
-  ] as const
   const verdict =
     tally.failures.length === 0
       ? styles.stdout('good', `valid: ${number(tally.valid)} of ${number(tally.seeds)} seeds`)
@@ -320,5 +317,5 @@ function render(
     missed.length > 0
       ? `no seed reached these rare paths, so they were not tested: ${missed.join(', ')}\n`
       : ''
-  return `${table}\n${renderTable(markColumns, marks, styles.stdout)}\n${untested}${verdict}\n`
+  return `${table}\n${untested}${verdict}\n`
 }

@@ -6,11 +6,13 @@ const simulate = (line: string) => runInProcess(['simulate', ...line.split(' ')]
 
 test('two phases block and agree, and three phases disagree when the network splits', async () => {
   const two = await simulate('--protocol two-phase --seeds 40 --from 1')
-  expect(two.stdout).toMatch(/the coordinator died at \d+ ms, and nodes? [\d, ]+ kept all locks/)
+  expect(two.stdout).toMatch(/the coordinator crashed at \d+ ms, and nodes? [\d, ]+ held all locks/)
   expect(two.stdout).toMatch(/\nNodes never disagreed, and some were blocked\.\n$/)
   expect(two.code).toBe(exitCodes.fine)
   const three = await simulate('--protocol three-phase --seeds 40 --from 1')
-  expect(three.stdout).toMatch(/the network split at \d+ ms, node \d committed at \d+ ms, node \d aborted/)
+  expect(three.stdout).toMatch(
+    /the network was partitioned at \d+ ms, node \d committed at \d+ ms, node \d aborted/,
+  )
   expect(three.stdout).toMatch(/\nNodes disagreed, and none was blocked\.\n$/)
   expect(three.code).toBe(exitCodes.no)
   const whole = await simulate('--protocol three-phase --seeds 40 --from 1 --without partition')
@@ -19,7 +21,7 @@ test('two phases block and agree, and three phases disagree when the network spl
 
 test('Paxos agrees, and the price of a value is told', async () => {
   const { code, stdout } = await simulate('--protocol paxos --seeds 5 --from 1')
-  expect(stdout).toContain('\nWhen nothing went wrong, a value was decided after 2 messages')
+  expect(stdout).toContain('\nWithout faults, a value was decided after 2 message delays')
   expect(stdout).toMatch(/\nNodes never disagreed, and every value was decided\.\n$/)
   expect(code).toBe(exitCodes.fine)
 })
@@ -29,13 +31,11 @@ test('one liar of four is harmless to PBFT, and two are not', async () => {
   // The Byzantine node proposes two values for the same log position.
   expect(one.stdout).toMatch(/node 2 ◀ node 1, a liar, .*: propose view=0 place=0 value="value 1"/)
   expect(one.stdout).toMatch(/node 3 ◀ node 1, a liar, .*: propose view=0 place=0 value="value 2"/)
-  expect(one.stdout).toContain('\n1 of 4 nodes lied. This protocol stands at most 1.\n')
+  expect(one.stdout).toContain('\n1 of 4 nodes were Byzantine. This protocol tolerates at most 1.\n')
   expect(one.stdout).toMatch(/\nNodes never disagreed, and every value was decided\.\n$/)
   expect(one.code).toBe(exitCodes.fine)
   const two = await simulate('--protocol pbft --nodes 4 --liars 2 --seeds 10 --from 1')
-  expect(two.stdout).toMatch(
-    /for place \d+ of the log node \d decided "value \d+" at \d+ ms, and node \d decided/,
-  )
+  expect(two.stdout).toMatch(/for log slot \d+, node \d decided "value \d+" at \d+ ms, and node \d decided/)
   expect(two.stdout).toMatch(/\nNodes disagreed in \d+ seeds\.\n$/)
   expect(two.code).toBe(exitCodes.no)
 })
@@ -70,7 +70,7 @@ test('options that mean nothing here are refused', async () => {
 
 test('a short run is told step by step, with its one fault', async () => {
   const paxos = await simulate('--protocol paxos --show one-lies')
-  expect(paxos.stdout).toContain('Node 1 (a liar) told nodes 3 and 5 the decision: “B” for place 1')
+  expect(paxos.stdout).toContain('Node 1 (Byzantine) sent the decision to nodes 3 and 5: “B” for slot 1')
   expect(paxos.stdout).toMatch(/\nThe honest nodes disagree: their logs differ\.\n$/)
   expect(paxos.code).toBe(exitCodes.no)
   // One more honest node for each liar, and they are harmless.

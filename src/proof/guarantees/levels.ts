@@ -45,7 +45,7 @@ const ofSessions = (means: string, workload: Workload): Level => ({
  */
 export const levels = {
   agreement: {
-    means: 'in the end all nodes have the same values',
+    means: 'all replicas eventually converge to the same values',
     workload: {
       ...convergenceLoad,
       plan: (options) => ({
@@ -55,24 +55,24 @@ export const levels = {
     },
   },
   convergence: {
-    means: 'no acknowledged write is lost to an older one',
+    means: 'no acknowledged write is overwritten by an older one',
     workload: convergenceLoad,
     on: { link: durableOverLink },
   },
-  'own-writes': ofSessions('with a session token no client sees less than it wrote', ownWritesLoad),
-  session: ofSessions('without a token no client sees less than it wrote or saw before', session),
+  'own-writes': ofSessions('read-your-writes, with a session token', ownWritesLoad),
+  session: ofSessions('read-your-writes and monotonic reads, without a session token', session),
   carts: {
-    means: 'in the end a value has every item that clients added to it',
+    means: 'a value eventually contains every item that clients added to it',
     workload: cartsLoad({}),
     on: { set: cartsLoad({ isSet: true }) },
   },
   'current-carts': {
-    means: 'every read has all acknowledged items',
+    means: 'every read contains all acknowledged items',
     workload: cartsLoad({ isCurrent: true }),
     on: { set: cartsLoad({ isSet: true, isCurrent: true }) },
   },
   additions: {
-    means: 'in the end every acknowledged addition counts once',
+    means: 'every acknowledged addition is eventually counted exactly once',
     workload: additionsLoad({ isCounter: false }),
     on: { counter: additionsLoad({}) },
   },
@@ -81,26 +81,29 @@ export const levels = {
     workload: counter,
     on: { counter: additionsLoad({ isCurrent: true }) },
   },
-  register: { means: 'no read is old: each key is linearizable', workload: register },
+  register: { means: 'no stale reads: each key is linearizable', workload: register },
   'cas-register': { means: 'compare-and-set is linearizable', workload: casRegister },
   'unique-ids': { means: 'no two writes of a key get the same version', workload: uniqueIds },
   lock: { means: 'a key that is used as a lock has one holder at a time', workload: lock },
-  set: { means: 'a list has every key that was created before it', workload: set },
+  set: { means: 'listing keys returns every key that was created before the call', workload: set },
   log: { means: 'appends are numbered without gaps', workload: log },
-  queue: { means: 'each job is taken out once', workload: queue },
-  'long-fork': { means: 'all lists show writes of different keys in one order', workload: longFork },
+  queue: { means: 'each job is dequeued exactly once', workload: queue },
+  'long-fork': {
+    means: 'all range reads observe writes to different keys in the same order',
+    workload: longFork,
+  },
   'rw-register': { means: 'transactions on registers are strictly serializable', workload: rwRegister },
   'list-append': { means: 'transactions on lists are strictly serializable', workload: listAppend },
-  bank: { means: 'a list outside a transaction never shows half a transfer', workload: bank },
+  bank: { means: 'a range read outside a transaction never observes a partial transfer', workload: bank },
   'two-keyspaces': {
     means: 'transactions over several keyspaces are strictly serializable',
     workload: overTwoKeyspaces(listAppend),
   },
   watch: {
-    means: 'all watchers see all changes in one order',
+    means: 'all watchers receive all changes in the same order',
     workload: { ...watch, plan: watchFrom(beginningOfWatch) },
   },
-  lease: { means: 'a key on a lease fences its earlier holders', workload: lease },
+  lease: { means: 'a key attached to a lease fences off its earlier holders', workload: lease },
 } as const satisfies Record<string, Level>
 export type LevelName = keyof typeof levels
 export const levelNames = Object.keys(levels) as readonly LevelName[]

@@ -42,7 +42,7 @@ describe('a page of a run', () => {
     const other = renderReport({ ...small, results })
     expect(other).toContain(`<span>${title}</span>`)
     expect(other).toContain(meaning)
-    expect(other).not.toContain('What is wrong')
+    expect(other).not.toContain('Anomalies found')
   })
 })
 

@@ -84,18 +84,18 @@ function changesOf(
 describe('what the model of the state machine does not accept', () => {
   test('a key that goes at its time, and not after it', () => {
     commit(2, 0, [put('a', { ttlMs: TTL_MS })])
-    expect(() => advance(3, TTL_MS, ['a'])).toThrow('removed a before its time')
+    expect(() => advance(3, TTL_MS, ['a'])).toThrow('removed a before its expiry')
   })
 
-  test('a key that stays beyond its time', () => {
+  test('a key that stays after its expiry', () => {
     commit(2, 0, [put('a', { ttlMs: TTL_MS })])
-    expect(() => advance(3, TTL_MS + 1, [])).toThrow('beyond its time')
+    expect(() => advance(3, TTL_MS + 1, [])).toThrow('after its expiry')
   })
 
   test('a key that outlives its lease, and a put with a lease that is over', () => {
     commit(2, 0, [put('a', { lease })])
-    expect(() => advance(3, TTL_MS + 1, [])).toThrow('beyond its time')
-    expect(() => commit(4, TTL_MS + 1, [put('b', { lease })], ['a'])).toThrow('which is gone')
+    expect(() => advance(3, TTL_MS + 1, [])).toThrow('after its expiry')
+    expect(() => commit(4, TTL_MS + 1, [put('b', { lease })], ['a'])).toThrow('which does not exist')
   })
 
   test('a lease that is kept and said to be gone, and the other way around', () => {
@@ -106,17 +106,17 @@ describe('what the model of the state machine does not accept', () => {
         { kind: 'leases-kept', kept: [kept] },
         [],
       )
-    expect(keep(TTL_MS, false)).toThrow('kept is false')
-    expect(keep(TTL_MS + 1, true)).toThrow('kept is true')
+    expect(keep(TTL_MS, false)).toThrow('kept = false')
+    expect(keep(TTL_MS + 1, true)).toThrow('kept = true')
   })
 
   test('a change without a command, or a command without its change', () => {
     commit(2, 0, [put('a')])
-    expect(() => advance(3, 1, ['a'])).toThrow('removed a before its time')
+    expect(() => advance(3, 1, ['a'])).toThrow('removed a before its expiry')
     const silent = { kind: 'committed', version: versionFromNumber(4), existed: [true] } as const
     const again = { kind: 'commit', logTimeMs: 1, session: sessionId(0), sequence: 0, lowWater: 0 } as const
     const command: Command = { ...again, idempotencyKey: '', comparisons: [], operations: [put('a')] }
-    expect(() => state.step(4, command, silent, [])).toThrow('changed too little')
+    expect(() => state.step(4, command, silent, [])).toThrow('reported too few changes')
   })
 })
 
@@ -153,5 +153,5 @@ test('a lease that is over when it is ended excuses no more than its part', () =
   commit(2, 0, [put('a', { lease }), put('b', { lease }), put('d', { ttlMs: TTL_MS })])
   const command: Command = { kind: 'end-lease', logTimeMs: TTL_MS + 1, lease }
   const end = () => state.step(3, command, { kind: 'lease-ended', existed: false }, changesOf(3, ['a', 'b']))
-  expect(end).toThrow('left d beyond its time')
+  expect(end).toThrow('left d after its expiry')
 })

@@ -81,10 +81,10 @@ export class ExpectedState {
     const all = happened ? this.#numbered(index, command, result) : []
     const operations = happened ? effective(all, result) : []
     const removedCount = changes.length - operations.length
-    if (removedCount < 0) throw new UnexpectedStep(`entry ${index} changed too little`)
+    if (removedCount < 0) throw new UnexpectedStep(`entry ${index} reported too few changes`)
     for (const [i, { ordinal, version }] of changes.entries()) {
       if (ordinal !== i + 1 || version !== index)
-        throw new UnexpectedStep(`entry ${index} counts its changes wrong`)
+        throw new UnexpectedStep(`entry ${index} reported a wrong number of changes`)
     }
     const ending = command.kind === 'end-lease' ? command.lease : undefined
     this.#remove(index, changes.slice(0, removedCount), ending)
@@ -141,7 +141,7 @@ export class ExpectedState {
         throw new UnexpectedStep(`entry ${index} changed ${key} without a command`)
       const isDue = this.#isDue(row)
       const isEnded = row.lease !== undefined && row.lease === ending
-      if (!isDue && !isEnded) throw new UnexpectedStep(`entry ${index} removed ${key} before its time`)
+      if (!isDue && !isEnded) throw new UnexpectedStep(`entry ${index} removed ${key} before its expiry`)
       // An expired lease may be removed by expiry just before it is ended.
       if (isDue) expired++
       if (isDue && row.lease === undefined) this.#events.keyExpired(key, row)
@@ -157,7 +157,7 @@ export class ExpectedState {
     const isBounded = expired + gone + this.#carried >= this.#expiredPerEntryMax
     if (!isBounded) {
       const left = this.#firstDue(ending)
-      if (left !== undefined) throw new UnexpectedStep(`entry ${index} left ${left} beyond its time`)
+      if (left !== undefined) throw new UnexpectedStep(`entry ${index} left ${left} after its expiry`)
       this.#carried = 0
     } else this.#carried += gone
   }
@@ -201,30 +201,34 @@ export class ExpectedState {
   ): void {
     for (const { key, version } of comparisons) {
       if ((this.rows.get(text(key))?.version ?? 0) !== version)
-        throw new UnexpectedStep(`entry ${index} happened though ${text(key)} has not version ${version}`)
+        throw new UnexpectedStep(
+          `entry ${index} was applied although ${text(key)} does not have version ${version}`,
+        )
     }
     for (const [i, operation] of all.entries()) {
       const existed = this.rows.has(text(operation.key))
       if (result.existed[i] !== existed)
-        throw new UnexpectedStep(`entry ${index} says of ${text(operation.key)} that existed is ${!existed}`)
+        throw new UnexpectedStep(
+          `entry ${index} wrongly reported existed = ${!existed} for ${text(operation.key)}`,
+        )
     }
     for (const [i, operation] of operations.entries()) {
       const key = text(operation.key)
       const change = changes[i]!
       const row = this.rows.get(key)
       if (text(change.key) !== key || (change.value === undefined) !== (operation.kind === 'delete'))
-        throw new UnexpectedStep(`entry ${index} did not tell its change of ${key}`)
+        throw new UnexpectedStep(`entry ${index} did not report its change to ${key}`)
       if (operation.kind === 'delete') {
         if (row !== undefined) this.#drop(key, row)
         continue
       }
       const { lease, ttlMs } = operation
       if (lease !== undefined && !this.isLive(lease))
-        throw new UnexpectedStep(`entry ${index} put ${key} with lease ${lease}, which is gone`)
+        throw new UnexpectedStep(`entry ${index} put ${key} with lease ${lease}, which does not exist`)
       if (row !== undefined) this.#drop(key, row)
       const value = text(operation.value)
       if (text(change.value!) !== value)
-        throw new UnexpectedStep(`entry ${index} told another value of ${key}`)
+        throw new UnexpectedStep(`entry ${index} reported a different value for ${key}`)
       const expiresAtMs = ttlMs === undefined ? Number.POSITIVE_INFINITY : this.logTimeMs + ttlMs
       this.rows.set(key, { version: result.version, value, expiresAtMs, lease })
       if (ttlMs !== undefined && ttlMs < LONG_TTL_MS) this.#timed.add(key)
@@ -236,7 +240,9 @@ export class ExpectedState {
     switch (command.kind) {
       case 'commit':
         if (result.kind === 'lease-gone' && this.isLive(result.lease))
-          throw new UnexpectedStep(`entry ${index} says that lease ${result.lease} is gone, and it is there`)
+          throw new UnexpectedStep(
+            `entry ${index} reported that lease ${result.lease} is missing, but it exists`,
+          )
         return
       case 'grant-lease': {
         if (result.kind !== 'lease-granted' || result.lease !== index) return
@@ -248,7 +254,9 @@ export class ExpectedState {
         if (result.kind !== 'leases-kept') return
         for (const [i, id] of command.leases.entries()) {
           if (result.kept[i] !== this.isLive(id))
-            throw new UnexpectedStep(`entry ${index} says of lease ${id} that kept is ${result.kept[i]}`)
+            throw new UnexpectedStep(
+              `entry ${index} wrongly reported kept = ${result.kept[i]} for lease ${id}`,
+            )
           if (!result.kept[i]) continue
           const lease = this.leases.get(id)!
           lease.expiresAtMs = this.logTimeMs + lease.ttlMs
@@ -258,9 +266,12 @@ export class ExpectedState {
         if (result.kind !== 'lease-ended') return
         const { lease } = command
         if (result.existed !== this.isLive(lease))
-          throw new UnexpectedStep(`entry ${index} says of lease ${lease} that existed is ${result.existed}`)
+          throw new UnexpectedStep(
+            `entry ${index} wrongly reported existed = ${result.existed} for lease ${lease}`,
+          )
         const key = this.leases.get(lease)?.keys.values().next().value
-        if (key !== undefined) throw new UnexpectedStep(`entry ${index} ended lease ${lease} and left ${key}`)
+        if (key !== undefined)
+          throw new UnexpectedStep(`entry ${index} ended lease ${lease} without deleting ${key}`)
         if (result.existed) this.#events.leaseEnded(lease)
         this.leases.delete(lease)
         this.#over.delete(lease)

@@ -41,7 +41,7 @@ export class HandoverPartition implements Invariant {
     if (this.#world.nowMs >= this.#untilMs || !this.#random.chance(this.#probability)) return
     const leader = this.#world.member(message.to)
     if (leader === undefined) return
-    this.#world.note(`${leader.name} is cut off from its peers while it hands over`, leader)
+    this.#world.note(`${leader.name} is isolated from its peers during a leadership transfer`, leader)
     for (const other of this.#world.processes) {
       if (other.nodeId !== 0 && other !== leader) this.#world.network.cut(leader, other)
     }

@@ -21,7 +21,7 @@ export function pendingPartitionWork(nodes: readonly EmbeddedNode[]): string | u
     maps,
     nodes.map(({ nodeId }) => nodeId).filter((node) => !drained.includes(node)),
   )
-  return move && `the balancer has not come to rest: ${move.reason}`
+  return move && `the balancer still plans a move: ${move.reason}`
 }
 
 function unrestOfPartition(nodes: readonly EmbeddedNode[], partition: Partition): string | undefined {

@@ -259,7 +259,7 @@ function* live(
   if (!(yield { world, until: progressed, withinMs: LIVENESS_MS_MAX })) {
     const stuck = all.flatMap(({ completed, name }, i) => (completed > before[i]! + 1 ? [] : [name]))
     throw world.failure(
-      new BrokenInvariant('liveness', `all faults are healed, but ${stuck.join(', ')} got no answers`),
+      new BrokenInvariant('liveness', `all faults are healed, but ${stuck.join(', ')} received no responses`),
     )
   }
   load.end()
@@ -270,8 +270,8 @@ function* live(
     load.isOver && cluster.isConverged && operator.isSettled && churn.isOver && hasNoLeases()
   if (!(yield { world, until: isSame, withinMs: load.endWithinMs })) {
     const what = !operator.isSettled
-      ? 'the nodes that are whole cannot all be made voters'
-      : (churn.unfinished ?? 'the nodes do not come to the same state, or keep leases that are over')
+      ? 'not all healthy nodes can be made voters'
+      : (churn.unfinished ?? 'the nodes do not converge to the same state, or they keep expired leases')
     throw world.failure(new BrokenInvariant('liveness', `all faults are healed, but ${what}`))
   }
   compareStates(world, cluster, churn)
@@ -286,7 +286,7 @@ function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wa
     if (unrest === undefined) return
     if (world.nowMs >= untilMs)
       throw world.failure(
-        new BrokenInvariant('partitions come to rest', `all faults are healed, but ${unrest}`),
+        new BrokenInvariant('partition splits and moves finish', `all faults are healed, but ${unrest}`),
       )
     yield { world, until: () => false, withinMs: 1_000 }
   }
@@ -295,7 +295,7 @@ function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wa
 /** All nodes hold what was committed, and nothing else. */
 function compareStates(world: Simulation, cluster: SimulatedCluster, { truth, wrongCopy }: Churn): void {
   if (wrongCopy !== undefined)
-    throw world.failure(new BrokenInvariant('rows and then changes make a copy', wrongCopy))
+    throw world.failure(new BrokenInvariant('listed rows plus watched changes match the store', wrongCopy))
   const { rows } = truth.expected
   for (const { id, node } of cluster.alive) {
     const { stateMachine, appliedIndex, table } = node!.groups[0]!
@@ -311,9 +311,9 @@ function compareStates(world: Simulation, cluster: SimulatedCluster, { truth, wr
         throw differs(`${key} is ${found}, committed was ${expected?.value} (version ${expected?.version})`)
       count++
     }
-    if (count !== rows.size) throw differs(`are ${count} rows, and there must be ${rows.size}`)
+    if (count !== rows.size) throw differs(`there are ${count} rows instead of ${rows.size}`)
     if (stateMachine.leaseCount > 0)
-      throw differs(`are ${stateMachine.leaseCount} leases, and all have ended`)
+      throw differs(`there are ${stateMachine.leaseCount} leases, although all have ended`)
     truth.compareFeed(id, appliedIndex, stateMachine.feed)
   }
 }

@@ -178,7 +178,7 @@ export class SimulatedCluster {
       return
     }
     throw new BrokenInvariant(
-      'a node that lost nothing starts',
+      'a node with intact storage starts',
       `node ${simulated.id} refused: ${error.message}`,
     )
   }

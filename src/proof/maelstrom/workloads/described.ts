@@ -1,15 +1,17 @@
 /** Each workload's requests and required property, in the recommended learning order. It imports no workload. */
 export const workloadDescriptions = {
-  echo: 'sends a string, and expects it back',
-  'unique-ids': 'requests ids; no two are the same, across all nodes',
-  broadcast: 'sends messages to one node each; in the end every node has all of them',
-  'g-set': 'adds elements to a set that only grows; in the end every node has all of them',
-  'g-counter': 'adds to a counter that only grows; in the end every node returns the sum',
-  'pn-counter': 'adds to and takes from a counter; in the end every node returns the sum',
-  'lin-kv': 'reads, writes and compares-and-sets single keys; each key is linearizable',
-  'txn-list-append': 'transactions that append to lists and read them; they satisfy the consistency model',
-  'txn-rw-register': 'transactions that write and read registers; they satisfy the consistency model',
-  kafka: 'sends to logs and polls them; nothing acknowledged is lost, and each client reads without gaps',
+  echo: 'sends a string; the response must contain the same string',
+  'unique-ids': 'requests ids; they must be unique across all nodes',
+  broadcast: 'sends each message to one node; every node must eventually have all messages',
+  'g-set': 'adds elements to a grow-only set; every node must eventually have all elements',
+  'g-counter': 'increments a grow-only counter; every node must eventually return the sum',
+  'pn-counter': 'increments and decrements a counter; every node must eventually return the sum',
+  'lin-kv': 'runs read, write and compare-and-set on single keys; each key must be linearizable',
+  'txn-list-append':
+    'runs transactions that append to and read lists; they must satisfy the consistency model',
+  'txn-rw-register':
+    'runs transactions that read and write registers; they must satisfy the consistency model',
+  kafka: 'appends to logs and polls them; no acknowledged record may be lost or skipped by a client',
 } as const
 
 export type WorkloadName = keyof typeof workloadDescriptions

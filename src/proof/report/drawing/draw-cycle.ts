@@ -37,13 +37,13 @@ function drawBox({ x, y }: { x: number; y: number }, transaction: Transaction, n
 export function meaningOf(kind: DependencyKind): string {
   switch (kind) {
     case 'ww':
-      return 'the second replaced what the first wrote'
+      return 'the second transaction overwrote a write of the first'
     case 'wr':
-      return 'the second read what the first wrote'
+      return 'the second transaction read a write of the first'
     case 'rw':
-      return 'the first did not see what the second wrote'
+      return 'the first transaction did not see a write of the second'
     case 'rw-predicate':
-      return 'the first read by a predicate what the second changed'
+      return 'the second transaction changed the result of a predicate read of the first'
     case 'process':
       return 'one client called the second after the first'
     case 'realtime':

@@ -30,7 +30,7 @@ function drawBar({ operation, x, y, width, isOpen }: SpaceTime['bars'][number]):
 }
 
 function titleOf({ process, text, call, end, outcome, role }: DrawnOperation): string {
-  const until = end === undefined ? 'it never ended' : `ended at event ${end}`
-  const place = role === 'blocked' ? '; no place for it is left' : ''
+  const until = end === undefined ? 'never completed' : `completed at event ${end}`
+  const place = role === 'blocked' ? '; it cannot be linearized' : ''
   return `${labelOf(process)}: ${text} (${outcome}), called at event ${call}, ${until}${place}`
 }

@@ -85,7 +85,7 @@ function listenToButtons(view: View): void {
     button.addEventListener('click', () => {
       void navigator.clipboard.writeText(button.dataset.copy!).then(
         () => (button.textContent = 'Copied'),
-        () => (button.textContent = 'Select it'),
+        () => (button.textContent = 'Copy failed: select the text'),
       )
     })
   }

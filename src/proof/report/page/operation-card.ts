@@ -26,14 +26,14 @@ export function operationCard(run: Run, row: number, kind: 'tip' | 'whole'): HTM
     cut(textOf(run, column[row]!)),
   )
   if (value !== 'nil') add('value', value!, 'text')
-  if (answer !== '') add('answer', answer!, 'text')
+  if (answer !== '') add('response', answer!, 'text')
   if (error !== '') add('error', error!, 'text')
   const [from, to, end] = [columns.from[row]!, columns.to[row]!, columns.end[row]!]
   if (packed.hasTimes) {
     add('time', `${formatTime(from, 1)} to ${end < 0 ? 'the end' : formatTime(to, 1)}`)
-    add('took', end < 0 ? 'never ended' : formatDuration(to - from))
+    add('latency', end < 0 ? 'never completed' : formatDuration(to - from))
   }
-  add('events', end < 0 ? `${columns.call[row]}, never ended` : `${columns.call[row]} to ${end}`)
+  add('events', end < 0 ? `${columns.call[row]}, never completed` : `${columns.call[row]} to ${end}`)
   for (const { name, calls } of packed.anomalies) {
     if (calls.includes(columns.call[row]!)) {
       add('anomaly', name, 'problem')

@@ -85,7 +85,7 @@ export class OperationsTable {
     const shown = [...this.#rows.subarray(start, start + PAGE)]
     this.#body.replaceChildren(...shown.map((row) => this.#line(row)))
     if (shown.length === 0) {
-      const none = element('td', 'quiet', 'No operation is like that.')
+      const none = element('td', 'quiet', 'No operation matches the filter.')
       none.setAttribute('colspan', '9')
       const line = element('tr')
       line.append(none)

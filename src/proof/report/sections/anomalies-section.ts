@@ -38,10 +38,10 @@ export function anomaliesSection(subject: ReportSubject): Html {
   const told = others.slice(DRAWN_MAX, TOLD_MAX)
   const left = others.length - drawn.length - told.length
   return html`<section id="anomalies" aria-labelledby="anomalies-title">
-<h2 id="anomalies-title">What is wrong <span class="count">${anomalies.length === 1 ? '1 anomaly' : `${formatCount(anomalies.length)} anomalies recorded`}</span></h2>
+<h2 id="anomalies-title">Anomalies found <span class="count">${anomalies.length === 1 ? '1 anomaly' : `${formatCount(anomalies.length)} anomalies recorded`}</span></h2>
 ${names.size > 1 && html`<ul class="names">${[...names].map(([name, places]) => html`<li><code>${name}</code> ${formatCount(places.length)}</li>`)}</ul>`}
 ${open.map((place) => anomalyCard(subject, anomalies[place]!, place))}
-${others.length > 0 && html`<details class="more"><summary>${formatCount(others.length)} more of ${names.size === 1 ? 'its kind' : 'these kinds'}</summary>${drawn.map((place) => anomalyCard(subject, anomalies[place]!, place))}${told.map((place) => anomalyInWords(subject, anomalies[place]!, place))}${left > 0 && html`<p class="note">And ${formatCount(left)} more, which the record of the run lists.</p>`}</details>`}
+${others.length > 0 && html`<details class="more"><summary>${formatCount(others.length)} more of ${names.size === 1 ? 'this type' : 'these types'}</summary>${drawn.map((place) => anomalyCard(subject, anomalies[place]!, place))}${told.map((place) => anomalyInWords(subject, anomalies[place]!, place))}${left > 0 && html`<p class="note">And ${formatCount(left)} more, which are listed in the results of the run.</p>`}</details>`}
 </section>`
 }
 
@@ -63,7 +63,7 @@ ${picture}
 ${witness !== undefined && lastSteps(witness)}
 ${meanwhile(during, startMs)}
 ${operationLinks(operations)}
-${anomaly.drawing !== undefined && html`<details class="as-text"${isDrawn ? html`` : html` open`}><summary>${isDrawn ? 'The same as text' : 'As the checker draws it'}</summary><pre>${anomaly.drawing}</pre></details>`}
+${anomaly.drawing !== undefined && html`<details class="as-text"${isDrawn ? html`` : html` open`}><summary>${isDrawn ? 'Text version' : 'Checker output'}</summary><pre>${anomaly.drawing}</pre></details>`}
 </article>`
 }
 
@@ -72,7 +72,7 @@ function meanwhile(spans: readonly FaultSpan[], startMs: number): Html {
   if (spans.length === 0) return html``
   const at = (timeMs: number): string => formatTime((timeMs - startMs) * 1e3, 1e4)
   const left = spans.length - FAULTS_TOLD_MAX
-  return html`<p class="during"><b>Meanwhile:</b> ${spans.slice(0, FAULTS_TOLD_MAX).map(({ kind, described, beginMs, endMs }, i) => html`${i > 0 && '; '}${kind} ${described} <span class="quiet">from ${at(beginMs)}${endMs !== undefined && ` to ${at(endMs)}`}</span>`)}${left > 0 && html`; and ${left} more`}</p>`
+  return html`<p class="during"><b>Active faults:</b> ${spans.slice(0, FAULTS_TOLD_MAX).map(({ kind, described, beginMs, endMs }, i) => html`${i > 0 && '; '}${kind} ${described} <span class="quiet">from ${at(beginMs)}${endMs !== undefined && ` to ${at(endMs)}`}</span>`)}${left > 0 && html`; and ${left} more`}</p>`
 }
 
 function anomalyInWords(subject: ReportSubject, anomaly: Anomaly, place: number): Html {
@@ -113,7 +113,7 @@ function spaceTimeFigure(operations: readonly ReportOperation[], witness: Witnes
     witness === undefined ? drawn.slice(0, OPERATIONS_DRAWN_MAX) : drawn.slice(-OPERATIONS_DRAWN_MAX)
   const left = drawn.length - shown.length
   const isBeside = shown.some(({ role }) => role === 'context')
-  return html`<figure>${drawSpaceTime([...shown].sort((a, b) => a.call - b.call))}<figcaption>Each bar goes from call to return, in the order of events${left > 0 && `; ${left} more operations take part`}.${isBeside && ' Pale ones are those that an order of all the others ends with.'}</figcaption></figure>`
+  return html`<figure>${drawSpaceTime([...shown].sort((a, b) => a.call - b.call))}<figcaption>Each bar spans an operation from call to return, in event order${left > 0 && `; ${left} more operations are involved`}.${isBeside && ' Pale bars are the last operations of a valid order of the others.'}</figcaption></figure>`
 }
 
 /** Describes only the conflict, because the table below shows the longest valid order. */
@@ -124,14 +124,16 @@ function conflictInWords(
   const link = (text: string): Html => linkEvents(text, (event) => subject.operationOf(event)?.call)
   const others = conflict.length - 1
   const beside =
-    others === 0 ? '' : ` together with the ${others === 1 ? 'other one' : `${others} others`} drawn in full`
+    others === 0
+      ? ''
+      : ` together with the ${others === 1 ? 'other operation' : `${others} other operations`} drawn as solid bars`
   const least =
     isIrreducible && others > 0
-      ? ' Were the outcome of any one of them unknown, there would be an order.'
+      ? ' The conflict is minimal: a valid order would exist if the outcome of any one of them were unknown.'
       : ''
   return [
     ...(subject.record.results.summary === summary ? [] : [html`<p>${link(summary)}</p>`]),
-    html`<p><code>${blocked.text}</code> ${link(`(call ${blocked.call}, process ${blocked.process})`)} has no place in any order${beside}, whatever became of the rest.${least}</p>`,
+    html`<p><code>${blocked.text}</code> ${link(`(call ${blocked.call}, process ${blocked.process})`)} cannot be linearized${beside}, regardless of the outcomes of the remaining operations.${least}</p>`,
   ]
 }
 
@@ -171,7 +173,7 @@ function drawnConflict({ conflict, blocked, lastSteps: steps }: Witness): DrawnO
 /** The last steps of the longest valid order. */
 function lastSteps({ lastSteps: steps, blocked }: Witness): Html {
   if (steps.length === 0) return html``
-  return html`<details class="order"><summary>How far an order goes</summary><table><thead><tr><th>Operation</th><th>Process</th><th>What it says</th><th>The state after it</th></tr></thead><tbody>${steps.map(({ call, process, text, stateAfter }) => html`<tr><td><a href="#op-${call}">${call}</a></td><td>${process}</td><td><code>${text}</code></td><td><code>${stateAfter}</code></td></tr>`)}<tr class="blocked"><td><a href="#op-${blocked.call}">${blocked.call}</a></td><td>${blocked.process}</td><td><code>${blocked.text}</code></td><td>has no place</td></tr></tbody></table></details>`
+  return html`<details class="order"><summary>Longest valid order</summary><table><thead><tr><th>Operation</th><th>Process</th><th>Call and result</th><th>Resulting state</th></tr></thead><tbody>${steps.map(({ call, process, text, stateAfter }) => html`<tr><td><a href="#op-${call}">${call}</a></td><td>${process}</td><td><code>${text}</code></td><td><code>${stateAfter}</code></td></tr>`)}<tr class="blocked"><td><a href="#op-${blocked.call}">${blocked.call}</a></td><td>${blocked.process}</td><td><code>${blocked.text}</code></td><td>cannot be linearized</td></tr></tbody></table></details>`
 }
 
 function operationLinks(operations: readonly ReportOperation[]): Html {

@@ -15,7 +15,7 @@ export function runSection({ record, startMs }: ReportSubject): Html {
 <p>${sentence(setup.workload.description)}</p>
 <div class="columns">
 <div>${callsTable(results.calls)}${faultsTable(results.faultSpans, startMs)}</div>
-<div>${setupList(record)}${command('Do it again', setup.replayCommand)}${setup.checkCommand !== undefined && command('Judge it again', setup.checkCommand)}${results.files.length > 0 && html`<h3>Files beside this one</h3><ul class="files">${results.files.map((file) => html`<li><a href="${relativeAddress(file)}">${file}</a></li>`)}</ul>`}</div>
+<div>${setupList(record)}${command('Repeat this run', setup.replayCommand)}${setup.checkCommand !== undefined && command('Check this history again', setup.checkCommand)}${results.files.length > 0 && html`<h3>Other files of this run</h3><ul class="files">${results.files.map((file) => html`<li><a href="${relativeAddress(file)}">${file}</a></li>`)}</ul>`}</div>
 </div>
 </section>`
 }
@@ -31,7 +31,7 @@ function callsRow(
   mostMs: number,
 ): Html {
   const latencies = latencyMs === undefined ? [] : [latencyMs.median, latencyMs.p99, latencyMs.greatest]
-  return html`<tr><th scope="row">${f}</th><td>${formatCount(acknowledged)}</td><td>${formatCount(failed)}</td><td>${formatCount(unknown)}</td>${latencyMs === undefined ? html`<td colspan="3" class="quiet">none was acknowledged</td>` : latencies.map((each) => html`<td style="--share:${share(each, mostMs)}" class="latency">${formatDuration(each * 1e3)}</td>`)}</tr>`
+  return html`<tr><th scope="row">${f}</th><td>${formatCount(acknowledged)}</td><td>${formatCount(failed)}</td><td>${formatCount(unknown)}</td>${latencyMs === undefined ? html`<td colspan="3" class="quiet">no acknowledged calls</td>` : latencies.map((each) => html`<td style="--share:${share(each, mostMs)}" class="latency">${formatDuration(each * 1e3)}</td>`)}</tr>`
 }
 
 /** A logarithmic scale, as in the latency chart. */
@@ -41,7 +41,7 @@ function share(valueMs: number, mostMs: number): string {
 }
 
 function faultsTable(spans: readonly FaultSpan[], startMs: number): Html {
-  if (spans.length === 0) return html`<p class="quiet">No faults struck.</p>`
+  if (spans.length === 0) return html`<p class="quiet">No faults were injected.</p>`
   const rest = spans.slice(SPANS_OPEN_MAX, SPANS_SHOWN_MAX)
   const left = spans.length - SPANS_SHOWN_MAX
   return html`<div class="faults">${spansTable(spans.slice(0, SPANS_OPEN_MAX), startMs, 'Faults')}${rest.length > 0 && html`<details><summary>${formatCount(spans.length - SPANS_OPEN_MAX)} more</summary>${spansTable(rest, startMs)}${left > 0 && html`<p class="quiet">And ${formatCount(left)} more.</p>`}</details>`}</div>`
@@ -50,7 +50,7 @@ function faultsTable(spans: readonly FaultSpan[], startMs: number): Html {
 function spansTable(spans: readonly FaultSpan[], startMs: number, caption?: string): Html {
   const at = (timeMs: number): string =>
     formatTime((timeMs - startMs) * 1e3, spans.at(-1)!.beginMs - startMs < 10_000 ? 1e4 : 1e5)
-  return html`<div class="scroll"><table>${caption !== undefined && html`<caption>${caption}</caption>`}<thead><tr><th scope="col">Kind</th><th scope="col">What</th><th scope="col">from</th><th scope="col">to</th></tr></thead><tbody>${spans.map(({ kind, described, beginMs, endMs, error }) => html`<tr><th scope="row">${kind}</th><td>${described}${error !== undefined && html` <span class="problem">${error}</span>`}</td><td>${at(beginMs)}</td><td>${endMs === undefined ? 'the end' : at(endMs)}</td></tr>`)}</tbody></table></div>`
+  return html`<div class="scroll"><table>${caption !== undefined && html`<caption>${caption}</caption>`}<thead><tr><th scope="col">Kind</th><th scope="col">Description</th><th scope="col">from</th><th scope="col">to</th></tr></thead><tbody>${spans.map(({ kind, described, beginMs, endMs, error }) => html`<tr><th scope="row">${kind}</th><td>${described}${error !== undefined && html` <span class="problem">${error}</span>`}</td><td>${at(beginMs)}</td><td>${endMs === undefined ? 'the end' : at(endMs)}</td></tr>`)}</tbody></table></div>`
 }
 
 function setupList({ setup }: ReportSubject['record']): Html {
@@ -63,7 +63,7 @@ function setupList({ setup }: ReportSubject['record']): Html {
   if (setup.faultKinds.length > 0) facts.push(['faults', setup.faultKinds.join(', ')])
   if (setup.seed !== undefined) facts.push(['seed', setup.seed])
   if (setup.startedAt !== undefined)
-    facts.push(['began', setup.startedAt.replace('T', ' ').replace(/\.\d+Z$/, ' UTC')])
+    facts.push(['started', setup.startedAt.replace('T', ' ').replace(/\.\d+Z$/, ' UTC')])
   if (setup.version !== '') facts.push(['Dure', setup.version])
   return html`<dl class="setup">${facts.map(([name, value]) => html`<div><dt>${name}</dt><dd>${String(value)}</dd></div>`)}</dl>`
 }

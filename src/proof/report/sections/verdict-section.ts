@@ -12,7 +12,7 @@ export function verdictSection({ record, operations, operationOf }: ReportSubjec
   const acknowledged = Object.values(calls).reduce((sum, each) => sum + each.acknowledged, 0)
   const facts: readonly (readonly [name: string, value: string, detail: string])[] = [
     ['operations', formatCount(operations.length), `${formatCount(acknowledged)} acknowledged`],
-    ['lasted', lengthOf(durationMs), `${formatRate(operations.length, durationMs)} calls a second`],
+    ['duration', lengthOf(durationMs), `${formatRate(operations.length, durationMs)} calls per second`],
     ['faults', formatCount(faultSpans.length), faultsInWords(results.faults, setup.faultKinds.length > 0)],
     ['nodes', formatCount(setup.nodes.length), setup.engine],
   ]
@@ -20,7 +20,7 @@ export function verdictSection({ record, operations, operationOf }: ReportSubjec
 <p class="run">${setup.workload.name} <span>on</span> ${setup.engine}</p>
 <h1>${symbolOf(verdict)}<span>${titleOf(verdict)}</span></h1>
 <p class="summary">${linkEvents(summary, (event) => operationOf(event)?.call)}</p>
-<p class="meaning">${meaningOf(verdict)}${isInterrupted && ' The run was ended early by a person, and judged by what was seen until then.'}</p>
+<p class="meaning">${meaningOf(verdict)}${isInterrupted && ' The run was interrupted, so the verdict covers only the history recorded until then.'}</p>
 <dl class="facts">${facts.map(([name, value, detail]) => html`<div><dt>${name}</dt><dd>${value}<small>${detail}</small></dd></div>`)}</dl>
 </header>`
 }
@@ -72,7 +72,7 @@ function meaningOf(verdict: Verdict): string {
 
 function faultsInWords(faults: Readonly<Partial<Record<string, number>>>, isAsked: boolean): string {
   const kinds = Object.keys(faults).filter((kind) => (faults[kind] ?? 0) > 0)
-  return kinds.length > 0 ? kinds.join(', ') : isAsked ? 'none struck' : 'none were asked for'
+  return kinds.length > 0 ? kinds.join(', ') : isAsked ? 'none injected' : 'none requested'
 }
 
 function lengthOf(durationMs: number): string {

@@ -39,9 +39,10 @@ export class AgreedLog {
 
   tell(place: number, told: DecidedEntry): void {
     const { node, value, atMs } = told
-    if (place !== this.#next.get(node)) throw new Error(`node ${node} left out a place before ${place}`)
+    if (place !== this.#next.get(node))
+      throw new Error(`node ${node} skipped a log slot before slot ${place}`)
     this.#next.set(node, place + 1)
-    if (!this.#proposed.has(value)) throw new Error(`node ${node} decided ${value}, which nobody proposed`)
+    if (!this.#proposed.has(value)) throw new Error(`node ${node} decided ${value}, which was never proposed`)
     const first = this.#places[place]
     if (first === undefined) this.#places[place] = told
     else if (first.value !== value) this.#disagreement ??= { place, first, second: told }

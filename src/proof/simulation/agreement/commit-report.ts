@@ -83,10 +83,10 @@ const isDisagreed = ({ disagreement }: CommitRun) => disagreement !== undefined
 const isBlocked = ({ blocked }: CommitRun) => blocked.length > 0
 
 const whenFault: Readonly<Record<CommitFault, string>> = {
-  none: 'nothing went wrong',
-  'coordinator dies': 'the coordinator died',
-  'participant dies': 'a participant died',
-  'network splits': 'the network split',
+  none: 'no fault was injected',
+  'coordinator dies': 'the coordinator crashed',
+  'participant dies': 'a participant crashed',
+  'network splits': 'the network was partitioned',
 }
 
 function judge(runs: readonly CommitRun[], fault: CommitFault): string[] {
@@ -106,7 +106,7 @@ function judge(runs: readonly CommitRun[], fault: CommitFault): string[] {
     const { seed, struckAtMs, blocked: nodes } = blocked[0]!
     found.push(
       `When ${whenFault[fault]}, nodes that had voted yes were blocked in ${blocked.length} of ${those.length} seeds.`,
-      `  Seed ${seed}: ${whenFault[fault]} at ${ms(struckAtMs)}, and ${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.join(', ')} kept all locks until that was over at ${ms(struckAtMs + faultLastsMs)}.`,
+      `  Seed ${seed}: ${whenFault[fault]} at ${ms(struckAtMs)}, and ${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.join(', ')} held all locks until the fault ended at ${ms(struckAtMs + faultLastsMs)}.`,
     )
   }
   return found

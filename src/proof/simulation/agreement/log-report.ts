@@ -48,7 +48,9 @@ export class LogStudy<Message extends object, Saved> implements AgreementStudy {
         conclusion(disagreed.length, unfinished.length),
         ...broken
           .slice(0, disagreed.length > 0 ? 0 : 1)
-          .map((run) => `But invariants broke in ${count(broken.length)}. Seed ${run.seed}: ${run.broken}.`),
+          .map(
+            (run) => `Invariants were violated in ${count(broken.length)}. Seed ${run.seed}: ${run.broken}.`,
+          ),
       ],
       shown: (disagreed[0] ?? broken[0] ?? unfinished[0] ?? runs.find(isCalm) ?? runs[0]!).seed,
     }
@@ -78,7 +80,7 @@ export class LogStudy<Message extends object, Saved> implements AgreementStudy {
     if (this.#liars === 0) return []
     const harmless = this.#make().byzantineNodesMax(this.#nodes)
     return [
-      `${this.#liars} of ${this.#nodes} nodes lied. This protocol stands ${harmless === 0 ? 'none' : `at most ${harmless}`}.`,
+      `${this.#liars} of ${this.#nodes} nodes were Byzantine. This protocol tolerates ${harmless === 0 ? 'none' : `at most ${harmless}`}.`,
     ]
   }
 
@@ -123,7 +125,7 @@ function price(runs: readonly LogRun[]): string[] {
   const calm = runs.filter((run) => isCalm(run) && run.isComplete && !isDisagreed(run))
   if (calm.length === 0) return []
   const rounds = Math.round(median(sortedWaits(calm)) / messageMs)
-  return [`When nothing went wrong, a value was decided after ${rounds} messages that follow one another.`]
+  return [`Without faults, a value was decided after ${rounds} message delays.`]
 }
 
 const sortedWaits = (runs: readonly LogRun[]) => runs.flatMap((run) => run.waitsMs).sort((a, b) => a - b)
@@ -135,10 +137,10 @@ function judge(disagreed: LogRun | undefined, unfinished: LogRun | undefined): s
     const { place, first, second } = disagreed.disagreement
     const said = ({ node, value, atMs }: typeof first) =>
       `node ${node} decided ${JSON.stringify(value)} at ${Math.round(atMs)} ms`
-    found.push(`Seed ${disagreed.seed}: for place ${place} of the log ${said(first)}, and ${said(second)}.`)
+    found.push(`Seed ${disagreed.seed}: for log slot ${place}, ${said(first)}, and ${said(second)}.`)
   }
   if (unfinished !== undefined) {
-    found.push(`Seed ${unfinished.seed}: not all nodes knew all values 20 seconds after the last fault.`)
+    found.push(`Seed ${unfinished.seed}: some nodes still lacked values 20 seconds after the last fault.`)
   }
   return found
 }

@@ -127,7 +127,7 @@ export function runLog<Message extends object, Saved>(
       onSaved(saved, before) {
         const rule = invariants?.(self, saved, before)
         if (rule !== undefined)
-          broken ??= `at ${Math.round(world.nowMs)} ms node ${self} broke the rule that ${rule}`
+          broken ??= `at ${Math.round(world.nowMs)} ms node ${self} violated the invariant that ${rule}`
       },
       onSent(sizeBytes) {
         if (world.nowMs < BEGIN_MS) return

@@ -102,7 +102,7 @@ export class Churn {
       const ttls = [...leases.values()].map(({ ttlMs }) => ttlMs)
       const goneMs = this.#askedMs + Math.max(EXPIRY_TTL_MS_MAX, ...ttls) + GONE_WITHIN_MS
       if (this.#world.nowMs <= goneMs) return false
-      throw this.#world.failure(new BrokenInvariant('what has no holder goes', this.unfinished!))
+      throw this.#world.failure(new BrokenInvariant('expired leases and keys are removed', this.unfinished!))
     }
     return this.#watchers.every(({ isAtEnd }) => isAtEnd)
   }
@@ -121,11 +121,9 @@ export class Churn {
     const { rows, leases, isStill } = this.truth.expected
     if (!isStill) {
       const timed = [...rows].filter(([, { expiresAtMs }]) => expiresAtMs < Number.POSITIVE_INFINITY)
-      return `leases ${[...leases.keys()].join(' ')} and keys ${timed.map(([key]) => key).join(' ')} are still there`
+      return `leases ${[...leases.keys()].join(' ')} and keys ${timed.map(([key]) => key).join(' ')} still exist`
     }
     const behind = this.#watchers.filter(({ isAtEnd }) => !isAtEnd)
-    return behind.length === 0
-      ? undefined
-      : `${behind.map(({ name }) => name).join(' ')} did not come to the end`
+    return behind.length === 0 ? undefined : `${behind.map(({ name }) => name).join(' ')} did not finish`
   }
 }

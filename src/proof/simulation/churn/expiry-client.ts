@@ -200,8 +200,8 @@ class Life {
       if (!truth.wasThere(key, stored.version, from, truth.newestIndex)) {
         const found = stored.exists ? `${text(stored.value)} of version ${stored.version}` : 'nothing'
         throw this.#owner.broken(
-          'a strong read sees the state after some entry between its call and its answer',
-          `read ${found} at ${key}, which it was at no time from entry ${from} to ${truth.newestIndex}`,
+          'a strong read returns a state that was current between its call and its response',
+          `read ${found} at ${key}, which the key never held from entry ${from} to ${truth.newestIndex}`,
         )
       }
       this.#done()
@@ -248,15 +248,15 @@ class Life {
       if (error?.code === 'lease-lost' && held !== undefined && !held.isLetGo && !held.isLost) {
         const leftMs = held.kept.aliveUntilMs - this.#runtime.clock.monotonicMs()
         if (leftMs > 0) {
-          const message = `was refused a put with lease ${held.kept.id} ${leftMs} ms before that is over`
-          throw this.#owner.broken('a lease outlives what its holder believes', message)
+          const message = `was refused a put with lease ${held.kept.id} ${leftMs} ms before its expiry`
+          throw this.#owner.broken('a lease never expires earlier than its holder expects', message)
         }
       }
       if (result === undefined) return this.#failed(error!)
       if (result.committed) {
         if (result.version <= before) {
           const message = `wrote at ${result.version} after ${before} was acknowledged`
-          throw this.#owner.broken('a write comes after what was acknowledged before it', message)
+          throw this.#owner.broken('a write is ordered after all previously acknowledged writes', message)
         }
         acknowledged.write(result.version)
       }

@@ -60,9 +60,11 @@ test('says what a copy lacks, has too much, and has in another version', () => {
     new Map(Object.entries(entries).map(([key, version]) => [key, { version }]))
   expect(copy.differsFrom(rows({ x: 1 }), everything)).toBeUndefined()
   expect(copy.differsFrom(rows({ x: 1, a: 3 }), { from: utf8('x') })).toBeUndefined()
-  expect(copy.differsFrom(rows({ x: 1, y: 2 }), everything)).toBe('y is of version 2, and absent in the copy')
-  expect(copy.differsFrom(rows({ x: 2 }), everything)).toBe('x is of version 2, and 1 in the copy')
-  expect(copy.differsFrom(rows({}), everything)).toBe('x is gone, and still in the copy')
+  expect(copy.differsFrom(rows({ x: 1, y: 2 }), everything)).toBe(
+    "y has version 2; in the watcher's copy: absent",
+  )
+  expect(copy.differsFrom(rows({ x: 2 }), everything)).toBe("x has version 2; in the watcher's copy: 1")
+  expect(copy.differsFrom(rows({}), everything)).toBe("x was deleted, but is still in the watcher's copy")
 })
 
 /** The position after all changes of the entry. */

@@ -73,10 +73,10 @@ export class WatchMirror {
     for (const [key, { version }] of rows) {
       const found = this.#versions.get(key) ?? 'absent'
       if (isInRange(key) && found !== version)
-        return `${key} is of version ${version}, and ${found} in the copy`
+        return `${key} has version ${version}; in the watcher's copy: ${found}`
     }
     for (const key of this.#versions.keys())
-      if (!rows.has(key)) return `${key} is gone, and still in the copy`
+      if (!rows.has(key)) return `${key} was deleted, but is still in the watcher's copy`
     return undefined
   }
 }

@@ -178,7 +178,7 @@ export class WatchingProcess {
     const { end } = this.#truth
     if (position.index > before && position.index <= end.index) return
     throw this.#broken(
-      `begins at ${position.index} of ${end.index}, asked for after ${before} was acknowledged`,
+      `begins at ${position.index} of ${end.index}, although it was opened after ${before} was acknowledged`,
     )
   }
 
@@ -220,7 +220,7 @@ export class WatchingProcess {
     if (position === undefined || position.index > this.#truth.compactedIndex) {
       const kept = this.#truth.compactedIndex + 1
       throw this.#broken(
-        `ended as compacted at ${position?.index}, and no node has less than from ${kept} on`,
+        `ended as compacted at ${position?.index}, but every node retains the changes from ${kept} on`,
       )
     }
     this.counts.compacted++

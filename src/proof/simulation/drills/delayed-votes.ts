@@ -33,6 +33,6 @@ export const delayedVotes: Drill = {
     }
     const before = stage.acknowledged()
     const serves = world.runUntil(() => stage.acknowledged() > before, { withinMs: RECOVER_MS_MAX })
-    require(serves, 'votes arrive in time again, and nobody is served')
+    require(serves, 'votes arrive in time again, but no request is served')
   },
 }

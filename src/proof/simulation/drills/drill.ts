@@ -132,7 +132,7 @@ export function runDrill(
       leader: () => {
         world.runUntil(() => leaderNow() !== undefined, { withinMs: START_MS_MAX })
         const leader = leaderNow()
-        if (leader === undefined) throw world.failure(new BrokenInvariant(drill.name, 'nobody leads'))
+        if (leader === undefined) throw world.failure(new BrokenInvariant(drill.name, 'there is no leader'))
         return leader
       },
       acknowledged: () => clients.reduce((sum, { completed }) => sum + completed, 0),

@@ -28,6 +28,8 @@ export const majorityElects: Drill = {
         return raft.role === 'leader' && raft.term > term
       })
     const wasElected = world.runUntil(isElected, { withinMs: ELECTED_MS_MAX })
-    require(wasElected === !isCalm, isCalm ? 'nothing was cut, and another one leads' : 'nobody leads yet')
+    require(wasElected === !isCalm, isCalm
+      ? 'the leader changed without a network partition'
+      : 'no leader has been elected')
   },
 }

@@ -31,7 +31,7 @@ function followerReturns({ world, cluster, random, electionTimeoutMs, isCalm, ..
   world.run({ untilMs: world.nowMs + AWAY_TIMEOUTS * electionTimeoutMs })
   stage.require(
     stage.leader() === leader && raftOf(leader).term === term,
-    `${follower.process.name} came back and unseated ${leader.process.name}`,
+    `${follower.process.name} rejoined and deposed ${leader.process.name}`,
   )
 }
 
@@ -47,7 +47,7 @@ function leaderIsDeaf({ world, cluster, isCalm, ...stage }: Stage): void {
   world.run({ untilMs: world.nowMs + DEAF_MS / 2 })
   stage.require(
     stage.acknowledged() > before,
-    `${leader.process.name} hears no other node and keeps the others from electing one`,
+    `${leader.process.name} receives no messages, and prevents the others from electing a leader`,
   )
   world.network.heal()
 }

@@ -35,13 +35,14 @@ export const saturatedLeader: Drill = {
       })
       world.run({ untilMs: world.nowMs + WRITE_EVERY_MS })
     }
-    require(raft.role === 'leader', `${old.process.name} does not lead any more: the drill shows nothing`)
+    require(raft.role ===
+      'leader', `${old.process.name} is no longer the leader, so the drill is inconclusive`)
     const isBounded = slowedDown > 0 === !isCalm
-    require(isBounded, `${slowedDown} of ${WRITES} writes were told to slow down`)
+    require(isBounded, `${slowedDown} of ${WRITES} writes were rejected by backpressure`)
     world.note('mended')
     world.network.heal()
     const before = stage.acknowledged()
     const serves = world.runUntil(() => stage.acknowledged() > before, { withinMs: 10_000 })
-    require(serves, 'nobody is served any more')
+    require(serves, 'requests are no longer served')
   },
 }

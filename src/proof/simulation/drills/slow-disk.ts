@@ -24,7 +24,7 @@ export const slowDisk: Drill = {
     require(!elected, 'two elections at the start')
     const disturbed = () => cluster.nodes.some(({ node }) => node!.groups[0]!.raft.term > term)
     const wasDisturbed = world.runUntil(disturbed, { withinMs: RUN_MS })
-    require(!wasDisturbed, `${first.process.name} led term ${term} until a disk stood still`)
-    require(leader() === first, `${first.process.name} does not lead any more`)
+    require(!wasDisturbed, `${first.process.name} led term ${term} until a disk stalled`)
+    require(leader() === first, `${first.process.name} is no longer the leader`)
   },
 }

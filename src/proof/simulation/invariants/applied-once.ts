@@ -10,7 +10,7 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
  * commit at two indexes. Also records where each value was committed, for `resolveUnknownWrites`.
  */
 export class AppliedOnce implements Invariant {
-  readonly name = 'a write happens once'
+  readonly name = 'a write is applied at most once'
   readonly #versions = new Map<string, LogIndex>()
   #newest = 0
 

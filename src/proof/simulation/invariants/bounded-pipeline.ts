@@ -33,7 +33,7 @@ export class BoundedPipeline implements Invariant {
     if (bytes <= before || bytes <= this.#boundBytes || bytes - before <= OWN_ENTRIES_BYTES / 4) return
     throw new BrokenInvariant(
       this.name,
-      `leader ${node} took ${bytes - before} bytes more with ${before} uncommitted: ${bytes} are over ${this.#boundBytes}`,
+      `leader ${node} accepted ${bytes - before} more bytes with ${before} uncommitted: ${bytes} exceeds the limit of ${this.#boundBytes}`,
     )
   }
 

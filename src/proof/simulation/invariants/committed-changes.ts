@@ -41,7 +41,7 @@ const silent: StepEvents = {
  * even if it was loaded from a table or a snapshot.
  */
 export class CommittedChanges implements Invariant {
-  readonly name = 'the change feed is what was committed'
+  readonly name = 'the change feed matches the committed entries'
   readonly all: WireChange[] = []
   readonly expected: ExpectedState
   /** The feeds of the running nodes. */
@@ -118,7 +118,7 @@ export class CommittedChanges implements Invariant {
     }
     const known = this.#applied[index]
     if (sum !== known?.sum || this.#owed.get(node) !== index)
-      throw this.#broken(`node ${node} tells other changes of entry ${index} than the others`)
+      throw this.#broken(`node ${node} reports different changes for entry ${index} than the other nodes`)
     this.#owed.delete(node)
     this.#compareCompaction(node, index, feed)
   }
@@ -170,7 +170,8 @@ export class CommittedChanges implements Invariant {
   #settle(node: NodeId): void {
     if (this.#open !== undefined) this.#take(this.newestIndex, [])
     const owed = this.#owed.get(node)
-    if (owed !== undefined) throw this.#broken(`node ${node} tells no changes of entry ${owed}, others did`)
+    if (owed !== undefined)
+      throw this.#broken(`node ${node} reports no changes for entry ${owed}, but other nodes did`)
   }
 
   #take(index: number, changes: readonly WireChange[]): void {
@@ -193,7 +194,7 @@ export class CommittedChanges implements Invariant {
         throw this.#broken(error.message)
       }
     } else if (changes.length > 0) {
-      throw this.#broken(`entry ${index} is no command and changed something`)
+      throw this.#broken(`entry ${index} is not a command, but changed the state`)
     }
   }
 

@@ -87,6 +87,6 @@ export class CommittedEntries implements Invariant {
     const committed = this.#committed.get(groupKey(group, index))
     if (held === undefined || committed === undefined || held === committed.term) return
     const message = `node ${node} installed a snapshot up to index ${index} of term ${committed.term}, and its log holds an entry of term ${held} there`
-    throw new BrokenInvariant('a snapshot discards a log that conflicts', message)
+    throw new BrokenInvariant('a snapshot discards a conflicting log', message)
   }
 }

@@ -19,7 +19,7 @@ interface Durable {
  * current form. Acknowledgements depend on this.
  */
 export class DurableLog implements Invariant {
-  readonly name = 'what was synced stays'
+  readonly name = 'synced state survives a restart'
   readonly #durable = new PerReplica<Durable>()
 
   persisted(node: NodeId, group: GroupId, hardState: HardState | undefined, entries: readonly Entry[]): void {
@@ -55,24 +55,21 @@ export class DurableLog implements Invariant {
       const what = `node ${node} counts index ${durableIndex} of term ${raft.termAt(durableIndex)} as durable`
       const held =
         written === undefined ? `ends at ${durable.lastIndex}` : `holds one of term ${written} there`
-      throw new BrokenInvariant(
-        'only what was synced counts as durable',
-        `${what}, but what was synced ${held}`,
-      )
+      throw new BrokenInvariant('only synced entries count as durable', `${what}, but its synced log ${held}`)
     }
   }
 
   #compare(node: NodeId, durable: Durable, raft: Raft): void {
     durable.isRestarted = false
     if (raft.term < durable.term) {
-      const message = `node ${node} had synced term ${durable.term} and came back in term ${raft.term}`
+      const message = `node ${node} had synced term ${durable.term} but restarted in term ${raft.term}`
       throw new BrokenInvariant(this.name, message)
     }
     // A deliberately removed replica has discarded its log. It has no members, so it never votes with the
     // shorter log.
     const isRemoved = raft.membership.voters.length === 0 && raft.base.index > 0
     if (raft.lastIndex < durable.lastIndex && !isRemoved) {
-      const message = `node ${node} had synced entries up to ${durable.lastIndex} and came back with ${raft.lastIndex}`
+      const message = `node ${node} had synced entries up to ${durable.lastIndex} but restarted with ${raft.lastIndex}`
       throw new BrokenInvariant(this.name, message)
     }
     // The log may also hold entries that were being written at the crash.

@@ -43,7 +43,7 @@ const keyOffsets: ReadonlyMap<number, number> = new Map([
  * across a split.
  */
 export class ExactSuccessors implements Invariant {
-  readonly name = 'a successor begins where its parent ended'
+  readonly name = 'a successor partition starts from the sealed state of its parent'
   readonly #maps: ReadonlyMap<string, PartitionMap>
   readonly #groups = new PerReplica<Group>()
   readonly #seals = new Map<GroupId, Seal>()
@@ -85,7 +85,7 @@ export class ExactSuccessors implements Invariant {
     if (seal === undefined || appliedIndex < seal.index || stateMachine.logTimeMs < seal.logTimeMs)
       throw new BrokenInvariant(
         this.name,
-        `${copy} stands at entry ${appliedIndex} (${stateMachine.logTimeMs} ms), and partition ${parent} was sealed at ${seal?.index} (${seal?.logTimeMs} ms)`,
+        `${copy} is at entry ${appliedIndex} (${stateMachine.logTimeMs} ms), and partition ${parent} was sealed at ${seal?.index} (${seal?.logTimeMs} ms)`,
       )
     if (appliedIndex > seal.index) return
     const isOwn = (row: Uint8Array): boolean => {

@@ -12,7 +12,7 @@ import { PerReplica } from './per-replica.ts'
  * has discarded its rows never supports a candidate.
  */
 export class JointMoves implements Invariant {
-  readonly name = 'a copy comes and another goes in one change'
+  readonly name = 'a replica is replaced in one membership change'
   readonly #rafts = new PerReplica<Raft>()
 
   reloaded(node: NodeId, { id, raft, stateMachine }: Group): void {
@@ -30,7 +30,7 @@ export class JointMoves implements Invariant {
     if (message.type !== 'vote-response' || !message.preVote || !message.granted) return
     if (this.#rafts.get(node, group)?.membership.voters.length !== 0) return
     throw new BrokenInvariant(
-      'a removed copy does not vote',
+      'a removed replica does not vote',
       `node ${node} has no rows of partition ${group}, and would vote for ${message.to}`,
     )
   }

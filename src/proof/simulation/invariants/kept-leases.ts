@@ -70,7 +70,7 @@ export class KeptLeases implements StepEvents {
     this.counts.granted++
     const other = this.#byTtl.get(ttlMs)
     if (other !== undefined && this.#isTtlOfOneCall) {
-      const message = `a call for ${ttlMs} ms was granted lease ${other}, and lease ${lease} while that was there`
+      const message = `a call for ${ttlMs} ms was granted lease ${other}, and also lease ${lease} while the first still existed`
       throw new BrokenInvariant('one call grants one lease', message)
     }
     this.#byTtl.set(ttlMs, lease)
@@ -89,15 +89,15 @@ export class KeptLeases implements StepEvents {
     if (held === undefined || !isHeld(held)) return
     const leftMs = held.kept.aliveUntilMs - held.process.clock.monotonicMs()
     if (leftMs > 0 && !held.isLost) {
-      const message = `lease ${lease} expired ${leftMs} ms before it was over for ${held.process.name}`
-      throw new BrokenInvariant('a lease outlives what its holder believes', message)
+      const message = `lease ${lease} expired ${leftMs} ms earlier than ${held.process.name} expected`
+      throw new BrokenInvariant('a lease never expires earlier than its holder expects', message)
     }
     // A paused holder is notified when its timers fire.
     if (held.process.isPaused) return
     this.#world.after(TOLD_WITHIN_MS, () => {
       if (held.isLost || !isHeld(held) || held.process.isPaused) return
-      const message = `lease ${lease} is over, and ${held.process.name} was not told`
-      throw new BrokenInvariant('a holder is told that its lease is over', message)
+      const message = `lease ${lease} expired, but ${held.process.name} was not notified`
+      throw new BrokenInvariant('a holder is notified when its lease expires', message)
     })
   }
 
@@ -105,7 +105,7 @@ export class KeptLeases implements StepEvents {
     this.counts.keysExpired++
     const dueMs = this.#dueMs.get(value)
     if (dueMs === undefined || this.#world.nowMs >= dueMs) return
-    const message = `${key} went ${dueMs - this.#world.nowMs} ms before its time to live was over`
+    const message = `${key} was removed ${dueMs - this.#world.nowMs} ms before its time to live elapsed`
     throw new BrokenInvariant('a key outlives its time to live', message)
   }
 

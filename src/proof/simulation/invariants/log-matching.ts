@@ -38,7 +38,10 @@ export class LogMatching implements Invariant {
       if (known === undefined) all[index] = { term, sum, next: newest }
       else if (known.sum !== sum) {
         const place = `index ${entry.index}, term ${entry.term}`
-        throw new BrokenInvariant(this.name, `node ${node} holds another entry than its peers at ${place}`)
+        throw new BrokenInvariant(
+          this.name,
+          `node ${node} holds a different entry than its peers at ${place}`,
+        )
       }
     }
   }

@@ -28,7 +28,7 @@ interface Reign {
  * adds no more than the time that passed. Clock jumps have no effect.
  */
 export class LogTime implements Invariant {
-  readonly name = 'log time passes no faster than time'
+  readonly name = 'log time advances no faster than real time'
   readonly #nowMs: () => number
   /** The highest log time applied on any node. */
   readonly #appliedMs: () => number

@@ -29,7 +29,7 @@ export class OwnTermCommit implements Invariant {
     if (of === term) return
     throw new BrokenInvariant(
       this.name,
-      `leader ${node} of term ${term} committed index ${commitIndex} of term ${of} by counting its copies`,
+      `leader ${node} of term ${term} committed index ${commitIndex} of term ${of} by counting its replicas`,
     )
   }
 

@@ -49,7 +49,7 @@ export class PartitionMaps implements Invariant {
       if (before !== range) throw broken(`had ${before}, and has ${range}`)
       if (this.#retired.has(id)) throw broken('was split, and serves again')
       if (new Set(members).size < members.length || members.length > REPLICATION_FACTOR)
-        throw broken(`lies on nodes ${members}`)
+        throw broken(`is placed on nodes ${members}`)
     }
   }
 }

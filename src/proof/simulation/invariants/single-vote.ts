@@ -48,7 +48,7 @@ export class SingleVote implements Invariant {
     const now = raft.vote === undefined ? 'none' : `one for ${raft.vote}`
     throw new BrokenInvariant(
       'a vote is not forgotten',
-      `node ${node} voted for ${given} in term ${raft.term} and came back with ${now}`,
+      `node ${node} voted for ${given} in term ${raft.term} but restarted with ${now}`,
     )
   }
 

@@ -76,7 +76,10 @@ export class MixedLoad implements SeedLoad {
       case 'valid':
         return { verdict: 'valid' }
       case 'unknown':
-        return { verdict: 'unknown', summary: `the history of key ${result.key} was too hard to check` }
+        return {
+          verdict: 'unknown',
+          summary: `the history of key ${result.key} exceeded the checker's limits`,
+        }
       case 'invalid':
         return {
           verdict: 'invalid',

@@ -18,7 +18,7 @@ const READ_TIMEOUT_MS = 10_000
  */
 export function healAndVerify(cluster: ScenarioCluster): void {
   const { world, clients } = cluster
-  world.note('all is mended')
+  world.note('all faults are healed')
   cluster.becomeReliable()
   cluster.heal()
   for (const id of cluster.present) {
@@ -79,7 +79,8 @@ function readEverything(cluster: ScenarioCluster): void {
         if (answer === undefined) throw error
         for (const { key, value, version } of answer.rows) {
           const operation = operations.get(text(key))
-          if (operation === undefined) throw new BrokenInvariant('no phantoms', `nobody wrote ${text(key)}`)
+          if (operation === undefined)
+            throw new BrokenInvariant('no phantoms', `no client wrote ${text(key)}`)
           operation.complete({ kind: 'value', value: text(value), version })
           operations.delete(text(key))
         }

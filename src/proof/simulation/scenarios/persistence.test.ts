@@ -81,7 +81,7 @@ test('Persist3: the leader and a follower crash, the leader alone comes back, wi
   })
 })
 
-test('Figure8: an entry of an earlier term is not committed by counting its copies', () => {
+test('Figure8: an entry of an earlier term is not committed by counting its replicas', () => {
   overSeeds(seeds, { nodes: 5, raft: oneByOne }, (cluster) => {
     const { messages } = cluster
     cluster.agree()

@@ -48,31 +48,31 @@ export const checks = {
     settings: keyed,
   },
   'multi-register': {
-    about: 'txn of reads and writes of several registers: linearizable',
+    about: 'transactions that read and write several registers: linearizable',
     family: 'linearizability',
     takes: initialAndNil,
     settings: keyed,
   },
   'key-value': {
-    about: 'get, put, append of strings under keys: linearizable',
+    about: 'get, put, append of string values by key: linearizable',
     family: 'linearizability',
     takes: initialAndNil,
     settings: keyed,
   },
   lock: {
-    about: 'acquire, release: never two holders',
+    about: 'acquire, release: mutual exclusion',
     family: 'linearizability',
     takes: [],
     settings: keyed,
   },
   'fenced-lock': {
-    about: 'acquire, release with increasing tokens: never two holders',
+    about: 'acquire, release with increasing fencing tokens: mutual exclusion',
     family: 'linearizability',
     takes: [],
     settings: keyed,
   },
   'linearizable-queue': {
-    about: 'enqueue, dequeue in order: linearizable',
+    about: 'enqueue, dequeue in FIFO order: linearizable',
     family: 'linearizability',
     takes: [],
     settings: keyed,
@@ -96,29 +96,30 @@ export const checks = {
     settings: keyed,
   },
   'list-append': {
-    about: 'txn of appends to lists and reads of them: --consistency',
+    about: 'transactions that append to and read lists: the level given by --consistency',
     family: 'transactions',
     takes: ['consistency'],
   },
   'rw-register': {
-    about: 'txn of writes of unique values and reads: --consistency',
+    about: 'transactions that read and write unique values: the level given by --consistency',
     family: 'transactions',
     takes: ['consistency', 'initial'],
     settings: {
       initialState: {
         type: 'boolean',
-        about: 'whether the initial value comes before all others; true by default',
+        about: 'whether the initial value precedes all other versions; true by default',
       },
       writesFollowReads: {
         type: 'boolean',
-        about: 'whether what a transaction writes comes after what it read of the key; true by default',
+        about: 'whether a transaction writes a later version of a key than it read; true by default',
       },
       sequentialKeys: { type: 'boolean', about: 'whether each individual key is sequentially consistent' },
       linearizableKeys: { type: 'boolean', about: 'whether each individual key is linearizable' },
     },
   },
   isolation: {
-    about: 'sessions of transactions, each read of a known write: --consistency',
+    about:
+      'sessions of transactions in which each read identifies its write: the level given by --consistency',
     family: 'isolation',
     takes: ['consistency'],
   },
@@ -132,32 +133,32 @@ export const checks = {
     },
   },
   set: {
-    about: 'add, read: the last read finds all that was added',
+    about: 'add, read: the final read contains every acknowledged element',
     family: 'single',
     takes: [],
     settings: keyed,
   },
   'set-full': {
-    about: 'add, read: what became of each element, through all reads',
+    about: 'add, read: no element is lost; all reads are checked, and stale ones are reported',
     family: 'single',
     takes: [],
     settings: { ...keyed, linearizable: { type: 'boolean', about: 'whether a stale read is an anomaly' } },
   },
   counter: {
-    about: 'add, read: each read is within what can have been added',
+    about: 'add, read: each read lies between the bounds set by acknowledged and attempted additions',
     family: 'single',
     takes: ['initial'],
     initial: 'number',
     settings: keyed,
   },
   queue: {
-    about: 'enqueue, dequeue: nothing comes out that was not put in',
+    about: 'enqueue, dequeue: every dequeued element was enqueued',
     family: 'single',
     takes: [],
     settings: keyed,
   },
   'total-queue': {
-    about: 'enqueue, dequeue, drain: what goes in comes out, once',
+    about: 'enqueue, dequeue, drain: every enqueued element is dequeued exactly once',
     family: 'single',
     takes: [],
     settings: {
@@ -170,25 +171,25 @@ export const checks = {
     },
   },
   'unique-ids': {
-    about: 'generate: no id is given twice',
+    about: 'generate: no id is returned twice',
     family: 'single',
     takes: [],
   },
   'long-fork': {
-    about: 'txn of one write, or of reads: all see writes in one order',
+    about: 'single-write and read-only transactions: all readers observe writes in the same order',
     family: 'single',
     takes: [],
     settings: { groupSize: { type: 'number', about: 'the number of keys in each read' } },
   },
   'causal-register': {
-    about: 'read-init, write, read, one after another: each finds the one before',
+    about: 'read-init, write, read in sequence: each operation observes the previous one',
     family: 'single',
     takes: initialAndNil,
     initial: 'number',
     settings: keyed,
   },
   'causal-reverse': {
-    about: 'write, read of all: never a later write without the earlier ones',
+    about: 'write, read of all keys: a read that sees a write also sees all earlier writes',
     family: 'single',
     takes: [],
     settings: keyed,
@@ -200,18 +201,23 @@ export const checks = {
     settings: keyed,
   },
   'predicate-g2': {
-    about: 'insert: of two that exclude each other, never both',
+    about: 'insert: at most one of two mutually exclusive inserts commits',
     family: 'single',
     takes: [],
   },
   'fenced-mutual-exclusion': {
-    about: 'acquire, use, release: no old token works after a newer one',
+    about: 'acquire, use, release: a fencing token is rejected once a newer one has been used',
     family: 'single',
     takes: [],
-    settings: { overlap: { type: ['allowed', 'forbidden'], about: 'whether holds may overlap in time' } },
+    settings: {
+      overlap: {
+        type: ['allowed', 'forbidden'],
+        about: 'whether two clients may hold the lock at the same time',
+      },
+    },
   },
   log: {
-    about: 'send, poll, txn with offsets, as in Kafka: nothing is lost, repeated or reordered',
+    about: 'send, poll, txn with offsets, as in Kafka: no record is lost, duplicated or reordered',
     family: 'single',
     takes: [],
     settings: {

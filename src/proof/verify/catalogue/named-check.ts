@@ -100,7 +100,7 @@ export function listSettings(): string {
       .map((setting) => settingLine(`${name} `, setting)),
   )
   const withKeys = checkNames.filter((name) => describeCheck(name).settings?.keyed === keyed.keyed)
-  lines.push(settingLine('', ['keyed', keyed.keyed]), ['', `of ${withKeys.slice(0, 6).join(', ')},`])
+  lines.push(settingLine('', ['keyed', keyed.keyed]), ['', `applies to ${withKeys.slice(0, 6).join(', ')},`])
   for (let at = 6; at < withKeys.length; at += 6)
     lines.push(['', withKeys.slice(at, at + 6).join(', ') + (at + 6 < withKeys.length ? ',' : '')])
   const width = Math.max(...lines.map(([option]) => option.length))

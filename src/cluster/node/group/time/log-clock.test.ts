@@ -25,7 +25,7 @@ test('is never behind what was applied, and never goes back', () => {
   expect(clock.read(30, 100)).toBe(520)
 })
 
-test('whoever leads, from whenever on: log time passes no faster than time does', () => {
+test('log time advances no faster than real time, across any leader changes', () => {
   const anyTurn = fc.tuple(
     fc.nat({ max: 2 }),
     fc.constantFrom('lead', 'stamp', 'stamp'),

@@ -8,11 +8,11 @@ type Votes = Map<Ballot, { readonly value: string; readonly voters: Set<NodeId> 
 export function paxosInvariants(nodes: number): SavedInvariants<PaxosSaved> {
   const places: Votes[] = []
   return (node, { promised, accepted }, before) => {
-    if (promised < (before?.promised ?? 0)) return 'a promise is never taken back'
+    if (promised < (before?.promised ?? 0)) return 'a promise is never withdrawn'
     for (const { place, ballot, value } of accepted) {
       const votes: Votes = (places[place] ??= new Map())
       const vote = votes.get(ballot) ?? { value, voters: new Set() }
-      if (vote.value !== value) return 'a ballot has one value for a place'
+      if (vote.value !== value) return 'a ballot has one value per slot'
       if (vote.voters.has(node)) continue
       if (ballot < promised) return 'an acceptor refuses ballots below its promise'
       votes.set(ballot, vote)

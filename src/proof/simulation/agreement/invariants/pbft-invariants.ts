@@ -6,14 +6,14 @@ export function pbftInvariants(): SavedInvariants<PbftSaved> {
   const votes = new FirstValues()
   const certified = new FirstValues()
   return (node, { view, isChanging, accepted, prepared }, before) => {
-    if (view < (before?.view ?? 0)) return 'views never go back'
+    if (view < (before?.view ?? 0)) return 'view numbers never decrease'
     // While the view changes, the votes are still those of the view before.
     if (!isChanging && accepted.some(([place, value]) => votes.differs(`${node} ${view} ${place}`, value))) {
-      return 'a node votes for one value at a place in a view'
+      return 'a node votes for one value per slot and view'
     }
     const added = prepared.filter((each, i) => each !== before?.prepared[i])
     if (added.some((each) => certified.differs(`${each.view} ${each.place}`, each.value)))
-      return 'a view has one prepared value for a place'
+      return 'a view has one prepared value per slot'
     return undefined
   }
 }

@@ -10,7 +10,7 @@ const TIME_WIDTH = 6
  *
  * ```
  *     ms  1   2   3
- *     20  ○──▶●──▶●    Node 1 asked all others: can you commit?
+ *     20  ○──▶●──▶●    Node 1 asked all others to prepare and vote.
  * ```
  */
 export function drawStory({ steps }: Story): string {

@@ -21,5 +21,5 @@ export function nameNodes(
   const en = ids.length === 1 ? `node ${last}` : `nodes ${ids.slice(0, -1).join(', ')} and ${last}`
   const ko = `${ids.join('·')}번 노드`
   if (liars.length === 0 || !ids.every((id) => liars.includes(id))) return { en, ko }
-  return { en: `${en} (${ids.length === 1 ? 'a liar' : 'liars'})`, ko: `거짓말하는 ${ko}` }
+  return { en: `${en} (Byzantine)`, ko: `비잔틴 ${ko}` }
 }

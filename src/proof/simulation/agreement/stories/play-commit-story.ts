@@ -57,7 +57,7 @@ export function playCommitStory(phases: 2 | 3, { seed, nodes, fault }: StoryOpti
   if (fault !== 'no-fault') {
     world.run({ untilMs: fault === 'leader-dies' ? DIES_AT_MS : SPLITS_AT_MS })
     const news = words(
-      'WHO, the coordinator, crashed before it got the votes.',
+      'WHO, the coordinator, crashed before it received the votes.',
       '코디네이터인 WHO가 투표 결과를 받기 전에 죽었습니다.',
     )
     const mend = injectFault(world, scribe, { fault, leader: coordinator, processes, news })
@@ -71,7 +71,7 @@ export function playCommitStory(phases: 2 | 3, { seed, nodes, fault }: StoryOpti
     steps: scribe.steps(),
     isAgreed,
     end: isAgreed
-      ? words('All nodes decided the same.', '모든 노드가 같은 결정을 내렸습니다.')
+      ? words('All nodes reached the same decision.', '모든 노드가 같은 결정을 내렸습니다.')
       : words(
           'The nodes disagree: some committed, and others aborted.',
           '일부 노드는 커밋하고 일부는 중단해 합의가 깨졌습니다.',

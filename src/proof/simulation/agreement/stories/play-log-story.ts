@@ -52,7 +52,7 @@ export function playLogStory<Message extends object, Saved>(
           log[place] = value
           const shown = log.filter((each) => each !== protocol.emptyValue)
           const news = {
-            ...words('WHO counted WHAT as decided.', 'WHO가 WHAT 값이 결정된 것을 확인했습니다.'),
+            ...words('WHO marked WHAT as decided.', 'WHO가 WHAT 값이 결정된 것을 확인했습니다.'),
             what: valueAt(value, liars.length > 0 ? place : undefined),
           }
           scribe.has(world.nowMs, self, shown, value === protocol.emptyValue ? undefined : news)

@@ -43,7 +43,7 @@ export function injectFault<Message>(
     return {
       without: [leader],
       now() {
-        scribe.returned(world.nowMs, leader, words('WHO is back.', 'WHO가 돌아왔습니다.'))
+        scribe.returned(world.nowMs, leader, words('WHO restarted.', 'WHO가 돌아왔습니다.'))
         processes.get(leader)!.restart()
       },
     }
@@ -56,7 +56,7 @@ export function injectFault<Message>(
     world.nowMs,
     smaller,
     words(
-      `The network split: ${left.en} cannot reach ${right.en}.`,
+      `Network partition: ${left.en} cannot reach ${right.en}.`,
       `네트워크가 둘로 나뉘었습니다. ${left.ko}와 ${right.ko}가 서로 연결되지 않습니다.`,
     ),
   )
@@ -64,7 +64,7 @@ export function injectFault<Message>(
   return {
     without: smaller,
     now() {
-      scribe.split(world.nowMs, [], words('The network is whole again.', '네트워크가 다시 이어졌습니다.'))
+      scribe.split(world.nowMs, [], words('The network partition healed.', '네트워크가 다시 이어졌습니다.'))
       world.network.heal()
     },
   }

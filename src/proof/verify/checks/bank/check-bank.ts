@@ -101,7 +101,7 @@ export function checkBank(history: RecordedHistory, options: BankOptions = {}): 
       subject: 'The bank',
       unknown:
         all.length === 0 ? 'The bank cannot be checked: no read of the accounts returned ok.' : undefined,
-      valid: `${counted(all.length, 'read')} found a total of ${total} beside ${counted(transfers, 'transfer')}.`,
+      valid: `${counted(all.length, 'read')} found a total of ${total} during ${counted(transfers, 'transfer')}.`,
       spent: spentOn(operations.length + values, all.length),
     }),
     statistics: {

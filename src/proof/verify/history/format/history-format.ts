@@ -10,14 +10,14 @@ interface HistoryFormatEntry {
 
 /** Every readable format. */
 export const historyFormats = [
-  { name: 'dure', description: 'our JSON lines, with a header', origin: 'dure' },
-  { name: 'edn', description: 'EDN of Jepsen, Knossos and Elle', origin: 'jepsen' },
-  { name: 'json', description: 'JSON of the same, as an array or a stream', origin: 'jepsen' },
-  { name: 'jepsen-log', description: "operations in the lines of Jepsen's log", origin: 'jepsen-log' },
-  { name: 'porcupine', description: "EDN of Porcupine's key-value tests", origin: 'porcupine' },
+  { name: 'dure', description: 'Dure’s JSON Lines format, with a header', origin: 'dure' },
+  { name: 'edn', description: 'EDN, as written by Jepsen, Knossos and Elle', origin: 'jepsen' },
+  { name: 'json', description: 'the same events in JSON, as an array or a stream', origin: 'jepsen' },
+  { name: 'jepsen-log', description: "operations parsed from Jepsen's log output", origin: 'jepsen-log' },
+  { name: 'porcupine', description: "EDN, as in Porcupine's key-value tests", origin: 'porcupine' },
   {
     name: 'isolation',
-    description: 'sessions of r and w, as AWDIT and Plume write them',
+    description: 'sessions of reads and writes, as written by AWDIT and Plume',
     origin: 'isolation',
   },
 ] as const satisfies readonly HistoryFormatEntry[]
@@ -39,7 +39,7 @@ export function originOf(format: HistoryFormat): HistoryOrigin {
   return historyFormats.find(({ name }) => name === format)!.origin
 }
 
-/** For messages: `dure (our JSON lines, with a header), edn (…)`. */
+/** For messages: `dure (Dure’s JSON Lines format, with a header), edn (…)`. */
 export function listFormats(): string {
   return historyFormats.map(({ name, description }) => `${name} (${description})`).join(', ')
 }

@@ -7,12 +7,12 @@ export const narratePaxos: Narration<PaxosMessage> = {
     switch (message.type) {
       case 'prepare':
         return words(
-          'WHO heard no leader, and asked WHOM for the right to lead.',
+          'WHO timed out waiting for a leader, and sent a prepare request to WHOM.',
           'WHO가 리더의 소식을 듣지 못해 WHOM에게 리더가 되겠다고 요청했습니다.',
         )
       case 'promise':
         return words(
-          'WHO promised WHOM to refuse older leaders.',
+          'WHO promised WHOM to reject lower ballots.',
           'WHO가 이전 리더를 거절하겠다고 WHOM에게 약속했습니다.',
         )
       case 'accept':
@@ -21,15 +21,15 @@ export const narratePaxos: Narration<PaxosMessage> = {
           what: valueAt(message.value, message.place),
         }
       case 'accepted':
-        return words('WHO accepted what WHOM asked for.', 'WHO가 WHOM의 요청을 받아들였습니다.')
+        return words('WHO accepted the proposal of WHOM.', 'WHO가 WHOM의 요청을 받아들였습니다.')
       case 'refused':
         return words(
-          'WHO refused: they have promised that to a newer leader.',
+          'WHO rejected the request, having promised a higher ballot.',
           'WHO가 거절했습니다. 더 새로운 리더에게 약속했기 때문입니다.',
         )
       case 'decided':
         return {
-          ...words('WHO told WHOM the decision: WHAT.', 'WHO가 WHOM에게 결정을 알렸습니다: WHAT.'),
+          ...words('WHO sent the decision to WHOM: WHAT.', 'WHO가 WHOM에게 결정을 알렸습니다: WHAT.'),
           what: valueAt(message.value, message.place),
         }
       case 'behind':

@@ -8,7 +8,7 @@ export const narrateRaft: Narration<SentByRaft> = {
       case 'vote-request':
         return message.preVote
           ? words(
-              'WHO heard no leader, and asked WHOM whether they would vote for it.',
+              'WHO timed out waiting for a leader, and requested pre-votes from WHOM.',
               'WHO가 리더의 소식을 듣지 못해 WHOM에게 자신을 뽑아 줄지 물었습니다.',
             )
           : words(
@@ -19,10 +19,13 @@ export const narrateRaft: Narration<SentByRaft> = {
         if (message.preVote) {
           return message.granted
             ? words(
-                'WHO would: they hear no leader either.',
+                'WHO granted the pre-vote, having heard from no leader either.',
                 'WHO도 리더의 소식을 듣지 못해 그러겠다고 답했습니다.',
               )
-            : words('WHO would not vote for WHOM.', 'WHO가 WHOM에게 투표하지 않겠다고 답했습니다.')
+            : words(
+                'WHO rejected the pre-vote request of WHOM.',
+                'WHO가 WHOM에게 투표하지 않겠다고 답했습니다.',
+              )
         }
         return message.granted
           ? words('WHO voted for WHOM.', 'WHO가 WHOM에게 투표했습니다.')
@@ -37,8 +40,11 @@ export const narrateRaft: Narration<SentByRaft> = {
       }
       case 'append-response':
         return message.accepted
-          ? words('WHO stored what WHOM sent.', 'WHO가 WHOM에게서 받은 것을 저장했습니다.')
-          : words('WHO missed what comes before it.', 'WHO가 그 앞의 값을 놓쳤습니다.')
+          ? words('WHO stored the entries from WHOM.', 'WHO가 WHOM에게서 받은 것을 저장했습니다.')
+          : words(
+              'WHO rejected the entries, because the preceding entry is missing.',
+              'WHO가 그 앞의 값을 놓쳤습니다.',
+            )
       default:
         return undefined
     }

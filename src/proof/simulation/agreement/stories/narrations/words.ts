@@ -5,5 +5,5 @@ export const words = (en: string, ko: string): Words => ({ en, ko })
 /** Describes a value, with its log position if several may be in flight at once. */
 export function valueAt(value: string, place?: number): Words {
   if (place === undefined) return words(`“${value}”`, `‘${value}’`)
-  return words(`“${value}” for place ${place + 1}`, `${place + 1}번 자리의 ‘${value}’`)
+  return words(`“${value}” for slot ${place + 1}`, `${place + 1}번 자리의 ‘${value}’`)
 }
