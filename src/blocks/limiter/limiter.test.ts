@@ -84,8 +84,8 @@ test('a call that gives up says whether it may have taken units, and the others 
     const queued = api.take('a', { timeoutMs: 100 }).catch((error: unknown) => error)
     expect(await api.take('a')).toMatchObject({ isAllowed: true, remaining: 2 })
     expect([await sent, await queued]).toMatchObject([
-      { code: 'timeout', outcome: 'unknown' },
-      { code: 'timeout', outcome: 'failed' },
+      { code: 'timeout', outcome: 'unknown', retryable: false },
+      { code: 'timeout', outcome: 'failed', retryable: true },
     ])
   }))
 

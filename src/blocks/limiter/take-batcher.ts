@@ -48,6 +48,7 @@ export class TakeBatcher {
         take.reject(
           new DureError(code, message, {
             outcome: take.isSent ? 'unknown' : 'failed',
+            retryable: code === 'timeout' && !take.isSent,
             cause: signal?.reason,
           }),
         )

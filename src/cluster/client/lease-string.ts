@@ -3,7 +3,7 @@ import { type GroupId, groupId, type LeaseId, leaseId } from '../../foundation/i
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
 /** Canonical decimal numbers: the lease id, and its group unless it is the first. */
-const FORM = /^([1-9]\d{0,15})(?:-([1-9]\d{0,15}))?$/
+export const LEASE_ID_FORM = /^([1-9]\d{0,15})(?:-([1-9]\d{0,15}))?$/
 
 /**
  * Formats a lease id for users and the HTTP API. Each group numbers its leases independently.
@@ -18,7 +18,7 @@ export const leaseString = (id: LeaseId, group: GroupId = FIRST_GROUP): string =
 
 /** Throws `invalid` if the string is not a lease id. */
 export function parseLeaseString(text: string): { readonly group: GroupId; readonly id: LeaseId } {
-  const [, id, group = '0'] = FORM.exec(text) ?? []
+  const [, id, group = '0'] = LEASE_ID_FORM.exec(text) ?? []
   if (Number.isSafeInteger(Number(id)) && Number.isSafeInteger(Number(group))) {
     return { group: groupId(Number(group)), id: leaseId(Number(id)) }
   }

@@ -13,11 +13,13 @@ import { changed, durationMs, errorDetails, identifier, pageOf, pageQuery, queue
 const tag = 'schedules'
 /** A page of all schedules ends after this many queues, even if they have none. */
 const PAGE_QUEUES_MAX = 100
+/** The limit of `queue.schedules`, repeated for the OpenAPI document. */
+const ID_CHARACTERS_MAX = 100
 const RUNS_SHOWN = 10
 /** A declared schedule without a further occurrence is due after the latest `Date`. */
 const DATE_MS_MAX = 8.64e15
 
-const scheduleParams = queueParams.extend({ id: identifier('The id of the schedule.') })
+const scheduleParams = queueParams.extend({ id: identifier('The id of the schedule.', ID_CHARACTERS_MAX) })
 const catchUp = z
   .enum(['once', 'all', 'never'])
   .meta({ description: 'Which missed occurrences add a job (default `once`).' })

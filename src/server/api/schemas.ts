@@ -16,11 +16,14 @@ export const queueParams = z.strictObject({ queue: resourceName('The name of the
 export const topicParams = z.strictObject({ topic: resourceName('The name of the topic.') })
 
 /** An id or an idempotency key. */
-export const identifier = (description: string): z.ZodString =>
+export const identifier = (
+  description: string,
+  charactersMax: number = limits.idempotencyKeyCharactersMax,
+): z.ZodString =>
   z
     .string()
     .min(1)
-    .max(limits.idempotencyKeyCharactersMax)
+    .max(charactersMax)
     .refine((id) => !id.includes('\0') && id.isWellFormed(), 'use valid Unicode without the character U+0000')
     .meta({ description })
 

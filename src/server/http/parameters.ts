@@ -1,6 +1,7 @@
 import type { Context } from 'hono'
 import * as z from 'zod'
 import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
+import { LEASE_ID_FORM } from '../../cluster/client/lease-string.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NAME_PATTERN } from '../../foundation/resource-name.ts'
 import { limits } from '../../ports/key-value/limits.ts'
@@ -57,7 +58,10 @@ export const putQuery = z.strictObject({
     .meta(
       numberFrom(limits.ttlMsMin, limits.ttlMsMax, 'Time to live of the key. Cannot be combined with lease.'),
     ),
-  lease: z.string().optional().meta({ description: 'The key is deleted when this lease ends.' }),
+  lease: z
+    .string()
+    .optional()
+    .meta({ pattern: LEASE_ID_FORM.source, description: 'The key is deleted when this lease ends.' }),
 })
 export const appendQuery = z.strictObject({
   ...putQuery.shape,

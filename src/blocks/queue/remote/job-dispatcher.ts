@@ -279,6 +279,6 @@ class JobDispatcher {
 
   #unavailable(timeoutMs: number): DureError {
     const message = `${this.#where}: no job was claimed, because the store did not respond within ${timeoutMs} ms: try again`
-    return new DureError('unavailable', message)
+    return new DureError('unavailable', message, { retryable: true })
   }
 }

@@ -214,3 +214,17 @@ test('the token of a library worker, and malformed arguments, are refused', () =
     await expect(remote.fail([job])).rejects.toThrow('has no error')
     await expect(remote.heartbeat([{ id: 'a', token: 0.5 }])).rejects.toThrow('the token of job a')
   }))
+
+test('a claim that the store does not serve in time may be retried', () =>
+  inVirtualTime(async ({ start, sleep }) => {
+    const { dure, store } = start({ logger: undefined })
+    const queue = dure.queue<number>('q')
+    await queue.add(1)
+    const commit = store.commit.bind(store)
+    vi.spyOn(store, 'commit').mockImplementationOnce(async (...args) => {
+      await sleep(1_000)
+      return commit(...args)
+    })
+    const refusal = { code: 'unavailable', outcome: 'failed', retryable: true }
+    await expect(queue.remote.claim({ timeoutMs: 100 })).rejects.toMatchObject(refusal)
+  }))

@@ -14,6 +14,11 @@ export function schemaOf(schema: z.ZodType, io: 'input' | 'output' = 'output'): 
     override: ({ jsonSchema }) => {
       // A number in a query is validated as a string, but documented as a number.
       if (jsonSchema.type === 'integer') delete jsonSchema.pattern
+      // So is a boolean.
+      if (jsonSchema.type === 'boolean') {
+        delete jsonSchema.enum
+        if (typeof jsonSchema.default === 'string') jsonSchema.default = jsonSchema.default === 'true'
+      }
       // Later versions may add fields to a response, so clients must accept unknown ones.
       if (io === 'output') delete jsonSchema.additionalProperties
     },
@@ -73,7 +78,7 @@ const problemDescriptions = {
   400: 'The request is invalid or has an unknown parameter. Nothing was changed.',
   403: 'The request is forbidden, or came from another site. Nothing was changed.',
   404: 'Not found.',
-  409: 'The snapshot or lease that the request depends on has expired. Nothing was changed.',
+  409: 'A snapshot or lease that the request depends on has expired, or a lock is held. Nothing was changed.',
   410: 'The position has been compacted: read the current state and start again.',
   412: 'The expected version is not the current one. Nothing was changed.',
   413: 'The body is too large. Nothing was changed.',

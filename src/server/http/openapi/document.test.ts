@@ -1,10 +1,12 @@
 import { readFileSync } from 'node:fs'
 import { Validator } from '@seriousme/openapi-schema-validator'
-import { expect, test } from 'vitest'
+import { expect, expectTypeOf, test } from 'vitest'
 import { createApplication } from '../application.ts'
 import type { RouteDependencies } from '../environment.ts'
+import type { Problem } from '../problem.ts'
 import { openApiDocument } from './document.ts'
 import { methods, type Operation } from './openapi.ts'
+import { PROBLEM_CODES } from './response-schemas.ts'
 
 const PACKAGE = new URL('../../../../package.json', import.meta.url)
 const document = openApiDocument(JSON.parse(readFileSync(PACKAGE, 'utf8')).version)
@@ -59,4 +61,26 @@ test('parameters of a path are in it, and those of an operation have different n
     const names = parameters.map((parameter) => `${parameter.in} ${parameter.name.toLowerCase()}`)
     expect(new Set(names).size, name).toBe(names.length)
   }
+})
+
+test('it lists every error code', () => {
+  // The compiler checks this line, so it fails when a code is added to the library only.
+  expectTypeOf<(typeof PROBLEM_CODES)[number]>().toEqualTypeOf<Problem['code']>()
+  expect(document).toHaveProperty('components.schemas.Problem.properties.code.enum', PROBLEM_CODES)
+})
+
+test('the default and the choices of a parameter have its type', () => {
+  for (const [operation, { parameters = [] }] of operations)
+    for (const { name, schema } of parameters) {
+      const type = schema.type === 'integer' ? 'number' : schema.type
+      for (const value of [schema.default ?? [], schema.enum ?? []].flat())
+        expect(typeof value, `${name} of ${operation}`).toBe(type)
+    }
+})
+
+test('it states the form of the ids that the library checks', () => {
+  const idOf = (path: string) => document.paths[path]?.parameters?.find(({ name }) => name === 'id')?.schema
+  expect(idOf('/v1/queues/{queue}/schedules/{id}')?.maxLength).toBe(100)
+  const lease = new RegExp(String(idOf('/v1/leases/{id}')?.pattern))
+  expect(['5', '5-2', '00', ''].filter((id) => lease.test(id))).toEqual(['5', '5-2'])
 })

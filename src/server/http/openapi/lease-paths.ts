@@ -1,3 +1,4 @@
+import { LEASE_ID_FORM } from '../../../cluster/client/lease-string.ts'
 import { leaseBody } from '../lease-routes.ts'
 import { callQuery } from '../parameters.ts'
 import { json, pathParameter, problems, queryParameters, schemaOf } from './builders.ts'
@@ -7,7 +8,7 @@ import * as schemas from './response-schemas.ts'
 const tags = ['leases']
 const id = pathParameter('id', 'The id that was returned when the lease was created.', {
   type: 'string',
-  minLength: 1,
+  pattern: LEASE_ID_FORM.source,
 })
 
 export const leasePaths = (): Paths => ({

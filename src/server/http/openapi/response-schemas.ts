@@ -9,15 +9,18 @@ import type { Problem } from '../problem.ts'
 const count = z.int().min(0)
 const nodeNumber = z.int().min(1)
 
+/** A test checks that no code is missing. */
+export const PROBLEM_CODES = [
+  ...(['aborted', 'closed', 'compacted', 'comparison-failed', 'corrupt', 'data-directory'] as const),
+  ...(['deadlock', 'disk', 'forbidden', 'forgotten', 'internal', 'invalid'] as const),
+  ...(['job-cancelled', 'job-expired', 'job-failed', 'lease-lost', 'not-acquired', 'not-found'] as const),
+  ...(['not-leader', 'overloaded', 'protocol', 'removed', 'session-expired', 'snapshot-expired'] as const),
+  ...(['step-failed', 'timeout', 'too-large', 'unavailable', 'undone', 'unknown-event'] as const),
+  ...(['unsupported', 'wrong-cluster'] as const),
+]
+
 export const problem: z.ZodType<Problem> = z.object({
-  code: z
-    .enum([
-      ...['aborted', 'closed', 'compacted', 'comparison-failed', 'corrupt', 'data-directory', 'disk'],
-      ...['forbidden', 'forgotten', 'internal', 'invalid', 'lease-lost', 'not-found', 'not-leader'],
-      ...['overloaded', 'protocol', 'removed', 'session-expired', 'snapshot-expired', 'timeout', 'too-large'],
-      ...['unavailable', 'unsupported', 'wrong-cluster'],
-    ] as unknown as [Problem['code']])
-    .meta({ description: 'Stable: programs may branch on it.' }),
+  code: z.enum(PROBLEM_CODES).meta({ description: 'Stable: programs may branch on it.' }),
   outcome: z.enum(['failed', 'unknown']).meta({
     description:
       'failed: the request was not applied and will not be. unknown: it may have been applied, or may still be.',
