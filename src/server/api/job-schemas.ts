@@ -17,12 +17,9 @@ export const newJob = z.strictObject({
   key: jobKey.optional(),
   priority: z.int().min(-9).max(9).optional().meta({ description: 'Higher runs first (default 0).' }),
   delay_ms: durationMs('Delays the first attempt.').optional(),
-  run_at_ms: z
-    .number()
-    .optional()
-    .meta({
-      description: 'Delays the first attempt until this Unix time. Cannot be combined with `delay_ms`.',
-    }),
+  run_at_ms: z.number().optional().meta({
+    description: 'Delays the first attempt until this Unix time. Cannot be combined with `delay_ms`.',
+  }),
   expires_in_ms: durationMs('Drops the job if it has not started this long after it became due.').optional(),
   debounce: z
     .strictObject({

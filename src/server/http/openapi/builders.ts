@@ -16,7 +16,7 @@ export function schemaOf(schema: z.ZodType, io: 'input' | 'output' = 'output'): 
       if (jsonSchema.type === 'integer') delete jsonSchema.pattern
       // So is a boolean.
       if (jsonSchema.type === 'boolean') {
-        delete jsonSchema.enum
+        if (jsonSchema.enum) jsonSchema.enum = jsonSchema.enum.map((choice) => String(choice) === 'true')
         if (typeof jsonSchema.default === 'string') jsonSchema.default = jsonSchema.default === 'true'
       }
       // Later versions may add fields to a response, so clients must accept unknown ones.
@@ -82,6 +82,7 @@ const problemDescriptions = {
   410: 'The position has been compacted: read the current state and start again.',
   412: 'The expected version is not the current one. Nothing was changed.',
   413: 'The body is too large. Nothing was changed.',
+  431: 'The URL and the headers are larger than 16 KiB. Nothing was changed.',
   500: 'A disk error, corrupt data or a bug. `outcome` says whether the request may have been applied.',
   503: 'There is no leader or majority, or the node is overloaded. Nothing was changed: retry.',
   504: 'Not confirmed in time: the request may have been applied, or may still be.',
@@ -91,7 +92,7 @@ export type ProblemStatus = keyof typeof problemDescriptions
 
 /** The given statuses, plus those that any call to the cluster can return. */
 export function problems(...statuses: readonly ProblemStatus[]): Responses {
-  const all = [...new Set<ProblemStatus>([...statuses, 403, 500, 503, 504])].sort(
+  const all = [...new Set<ProblemStatus>([...statuses, 403, 431, 500, 503, 504])].sort(
     (left, right) => left - right,
   )
   return Object.fromEntries(all.map((status) => [String(status), problemResponse(status)]))
@@ -100,7 +101,7 @@ export function problems(...statuses: readonly ProblemStatus[]): Responses {
 /** The given statuses, plus those of a request that the node serves without the cluster. */
 export function localProblems(...statuses: readonly ProblemStatus[]): Responses {
   return Object.fromEntries(
-    [...new Set<ProblemStatus>([...statuses, 403, 500])].map((status) => [
+    [...new Set<ProblemStatus>([...statuses, 403, 431, 500])].map((status) => [
       String(status),
       problemResponse(status),
     ]),

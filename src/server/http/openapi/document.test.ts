@@ -48,6 +48,7 @@ test('every operation has a name of its own, a sentence, and says how it may fai
   for (const [name, { summary, responses, tags }] of operations) {
     expect(summary, name).toMatch(/\.$/)
     expect(Object.keys(responses), name).toContain('500')
+    expect(Object.keys(responses), name).toContain('431')
     expect(document.tags.map((tag) => tag.name)).toEqual(expect.arrayContaining([...tags]))
   }
 })
