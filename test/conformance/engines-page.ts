@@ -37,6 +37,7 @@ export function renderEnginesPage(runs: readonly EngineRun[]): string {
     ...table(['', ...runs.map(({ engine }) => engine)], promises(runs)),
     '',
     '`read` is the strongest read level, `durability` is where an acknowledged write is stored, and `commit` is what one commit may span.',
+    '`changeTracking` keeps secondary indexes correct when a writer does not maintain them. etcd lacks it, and searches for such writes before each index read.',
     '',
     '## Results',
     '',
@@ -58,11 +59,19 @@ export function renderEnginesPage(runs: readonly EngineRun[]): string {
 }
 
 function promises(runs: readonly EngineRun[]): string[][] {
-  const names = ['read', 'durability', 'commit', 'idempotentRetries', 'watch', 'leases'] as const
+  const names = [
+    'read',
+    'durability',
+    'commit',
+    'idempotentRetries',
+    'watch',
+    'leases',
+    'changeTracking',
+  ] as const
   return names.map((name) => [
     `\`${name}\``,
     ...runs.map(({ guarantees }) => {
-      const promised = guarantees[name]
+      const promised = guarantees[name] ?? false
       return typeof promised === 'boolean' ? (promised ? 'yes' : 'no') : promised
     }),
   ])

@@ -46,9 +46,10 @@ describe.runIf(requireEtcd())('the conformance cases on a real etcd', () => {
         await cluster[Symbol.asyncDispose]()
       }, 30_000)
 
-      it.each(cases.map(({ name }) => name))('%s', (name) => {
+      it.each(cases.map(({ name, needs }) => [name, needs] as const))('%s', (name, needs) => {
         const { verdict, reason } = results.get(name)!
-        expect(verdict, reason).toBe('ok')
+        // `etcd-change-marks.test.ts` covers what etcd does instead.
+        expect(verdict, reason).toBe(needs?.includes('changeTracking') ? 'skipped' : 'ok')
       })
     })
   })

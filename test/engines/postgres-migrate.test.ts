@@ -4,6 +4,8 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { REVISION } from '../../src/engines/postgres/schema/schema-sql.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { utf8 } from '../../src/foundation/bytes.ts'
+import { IndexKeys } from '../../src/ports/key-value/change-marks.ts'
 import { openRelease } from '../promises/release/release.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
@@ -63,6 +65,15 @@ describe.runIf(requirePostgres())('migrations of the PostgreSQL schema', () => {
       await expect.poll(() => jobs.count(), { timeout: 20_000 }).toMatchObject({ waiting: 0, running: 0 })
     },
   )
+
+  test('a write by df238f8 to a keyspace with indexes is marked', async () => {
+    await using old = await openOld('tracked')
+    await using store = await postgres({ url: server.url, schema: 'tracked' }).open()
+    const keys = new IndexKeys('people')
+    await store.put(keys.definitions, utf8('{}'), PATIENT)
+    const { version } = await old.keyspace('people').put('ada', 1, PATIENT)
+    expect(await store.get(keys.mark(utf8('ada')), PATIENT)).toMatchObject({ exists: true, version })
+  })
 
   test('dure migrate creates and upgrades the schema of an engine address', async () => {
     await (await openOld('upgraded')).close()

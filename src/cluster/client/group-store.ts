@@ -72,6 +72,7 @@ import {
   readRange,
   readToTheEnd,
 } from './read-range.ts'
+import { requireChangeTracking, writesDefinitions } from './require-change-tracking.ts'
 import type { RunCall } from './run-call.ts'
 import { withCallerStack } from './with-caller-stack.ts'
 
@@ -353,6 +354,7 @@ export class GroupStore implements KeyValueStore {
 
   /** Expects validated arguments. */
   async #commit(transaction: AcknowledgedTransaction, options: WriteOptions): Promise<CommitResult> {
+    if (writesDefinitions(transaction)) await requireChangeTracking(this.#runtime, this.#protocol, options)
     const isPlain = options.session === undefined && options.replaces === undefined
     const send = isPlain ? this.#send : this.#sendWithDemands
     if (this.#partition === undefined) return send.call(this, transaction, options)

@@ -13,6 +13,7 @@
  * | 8 | reads and writes in a session, causal reads, per-call quorum sizes, contexts of siblings; gossip; keyspaces split by a directory |
  * | 9 | forwarded requests name their user; leases in partitions, snapshot scans across partitions, coalesced heartbeats for quiescent partitions |
  * | 10 | claims; range requests that truncate values or need no further page |
+ * | 11 | change marks for keyspaces with secondary indexes |
  *
  * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
  * node applies and another does not know would make their tables diverge. A log entry raises the version once
@@ -22,7 +23,7 @@
  * the data directory (`cluster/storage/identity/identity.ts`).
  */
 export const PROTOCOL_VERSION_MIN = 2
-export const PROTOCOL_VERSION_MAX = 10
+export const PROTOCOL_VERSION_MAX = 11
 /** The first version with partitions. Partition groups start at this version. */
 export const PARTITIONS_VERSION = 6
 /** The first version with `requirements` in reads and writes, and with gossip. */
@@ -33,3 +34,5 @@ export const FORWARDED_CALLER_VERSION = 9
 export const SHARED_LEASES_VERSION = 9
 /** The first version with the claim command, and with `valueBytesMax` and `isLastPage` in range requests. */
 export const CLAIMS_VERSION = 10
+/** The first version whose state machine marks foreign writes to keyspaces with secondary indexes. */
+export const CHANGE_TRACKING_VERSION = 11

@@ -46,6 +46,7 @@ import { TtlLeases } from './lease/ttl-leases.ts'
 import type { EtcdOptions } from './options.ts'
 import { readRange } from './range.ts'
 import { Rpc } from './rpc.ts'
+import { syncChangeMarks } from './sync-change-marks.ts'
 import { cursorOf } from './watch/watch-position.ts'
 import { WatchSource } from './watch/watch-source.ts'
 import {
@@ -171,6 +172,12 @@ export class EtcdStore implements KeyValueStore {
   /** etcd cannot choose rows inside a transaction, so claims are optimistic. */
   claim(request: ClaimRequest, options?: CallOptions): Promise<ClaimResult> {
     return claimOptimistically(this, request, options, systemRuntime)
+  }
+
+  async syncChangeMarks(keyspace: string, options?: CallOptions): Promise<void> {
+    validateCallOptions(options)
+    const dependencies = { store: this, rpc: this.#rpc, calls: this.#calls, keys: this.#keys }
+    return syncChangeMarks(dependencies, keyspace, options)
   }
 
   watch(range: KeyRange, options?: WatchOptions): Watch {

@@ -94,6 +94,7 @@ export class PostgresStore implements KeyValueStore, SqlStaging, SqlBlocking {
       watch: true,
       leases: true,
       sqlTransactions: true,
+      changeTracking: true,
     }
     this.#connections = connections
     this.#writes = new Writes(connections)

@@ -28,6 +28,8 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
       return `consumer:${name}`
     case '+queue':
       return name.startsWith('+') ? block('+saga', name.slice(1).split(':')[0] || '*') : `worker:${name}`
+    case '+index':
+      return `${isWrite ? 'writer' : 'reader'}:${given === '' ? '*' : `${given}/*`}`
     case '+tag':
       return `linker:${name}`
     case '+link':

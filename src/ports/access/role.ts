@@ -1,6 +1,7 @@
 import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { NAME_PATTERN } from '../../foundation/resource-name.ts'
+import { INDEX_KEYSPACE } from '../key-value/change-marks.ts'
 import { blockPermissions, consumerOf, publisherOf, RELAY_ELECTION } from './block-permissions.ts'
 import { type Access, allows, keysWithPrefix, type Permission, rowsOf } from './permission.ts'
 
@@ -114,10 +115,14 @@ const SPACE = new RegExp(`^(\\+?${NAME_PATTERN})/(.+)$`, 's')
  * block stores under a name (`+saga/trip`).
  */
 function keysOf(keys: string, access: Access): readonly Permission[] | undefined {
-  if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }]
+  // Index rows reveal the values of a whole keyspace, so a narrower pattern does not include them.
+  const indexRows = (prefix: string): Permission[] =>
+    access === 'watch' ? [] : [keysWithPrefix(`${INDEX_KEYSPACE}\0${prefix}`, access)]
+  if (keys === '*') return [{ from: utf8('a'), to: utf8('{'), access }, ...indexRows('')]
   const [, space, rest] = SPACE.exec(keys) ?? []
   if (space === undefined || rest === undefined) return undefined
   if (space.startsWith('+')) return isReserved(space) ? undefined : blockPermissions(space, rest, access)
+  if (rest === '*') return [keysWithPrefix(`${space}\0`, access), ...indexRows(`${space}\0`)]
   if (rest.endsWith('*')) return [keysWithPrefix(`${space}\0${rest.slice(0, -1)}`, access)]
   const from = utf8(`${space}\0${rest}`)
   return [{ from, to: utf8(`${space}\0${rest}\0`), access }]

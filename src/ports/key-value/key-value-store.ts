@@ -132,8 +132,8 @@ export interface KeyValueStore extends AsyncDisposable {
    * For a store without `guarantees.changeTracking`: writes the change marks of a keyspace that has secondary indexes.
    * Index reads call it before they read the marks. Only etcd implements this method.
    *
-   * Guarantee: when it resolves, every existing row that was last put before the call by a commit that did not maintain
-   * the indexes has been marked. Deleted rows are not marked.
+   * Guarantee: when it resolves, every row whose last put preceded the call, followed the creation of the first index,
+   * and did not maintain the indexes has been marked. Deleted rows are not marked.
    */
   syncChangeMarks?(keyspace: string, options?: CallOptions): Promise<void>
 

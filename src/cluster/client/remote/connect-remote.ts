@@ -18,6 +18,7 @@ export const remoteGuarantees: Guarantees = {
   leases: true,
   leaderless: true,
   partitions: true,
+  changeTracking: true,
 }
 
 export interface RemoteOptions {

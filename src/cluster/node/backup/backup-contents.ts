@@ -64,6 +64,7 @@ const consistencies = {
  * name to list.
  */
 const blockKinds = {
+  '+index': 'indexed-keyspaces',
   '+queue': 'queues',
   '+topic': 'topics',
   '+group': 'consumer-groups',

@@ -10,4 +10,5 @@ export const embeddedGuarantees: Guarantees = {
   leases: true,
   leaderless: true,
   partitions: true,
+  changeTracking: true,
 }

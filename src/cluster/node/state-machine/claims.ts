@@ -8,6 +8,7 @@ import type { ChangeFeed } from './change-feed.ts'
 import { destinationOf, selectRows, sourcesOf } from './claim-selection.ts'
 import { ComparedRows } from './compared-rows.ts'
 import type { Keyspaces } from './keyspaces.ts'
+import { overlap, type TrackedKeyspaces } from './tracked-keyspaces.ts'
 import type { Work } from './work.ts'
 
 /**
@@ -23,17 +24,20 @@ interface ClaimDependencies {
   readonly table: Table
   /** Undefined in any group but the first. */
   readonly keyspaces: Keyspaces | undefined
+  readonly tracked: TrackedKeyspaces | undefined
   /** Applies a put or delete in the same way as an operation of a commit. */
   readonly operate: (operation: RowOperation, version: Version, work: Work) => void
 }
 
 /** Applies a claim command. The result `elsewhere` tells the client to emulate the claim with a range read and a commit. */
 export function applyClaim(
-  { table, keyspaces, operate }: ClaimDependencies,
+  { table, keyspaces, tracked, operate }: ClaimDependencies,
   command: ClaimCommand,
   work: Work,
 ): CommandResult {
-  const refusal = keyspaces ? refusalOfClaim(keyspaces, command) : 'only the first group applies claims'
+  const refusal = keyspaces
+    ? refusalOfClaim(keyspaces, tracked, command)
+    : 'only the first group applies claims'
   if (refusal !== undefined) return { kind: 'elsewhere', message: refusal }
   const { hold, found } = new ComparedRows(table, command.comparisons)
   if (!hold) return { kind: 'comparison-failed', found }
@@ -89,9 +93,15 @@ function claimed(
   return { kind: 'claimed', version, selected }
 }
 
-function refusalOfClaim(keyspaces: Keyspaces, command: ClaimCommand): string | undefined {
+function refusalOfClaim(
+  keyspaces: Keyspaces,
+  tracked: TrackedKeyspaces | undefined,
+  command: ClaimCommand,
+): string | undefined {
   const isOrdinary = (prefix: Uint8Array): boolean => {
     if (RESERVED_PREFIXES.some((reserved) => overlap(reserved, prefix))) return false
+    // Only commits write change marks.
+    if (tracked?.overlaps(prefix)) return false
     const range = prefixRange(prefix)
     return (keyspaces.splitWithin(range) ?? keyspaces.unwatchableWithin(range)) === undefined
   }
@@ -101,10 +111,4 @@ function refusalOfClaim(keyspaces: Keyspaces, command: ClaimCommand): string | u
     !command.comparisons.some(({ key }) => keyspaces.isStoredElsewhere(key) || keyspaces.refusal(key))
   // Short, because the session stores it. Clients never show it.
   return isAccepted ? undefined : 'emulate this claim with range and commit'
-}
-
-/** Whether one prefix begins with the other. */
-function overlap(left: Uint8Array, right: Uint8Array): boolean {
-  for (let i = 0; i < left.length && i < right.length; i++) if (left[i] !== right[i]) return false
-  return true
 }

@@ -1,6 +1,7 @@
 import { assert } from '../../../foundation/assert.ts'
 import { bytesFrom, concatBytes } from '../../../foundation/bytes.ts'
 import { type LogIndex, logIndex } from '../../../foundation/ids.ts'
+import { markOf } from '../../../ports/key-value/change-marks.ts'
 import type { ClaimSource } from '../../../ports/key-value/claim.ts'
 import { versionFromNumber } from '../../../ports/key-value/version.ts'
 import { ByteReader } from '../../wire/bytes/byte-reader.ts'
@@ -10,6 +11,7 @@ import type { ClaimCommand } from '../../wire/command/command.ts'
 import type { WireChange } from '../../wire/envelope/change-batch.ts'
 import { numbered } from './append-numbering.ts'
 import { type Move, sourcesOf } from './claim-selection.ts'
+import type { Mark } from './tracked-keyspaces.ts'
 
 /** The changes of one log entry. */
 export interface EntryChanges {
@@ -20,6 +22,10 @@ export interface EntryChanges {
 
 /** The header of an entry in a row: size (4 bytes), index (6 bytes) and size of the extra data (4 bytes). */
 export const ENTRY_HEADER_BYTES = 14
+
+/** Added to the index of an operation that was marked, to distinguish it from a missed deletion. A commit has fewer operations. */
+const MARKED = 1_024
+const noValue = new Uint8Array(0)
 
 /** Most entries have none. */
 export const noExtra: Uint8Array = new Uint8Array(0)
@@ -37,6 +43,7 @@ export interface Extra {
   /** For each operation, the number of an append, else 0; undefined when nothing was appended. */
   readonly numbers: readonly number[] | undefined
   readonly moved: Moved | undefined
+  readonly marks?: readonly Mark[] | undefined
 }
 
 /** The rows that a claim moved. The log does not contain them, so the feed stores them. */
@@ -45,16 +52,18 @@ export interface Moved {
   readonly sources: readonly ClaimSource[]
 }
 
-/** Encodes the removed keys, then one number for each append in the command, then the missed deletions. */
-export function encodeExtra({ removed, missed, numbers, moved }: Extra): Uint8Array {
+/** Encodes the removed keys, then one number for each append in the command, the missed deletions, and the marked operations. */
+export function encodeExtra({ removed, missed, numbers, moved, marks }: Extra): Uint8Array {
   if (moved !== undefined) return encodeMoves(removed, moved)
-  if (removed.length === 0 && missed === undefined && numbers === undefined) return noExtra
+  if (removed.length === 0 && missed === undefined && numbers === undefined && marks === undefined)
+    return noExtra
   // The buffer lives as long as the entry, and usually holds one number, so start small.
   const writer = new ByteWriter(removed.length === 0 ? 24 : 256)
   writer.varint(removed.length)
   for (const key of removed) writer.bytes(key)
   for (const number of numbers ?? []) if (number > 0) writer.varint(number)
   for (const operation of missed ?? []) writer.varint(operation)
+  for (const { operation } of marks ?? []) writer.varint(MARKED + operation)
   return writer.take()
 }
 
@@ -109,12 +118,13 @@ export function decodeChanges(
     const operations = decoded.operations.map((operation) =>
       operation.kind === 'append' ? numbered(operation, reader!.varint()) : operation,
     )
-    const missed = new Set<number>()
-    while (reader?.atEnd === false) missed.add(reader.varint())
+    const listed = new Set<number>()
+    while (reader?.atEnd === false) listed.add(reader.varint())
     for (const [i, operation] of operations.entries()) {
-      if (missed.has(i)) continue
+      if (listed.has(i)) continue
       change(operation.key, operation.kind === 'put' ? operation.value : undefined)
     }
+    for (const i of listed) if (i >= MARKED) change(markOf(operations[i - MARKED]!.key), noValue)
   }
   return { index: logIndex(index), changes }
 }

@@ -21,6 +21,7 @@ import type {
 } from '../../wire/command/command.ts'
 import { UnknownCommandError } from '../../wire/command/unknown-command-error.ts'
 import {
+  CHANGE_TRACKING_VERSION,
   PARTITIONS_VERSION,
   PROTOCOL_VERSION_MAX,
   PROTOCOL_VERSION_MIN,
@@ -41,6 +42,7 @@ import { type OwnedKeyRange, refusalOf } from './owned-key-range.ts'
 import { rangeMatches } from './range-comparison.ts'
 import { rowAttachment, rowContent, rowVersion, space, userRowKey, userRowValue, viewOf } from './row.ts'
 import { Sessions } from './sessions.ts'
+import { TrackedKeyspaces } from './tracked-keyspaces.ts'
 import { Users } from './users.ts'
 import { newWork, type Work } from './work.ts'
 
@@ -53,6 +55,7 @@ const writtenByNewer = (index: LogIndex, cause: UnknownCommandError): DureError 
 
 const logTimeKey = new Uint8Array([space.time])
 const protocolKey = new Uint8Array([space.protocol])
+const noValue = new Uint8Array(0)
 
 /** These bounds affect the replicated state, so they must be the same on every node. */
 export interface StateMachineBounds {
@@ -92,6 +95,8 @@ export class StateMachine {
    * is part of.
    */
   readonly lockedKeys: LockedKeys | undefined
+  /** Only in the first group. */
+  readonly #tracked: TrackedKeyspaces | undefined
   /** The protocol version before any entry raised it. */
   readonly #firstProtocolVersion: number
   readonly #expiry: Expiry
@@ -116,6 +121,7 @@ export class StateMachine {
     this.#table = table
     this.ownedRange = partition ?? this.keyspaces
     this.lockedKeys = partition && new LockedKeys(table)
+    this.#tracked = partition ? undefined : new TrackedKeyspaces(table)
     this.#firstProtocolVersion = partition === undefined ? PROTOCOL_VERSION_MIN : PARTITIONS_VERSION
     this.#knownVersion = knownVersion
     this.feed = new ChangeFeed(bounds.feed)
@@ -162,6 +168,7 @@ export class StateMachine {
     this.members.load(this.#table)
     this.keyspaces.load(this.#table)
     this.lockedKeys?.load()
+    this.#tracked?.load()
     if (this.lockedKeys !== undefined) this.ownedRange.isSealed = this.get(sealKey).exists
     this.users.load(this.#table)
     this.#expiry.load()
@@ -172,9 +179,8 @@ export class StateMachine {
     this.#protocolVersion =
       protocol === undefined ? this.#firstProtocolVersion : viewOf(protocol).getUint16(0)
     if (this.#protocolVersion > this.#knownVersion) throw this.#rowsOfNewer()
-    this.keyspaces.protocolVersion = this.#protocolVersion
     this.#idempotency.load(this.#protocolVersion)
-    if (this.#protocolVersion >= SHARED_LEASES_VERSION) this.#expiry.share()
+    this.#useProtocol(this.#protocolVersion)
   }
 
   get(key: Uint8Array): Stored {
@@ -308,14 +314,19 @@ export class StateMachine {
     )
   }
 
+  #useProtocol(version: number): void {
+    this.#protocolVersion = version
+    this.keyspaces.protocolVersion = version
+    if (version >= SHARED_LEASES_VERSION) this.#expiry.share()
+    if (this.#tracked !== undefined) this.#tracked.isInUse = version >= CHANGE_TRACKING_VERSION
+  }
+
   #raiseProtocol(version: number, work: Work): void {
     if (version > this.#knownVersion) {
       throw writtenByNewer(work.index, new UnknownCommandError('protocol version', version, 0))
     }
     if (version <= this.#protocolVersion) return
-    this.#protocolVersion = version
-    this.keyspaces.protocolVersion = version
-    if (version >= SHARED_LEASES_VERSION) this.#expiry.share()
+    this.#useProtocol(version)
     const value = new Uint8Array(2)
     viewOf(value).setUint16(0, version)
     work.changes.push({ key: protocolKey, value })
@@ -361,7 +372,8 @@ export class StateMachine {
   #execute(command: CommitCommand | ClaimCommand | GrantLeaseCommand, work: Work): CommandResult {
     if (command.kind === 'claim') {
       const keyspaces = this.ownedRange === this.keyspaces ? this.keyspaces : undefined
-      return applyClaim({ table: this.#table, keyspaces, operate: this.#operate.bind(this) }, command, work)
+      const operate = this.#operate.bind(this)
+      return applyClaim({ table: this.#table, keyspaces, tracked: this.#tracked, operate }, command, work)
     }
     return command.kind === 'commit' ? this.#commit(command, work) : this.#grantLease(command, work.index)
   }
@@ -424,7 +436,8 @@ export class StateMachine {
   }
 
   #operateAll(operations: readonly RowOperation[], work: Work): CommandResult {
-    const refusal = this.#expiry.refusalOf(operations, this.#logTimeMs)
+    const refusal =
+      this.#expiry.refusalOf(operations, this.#logTimeMs) ?? this.#tracked?.refusalOf(operations)
     if (refusal !== undefined) return refusal
     this.#expiry.removeFreed(operations, this.#logTimeMs, work)
     const version = versionFromNumber(work.index)
@@ -435,6 +448,9 @@ export class StateMachine {
       if (existedBefore || operation.kind === 'put') work.commits = true
       else (work.missed ??= []).push(existed.length - 1)
     }
+    work.marks = this.#tracked?.marksFor(operations, existed)
+    if (work.marks !== undefined)
+      for (const { key } of work.marks) this.#operate({ kind: 'put', key, value: noValue }, version, work)
     return { kind: 'committed', version, existed }
   }
 
@@ -454,6 +470,7 @@ export class StateMachine {
     if (!this.ownedRange.isPartition) {
       this.keyspaces.changed(operation.key, value, version)
       this.users.changed(operation.key, value)
+      this.#tracked?.changed(operation.key, value !== undefined)
     }
     this.lockedKeys?.changed(operation.key, value !== undefined)
     const detached = before === undefined ? undefined : rowAttachment(before)

@@ -2,6 +2,7 @@ import type { LogIndex, NodeId } from '../../../foundation/ids.ts'
 import type { RowChange, TablePosition } from '../../storage/table/table.ts'
 import type { ComparedRows } from './compared-rows.ts'
 import type { Moved } from './feed-entry.ts'
+import type { Mark } from './tracked-keyspaces.ts'
 
 /** An entry that is being applied, and the changes that it has made so far. */
 export interface Work {
@@ -20,6 +21,8 @@ export interface Work {
   numbers: readonly number[] | undefined
   /** The rows that a claim moved. */
   moved: Moved | undefined
+  /** The change marks that were written for the commit's foreign writes. */
+  marks: readonly Mark[] | undefined
   compared: ComparedRows | undefined
 }
 
@@ -33,5 +36,6 @@ export const newWork = (data: Uint8Array, { index, membership }: TablePosition):
   missed: undefined,
   numbers: undefined,
   moved: undefined,
+  marks: undefined,
   compared: undefined,
 })

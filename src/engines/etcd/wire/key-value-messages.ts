@@ -9,6 +9,7 @@ export const toTheEnd: Uint8Array = Uint8Array.of(0)
 export interface KeyValue {
   readonly key: Uint8Array
   readonly value: Uint8Array
+  readonly createRevision: number
   readonly modRevision: number
 }
 
@@ -23,6 +24,8 @@ export interface RangeRequest {
   readonly keysOnly?: boolean
   /** From the last key to the first. */
   readonly reverse?: boolean
+  /** Omits keys that were last modified before this revision. etcd still reads them. */
+  readonly minModRevision?: number
 }
 
 export interface RangeResponse {
@@ -78,12 +81,13 @@ export interface TransactionResponse {
 
 /**
  * `RangeRequest { key = 1, range_end = 2, limit = 3, revision = 4, sort_order = 5, serializable = 7,
- * keys_only = 8 }`. Sort order 2 is descending, by key by default.
+ * keys_only = 8, min_mod_revision = 10 }`. Sort order 2 is descending, by key by default.
  */
 export const encodeRange = (request: RangeRequest): Buffer =>
   writeRange(new MessageWriter(request.key.length), request).finish()
 
 function writeRange(writer: MessageWriter, request: RangeRequest): MessageWriter {
+  if (request.minModRevision) writer.number(10, request.minModRevision)
   if (request.keysOnly === true) writer.number(8, 1)
   if (request.serializable === true) writer.number(7, 1)
   if (request.reverse === true) writer.number(5, 2)
@@ -187,13 +191,15 @@ export function decodeKeyValue(message: Uint8Array): KeyValue {
   const reader = new FieldReader(message)
   let key: Uint8Array = empty
   let value: Uint8Array = empty
+  let createRevision = 0
   let modRevision = 0
   while (reader.next()) {
     if (reader.field === 1) key = reader.bytes
+    else if (reader.field === 2) createRevision = reader.number
     else if (reader.field === 3) modRevision = reader.number
     else if (reader.field === 5) value = reader.bytes
   }
-  return { key, value, modRevision }
+  return { key, value, createRevision, modRevision }
 }
 
 /** `TxnResponse { header = 1, succeeded = 2, responses = 3 }`. */

@@ -100,7 +100,7 @@ test('answers: what is asked for is read, what is unknown is stepped over', () =
   const range = decodeRange(fromHex(`${header} ${unknown} ${pair} 1801 2001`))
   expect(range.header.revision).toBe(5)
   expect(range.more).toBe(true)
-  expect(range.pairs).toEqual([{ key: bytes('a'), value: bytes('hi'), modRevision: 9 }])
+  expect(range.pairs).toMatchObject([{ key: bytes('a'), value: bytes('hi'), modRevision: 9 }])
 
   const answers = '1a06 1204 1202 0a00 1a04 1202 0a00 1a04 1a02 1002'
   const transaction = decodeTransaction(fromHex(`${header} 1001 ${answers}`))
@@ -121,7 +121,7 @@ test('a watch answer: events, fragments, and why it was cancelled', () => {
   const deletion = '5a 09 0801 1205 0a0162 1805'
   const { events, fragment, created, canceled } = decodeWatch(fromHex(`${header} 3801 ${put} ${deletion}`))
   expect({ fragment, created, canceled }).toEqual({ fragment: true, created: false, canceled: false })
-  expect(events).toEqual([
+  expect(events).toMatchObject([
     { isDelete: false, pair: { key: bytes('a'), value: bytes('1'), modRevision: 5 } },
     { isDelete: true, pair: { key: bytes('b'), value: new Uint8Array(0), modRevision: 5 } },
   ])

@@ -1,4 +1,5 @@
 import { limits } from '../../../ports/key-value/limits.ts'
+import { isReservedSql } from './change-marks.ts'
 import { AFTER_ALL_KEYS } from './tables.ts'
 
 /**
@@ -46,6 +47,9 @@ export const claimSql = (schema: string): string => `
               changes := array_append(changes, (at_commit + 1, place + 1, candidate.key, null)::${schema}.change);
               changes := array_append(changes, (at_commit + 1, place + 2, candidate.new_key, part_value)::${schema}.change);
               place := place + 2;
+              if not (${isReservedSql('candidate.key')} and ${isReservedSql('candidate.new_key')}) then
+                operation_keys := operation_keys || array[candidate.key, candidate.new_key];
+              end if;
               selected_count := selected_count + 1;
               size_bytes := size_bytes + length(candidate.value);
               exit when size_bytes >= ${limits.claimBytesMax};
@@ -76,6 +80,9 @@ export const movedRowsSql = (schema: string): string => `
         continue when not (answers->i ? 'counts' and answers->i->'version' <> '0');
         result := jsonb_set(result, array['answers', i::text, 'moved'], to_jsonb(array_to_string(array(
           select encode(coalesce(value, key), 'hex') from ${schema}.change
-          where commit = (answers->i->'version')::bigint order by ordinal), ',')));
+          where commit = (answers->i->'version')::bigint
+            -- Change marks follow the moved rows.
+            and ordinal <= (select 2 * sum(moved::int) from jsonb_array_elements_text(answers->i->'counts') as moved)
+          order by ordinal), ',')));
       end loop;
     end if;`

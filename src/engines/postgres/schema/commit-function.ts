@@ -1,3 +1,4 @@
+import { changeMarksSql } from './change-marks.ts'
 import { claimSql } from './claim.ts'
 import { cleanUpSql, expireSql, notifySql } from './housekeeping.ts'
 import { lockFunctionSql } from './lock-function.ts'
@@ -41,6 +42,11 @@ declare
   part_due timestamptz;
   lease_id bigint;
   number bigint;
+  operation_keys bytea[];
+  keyspace_prefix bytea;
+  index_prefix bytea;
+  tracked bytea[] := '{}';
+  untracked bytea[] := '{}';
   now_at timestamptz;
   previous ${schema}.answer;
 begin
@@ -93,6 +99,7 @@ begin
 
     ${compareSql(schema)}
 
+    operation_keys := '{}';
     if not holds then
       result := jsonb_build_object('committed', false, 'found', found_versions);
     elsif request ? 'claim' then
@@ -112,6 +119,7 @@ begin
       at_commit := at_commit + 1;
       ${operationsSql(schema)}
     end if;
+    ${changeMarksSql(schema)}
     if request ? 'name' then
       insert into ${schema}.answer values (
         request->>'name', request->>'print', holds, result, clock_timestamp() + interval '1 day'

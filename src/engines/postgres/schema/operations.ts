@@ -40,7 +40,7 @@ export const compareSql = (schema: string): string => `
         ) as present;
     end loop;`
 
-/** Applies the operations as the commit `at_commit`, and sets `result`. */
+/** Applies the operations as the commit `at_commit`, and sets `result`, `operation_keys` and `place`. */
 export const operationsSql = (schema: string): string => `
       parts := request->'operations';
       has_numbers := parts @? '$[*].count';
@@ -75,7 +75,8 @@ const setBasedSql = (schema: string): string => `
           insert into ${schema}.change
             select at_commit, row_number() over (), key, value from outcome where was_present or value is not null
         )
-        select array(select was_present from outcome) into existed;`
+        select array_agg(was_present), array_agg(key), count(*) filter (where was_present or value is not null)
+          into existed, operation_keys, place from outcome;`
 
 const rowByRowSql = (schema: string): string => `
         place := 0;
@@ -108,5 +109,6 @@ const rowByRowSql = (schema: string): string => `
             changes := array_append(changes, (at_commit, place, part_key, part_value)::${schema}.change);
           end if;
           existed := array_append(existed, there);
+          operation_keys := array_append(operation_keys, part_key);
           numbers := array_append(numbers, number);
         end loop;`

@@ -9,7 +9,7 @@ import { timelineSql } from './timeline.ts'
 /** The layout of the stored data. A release refuses a schema with another format. */
 export const FORMAT = 1
 /** The revision of the tables and functions, stored as the comment of `commit`. Increment it in each release that changes them. */
-export const REVISION = 5
+export const REVISION = 6
 
 /**
  * Creates or upgrades everything that Dure has in a database. Every statement is idempotent. `schema` is a quoted

@@ -20,7 +20,6 @@ import { ReferenceStore } from '../reference/reference-store.ts'
 import type { Version } from '../version.ts'
 import type { Change, Watch } from '../watch.ts'
 import { cases } from './cases.ts'
-import { changeMarkCases } from './change-mark-cases.ts'
 import { claimCases } from './claim-cases.ts'
 import type { ConformanceContext, ObservedOperation } from './conformance-case.ts'
 import { runCases } from './run-cases.ts'
@@ -47,19 +46,16 @@ async function contextOver(
 }
 
 describe('the reference model', () => {
-  it.each([...cases, ...changeMarkCases].map((each) => [each.name, each] as const))(
-    '%s',
-    async (_, { run }) => {
-      const histories: (readonly ObservedOperation[])[] = []
-      const context = await contextOver(
-        (model) => new ReferenceStore(model),
-        (history) => histories.push(history),
-      )
-      await run(context)
-      for (const history of histories)
-        expect(new Set(history.map(({ outcome }) => outcome)).size).toBeGreaterThan(1)
-    },
-  )
+  it.each(cases.map((each) => [each.name, each] as const))('%s', async (_, { run }) => {
+    const histories: (readonly ObservedOperation[])[] = []
+    const context = await contextOver(
+      (model) => new ReferenceStore(model),
+      (history) => histories.push(history),
+    )
+    await run(context)
+    for (const history of histories)
+      expect(new Set(history.map(({ outcome }) => outcome)).size).toBeGreaterThan(1)
+  })
 
   it('has cases with different names', () => {
     expect(new Set(cases.map(({ name }) => name)).size).toBe(cases.length)

@@ -1,5 +1,6 @@
 import { appendCases } from './append-cases.ts'
 import { callCases } from './call-cases.ts'
+import { changeMarkCases } from './change-mark-cases.ts'
 import { claimCases } from './claim-cases.ts'
 import { commitCases } from './commit-cases.ts'
 import { comparedRangeCases } from './compared-range-cases.ts'
@@ -44,5 +45,6 @@ export const cases: readonly ConformanceCase[] = [
   ...watchEndCases,
   ...timeToLiveCases,
   ...leaseCases,
+  ...changeMarkCases,
   ...faultCases,
 ]

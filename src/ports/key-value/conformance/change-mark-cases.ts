@@ -77,6 +77,13 @@ export const changeMarkCases: readonly ConformanceCase[] = [
     await store.commit({ operations: [put(keys.mark(utf8('d'))), put(key('d'))] })
     expectEqual(await marked(), ['d'], 'the marked rows after commits that wrote marks themselves')
   }),
+  tracked('a large commit marks only its foreign writes', async ({ store, keys, key, marked }) => {
+    await store.commit({ operations: [put(key('old')), put(keys.row(utf8('old')))] })
+    const maintained = ['a', 'b'].flatMap((name) => [put(key(name)), put(keys.row(utf8(name)))])
+    const foreign = [remove(key('absent')), remove(key('old')), put(key('new'))]
+    await store.commit({ operations: [...maintained, ...foreign] })
+    expectEqual(await marked(), ['new', 'old'], 'the marked rows')
+  }),
   tracked('only a keyspace with definitions is tracked', async ({ store, keys, key, marked }) => {
     const neighbour = new IndexKeys(concatBytes([keys.keyspacePrefix.subarray(0, -1), one]))
     const other = concatBytes([neighbour.keyspacePrefix, one])
@@ -84,10 +91,13 @@ export const changeMarkCases: readonly ConformanceCase[] = [
     await store.delete(other)
     expectEqual((await store.get(neighbour.mark(one))).exists, false, 'whether another keyspace has a mark')
     await store.delete(keys.definitions)
-    await store.put(key('a'), one)
-    await store.put(keys.definitions, utf8('{}'))
-    await store.put(key('b'), one)
-    expectEqual(await marked(), ['b'], 'the marked rows')
+    // An engine may apply these in one batch, in which the keyspace becomes tracked.
+    const [, before, defined, after] = await Promise.all(
+      [other, key('a'), keys.definitions, key('b')].map((each) => store.put(each, one)),
+    )
+    await store.delete(other)
+    const expected = [before!.version > defined!.version && 'a', after!.version > defined!.version && 'b']
+    expectEqual(await marked(), expected.filter(Boolean), 'the marked rows')
   }),
   tracked('a key too long for its mark marks every row', async ({ store, keys, key, marked }) => {
     const longest = 'x'.repeat(limits.keyBytesMax - keys.markPrefix.length)
@@ -98,7 +108,9 @@ export const changeMarkCases: readonly ConformanceCase[] = [
     await store.commit({ operations: [{ kind: 'append', key: key('log/'), value: one }] })
     await store.commit({ operations: [put(key('from/a')), put(keys.row(utf8('from/a')))] })
     const sources = [{ prefix: key('from/'), from: utf8(''), into: key('into/') }]
-    await claimRows(store, { selections: [{ sources, limit: 1 }], label: one })
+    const result = await claimRows(store, { selections: [{ sources, limit: 1 }], label: one })
+    const claimed = result.committed && result.selected[0]!.rows
+    expectEqual(claimed, [{ key: key('from/a'), value: one }], 'the claimed rows')
     const names = Array.from({ length: 20 }, (_, i) => `many/${10 + i}`)
     await Promise.all(names.map((name) => store.put(key(name), one)))
     const appended = text(numberedKey(utf8('log/'), 1))

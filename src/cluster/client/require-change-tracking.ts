@@ -1,0 +1,35 @@
+import { DureError } from '../../foundation/errors.ts'
+import { keyspaceTrackedBy } from '../../ports/key-value/change-marks.ts'
+import type { CallOptions, Transaction } from '../../ports/key-value/key-value-store.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { CHANGE_TRACKING_VERSION } from '../wire/protocol-version.ts'
+import type { ClusterProtocol } from './cluster-protocol.ts'
+
+/** A new or freshly upgraded cluster raises its protocol version within this time. */
+const WAIT_MS_MAX = 3_000
+const POLL_MS = 50
+
+/** Whether the transaction writes the index definitions of a keyspace. */
+export const writesDefinitions = ({ operations }: Transaction): boolean =>
+  operations.some(({ kind, key }) => kind === 'put' && keyspaceTrackedBy(key) !== undefined)
+
+/**
+ * Throws `unsupported` unless the cluster marks foreign writes. The client must check this, because an older node would
+ * store the definitions like any other row, and the indexes would then go wrong unnoticed.
+ */
+export async function requireChangeTracking(
+  runtime: Runtime,
+  protocol: ClusterProtocol,
+  options: CallOptions,
+): Promise<void> {
+  const untilMs = runtime.clock.monotonicMs() + Math.min(WAIT_MS_MAX, options.timeoutMs ?? WAIT_MS_MAX)
+  while (!(await protocol.reachesNow(CHANGE_TRACKING_VERSION, options))) {
+    if (runtime.clock.monotonicMs() >= untilMs) {
+      throw new DureError(
+        'unsupported',
+        `indexes need protocol version ${CHANGE_TRACKING_VERSION}, and the cluster uses an older one: update the members that run an older version of Dure, and start any that are down`,
+      )
+    }
+    await new Promise<void>((resolve) => runtime.timer(POLL_MS, resolve))
+  }
+}

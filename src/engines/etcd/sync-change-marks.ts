@@ -1,0 +1,109 @@
+import { concatBytes, prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
+import { IndexKeys } from '../../ports/key-value/change-marks.ts'
+import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { versionFromNumber } from '../../ports/key-value/version.ts'
+import type { Calls } from '../core/call.ts'
+import type { Keys } from './keys.ts'
+import type { Rpc } from './rpc.ts'
+import {
+  decodeRange,
+  decodeTransaction,
+  encodeRange,
+  encodeTransaction,
+  type KeyValue,
+} from './wire/key-value-messages.ts'
+
+/** etcd reads the rest of the range for each filtered page, so pages are large. They hold only keys. */
+const PAGE_KEYS = 4_000
+/** Leaves room for the slot of the write within etcd's 128 operations. */
+const BATCH_KEYS = 100
+const noValue = new Uint8Array(0)
+
+interface Dependencies {
+  readonly store: Pick<KeyValueStore, 'commit'>
+  readonly rpc: Rpc
+  readonly calls: Calls
+  readonly keys: Keys
+}
+
+/**
+ * Marks the rows of a tracked keyspace that were put since the revision in its `synced` row by commits that did not
+ * maintain the indexes. Such a row is newer than its `row\0KEY`. The marks are written before `synced` advances, so a
+ * crash or a concurrent call can only mark a row twice.
+ */
+export async function syncChangeMarks(
+  dependencies: Dependencies,
+  keyspace: string,
+  options: CallOptions | undefined,
+): Promise<void> {
+  const { store, rpc, calls, keys } = dependencies
+  const index = new IndexKeys(keyspace)
+  const { revision, pairs } = await read(dependencies, [index.definitions, index.synced], options)
+  const [definitions, synced] = pairs
+  if (definitions === undefined) return
+  // The first build covers the rows that are older than the definitions.
+  const since = Math.max(definitions.createRevision, (synced && Number(text(synced.value))) || 0)
+  const isSyncedTheOnlyWrite = revision === since + 1 && revision === synced?.modRevision
+  if (revision === since || isSyncedTheOnlyWrite) return
+
+  const { from, end } = keys.toEtcdRange(index.keyspacePrefix, prefixEnd(index.keyspacePrefix))!
+  let hasChanges = false
+  // Later pages may be newer than `revision`. Those rows are examined again by the next call.
+  for (let key: Uint8Array | undefined = from; key !== undefined; ) {
+    const request = { key, rangeEnd: end, limit: PAGE_KEYS, keysOnly: true, minModRevision: since + 1 }
+    const page = await calls.run(options, async (call) => {
+      const response = decodeRange(await rpc.request(call, '/etcdserverpb.KV/Range', encodeRange(request)))
+      rpc.connections.checkHeader(response.header)
+      return response
+    })
+    for (let at = 0; at < page.pairs.length; at += BATCH_KEYS)
+      await markForeign(dependencies, index, page.pairs.slice(at, at + BATCH_KEYS), options)
+    hasChanges ||= page.pairs.length > 0
+    const last: KeyValue | undefined = page.more ? page.pairs.at(-1) : undefined
+    key = last && concatBytes([last.key, Uint8Array.of(0)])
+  }
+  if (!hasChanges) return
+  // If the comparison fails, another client has advanced the position.
+  await store.commit(
+    {
+      comparisons: [{ key: index.synced, version: versionFromNumber(synced?.modRevision ?? 0) }],
+      operations: [{ kind: 'put', key: index.synced, value: utf8(`${revision}`) }],
+    },
+    options,
+  )
+}
+
+async function markForeign(
+  dependencies: Dependencies,
+  index: IndexKeys,
+  changed: readonly KeyValue[],
+  options: CallOptions | undefined,
+): Promise<void> {
+  const rows = changed.map(({ key }) =>
+    dependencies.keys.toUserKey(key).subarray(index.keyspacePrefix.length),
+  )
+  const records = rows.map((row) => index.row(row))
+  const { pairs } = await read(dependencies, records, options)
+  const marks = rows
+    .filter((_, i) => (pairs[i]?.modRevision ?? 0) < changed[i]!.modRevision)
+    .map((row) => index.mark(row))
+  // Long keys share one array, the mark for every row.
+  const operations = [...new Set(marks)].map((key) => ({ kind: 'put' as const, key, value: noValue }))
+  if (operations.length > 0) await dependencies.store.commit({ operations }, options)
+}
+
+/** Reads keys from one snapshot, with their revisions. Unlike `getMany`, it accepts keys over `limits.keyBytesMax`. */
+function read(
+  { rpc, calls, keys }: Dependencies,
+  wanted: readonly Uint8Array[],
+  options: CallOptions | undefined,
+): Promise<{ readonly revision: number; readonly pairs: readonly (KeyValue | undefined)[] }> {
+  const success = wanted.map((key) => ({ kind: 'range' as const, key: keys.toEtcdKey(key) }))
+  const message = encodeTransaction({ compares: [], success, failure: [] })
+  return calls.run(options, async (call) => {
+    const { header, responses } = decodeTransaction(await rpc.request(call, '/etcdserverpb.KV/Txn', message))
+    rpc.connections.checkHeader(header)
+    const pairs = responses.map((response) => (response.kind === 'range' ? response.pairs[0] : undefined))
+    return { revision: header.revision, pairs }
+  })
+}

@@ -1,0 +1,48 @@
+import { INDEX_KEYSPACE } from '../../../ports/key-value/change-marks.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+
+/** A constant of type bytea. Hexadecimal digits do not depend on the server's string settings. */
+const bytes = (text: string): string => `decode('${Buffer.from(text).toString('hex')}', 'hex')`
+
+/** Whether a key is one of Dure's own, which are never tracked. */
+export const isReservedSql = (key: string): string => `get_byte(${key}, 0) = ${'+'.charCodeAt(0)}`
+
+/**
+ * A fragment of `apply`: marks the foreign writes of the commit `at_commit` (`ports/key-value/change-marks.ts`). It
+ * expects the keys of the operations in `operation_keys`, and the number of the commit's changes in `place`.
+ *
+ * `tracked` and `untracked` remember the keyspaces that the batch has looked up, so each costs one index probe per batch.
+ */
+export const changeMarksSql = (schema: string): string => `
+      for i in 1 .. cardinality(operation_keys) loop
+        part_key := operation_keys[i];
+        if ${isReservedSql('part_key')} then
+          if substring(part_key from length(part_key) - 4) = ${bytes('\0defs')} then
+            tracked := '{}';
+            untracked := '{}';
+          end if;
+          continue;
+        end if;
+        keyspace_prefix := substring(part_key for position(${bytes('\0')} in part_key));
+        continue when keyspace_prefix = any(untracked) or length(keyspace_prefix) < 2;
+        index_prefix := ${bytes(`${INDEX_KEYSPACE}\0`)} || keyspace_prefix;
+        if keyspace_prefix <> all(tracked) then
+          if not exists (select from ${schema}.entry where key = index_prefix || ${bytes('defs')}) then
+            untracked := array_append(untracked, keyspace_prefix);
+            continue;
+          end if;
+          tracked := array_append(tracked, keyspace_prefix);
+        end if;
+        part_key := substring(part_key from length(keyspace_prefix) + 1);
+        continue when index_prefix || ${bytes('row\0')} || part_key = any(operation_keys);
+        continue when request->'operations'->(i - 1)->>'kind' = 'delete' and not existed[i];
+        index_prefix := index_prefix || ${bytes('dirty\0')};
+        part_key := case when length(index_prefix) + length(part_key) > ${limits.keyBytesMax} then index_prefix else index_prefix || part_key end;
+        continue when part_key = any(operation_keys);
+        -- Long keys share one mark, which must be written once.
+        operation_keys := array_append(operation_keys, part_key);
+        insert into ${schema}.entry values (part_key, '', at_commit)
+          on conflict (key) do update set value = excluded.value, version = excluded.version, due = null, lease = null;
+        place := place + 1;
+        changes := array_append(changes, (at_commit, place, part_key, '')::${schema}.change);
+      end loop;`
