@@ -22,6 +22,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
     async () => (await import('./key/query-command.ts')).addQueryCommand,
     async () => (await import('./key/watch-command.ts')).addWatchCommand,
     async () => (await import('./import/import-command.ts')).addImportCommand,
+    async () => (await import('./export/export-command.ts')).addExportCommand,
     async () => (await import('./keyspace/keyspace-commands.ts')).addKeyspaceCommands,
   ],
   'Locks, elections and rate limits:': [

@@ -101,7 +101,7 @@ const all = (rule: Rule, names: string): Record<string, Rule> =>
 export const rules: Readonly<Record<string, RuleOf>> = {
   ...all(
     anyStore,
-    `put, get, delete, list, query, watch, import, lock, lock list, elect, election list, audit, chaos, link list,
+    `put, get, delete, list, query, watch, import, export, lock, lock list, elect, election list, audit, chaos, link list,
     user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
     keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,

@@ -178,8 +178,25 @@ const kafkaCluster: Suite = {
 /** Every framework, bundler and runtime that docs/install.md lists. The `installation` suite runs the quick ones. */
 const stacks: Suite = { name: 'stacks', paths: ['test/stack'], env: { DURE_STACKS: 'all' } }
 
+/** Import and export of a million rows with a small heap. */
+const millionRows: Suite = {
+  name: 'million-rows',
+  paths: ['test/processes/million-rows.test.ts'],
+  env: { DURE_MILLION_ROWS: '1' },
+}
+
 export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   // Seed 2, because `npm test` has already run most of these files with seed 1.
   ci: [...programSuites, seeds('2', 100), bruteForce(10_000)],
-  long: [chaos, mysql, kafkaCluster, stacks, installMethods, mutants, seeds('1-6', 500), bruteForce(100_000)],
+  long: [
+    chaos,
+    mysql,
+    kafkaCluster,
+    stacks,
+    installMethods,
+    millionRows,
+    mutants,
+    seeds('1-6', 500),
+    bruteForce(100_000),
+  ],
 }

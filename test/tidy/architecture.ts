@@ -197,6 +197,8 @@ export const packageHomes: Readonly<Record<string, readonly string[]>> = {
   'cassandra-driver': ['src/engines/cassandra'],
   commander: ['src/cli', 'src/server'],
   croner: ['src/blocks/schedule'],
+  'csv-parse': ['src/cli/import'],
+  'csv-stringify': ['src/cli/export'],
   hono: ['src/server', 'src/dashboard/api', 'src/integrations/hono.ts'],
   koffi: ['src/runtime/node'],
   lmdb: ['src/cluster/storage/table/lmdb'],

@@ -1,8 +1,8 @@
 import { setTimeout } from 'node:timers/promises'
 import { type Backoff, backoffMs } from '../../foundation/backoff.ts'
 import { DureError, type Outcome } from '../../foundation/errors.ts'
-import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { formatDuration } from '../output/format.ts'
+import type { WriteBatch } from './import-target.ts'
 import type { Write, WriteQueue } from './write-queue.ts'
 
 const RETRY_BACKOFF: Backoff = { firstMs: 50, maxMs: 2_000 }
@@ -18,7 +18,7 @@ export interface SenderOptions {
 
 /** Commits the batches of a queue concurrently, and counts the records written. Stops sending after a failure. */
 export class BatchSender {
-  readonly #store: KeyValueStore
+  readonly #write: WriteBatch
   readonly #queue: WriteQueue
   readonly #options: SenderOptions
   readonly #inFlight = new Set<Promise<void>>()
@@ -30,8 +30,8 @@ export class BatchSender {
   /** The first error that cannot be retried. */
   failure: unknown
 
-  constructor(store: KeyValueStore, queue: WriteQueue, options: SenderOptions) {
-    this.#store = store
+  constructor(write: WriteBatch, queue: WriteQueue, options: SenderOptions) {
+    this.#write = write
     this.#queue = queue
     this.#options = options
   }
@@ -64,7 +64,6 @@ export class BatchSender {
   /** Resolves when the batch is written or the sender has failed. */
   async #commit(batch: readonly Write[]): Promise<void> {
     const { signal, onProgress } = this.#options
-    const operations = batch.map(({ operation }) => operation)
     const records = batch.reduce((sum, write) => sum + write.records, 0)
     const beganAtMs = performance.now()
     let outcome: Outcome = 'failed'
@@ -74,7 +73,7 @@ export class BatchSender {
         break
       }
       try {
-        await this.#store.commit({ operations }, signal === undefined ? {} : { signal })
+        await this.#write(batch, signal === undefined ? {} : { signal })
         this.written += records
         this.#progressedAtMs = performance.now()
         onProgress?.(this.written)

@@ -8,7 +8,7 @@ import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value
 /** The fields that identify an import. */
 export interface MarkedImport {
   readonly file: string
-  readonly template: string
+  readonly template: string | undefined
   readonly keyspace: string
 }
 

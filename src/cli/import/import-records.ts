@@ -1,24 +1,30 @@
-import { encodeKey } from '../../blocks/keyspace/key-codec.ts'
-import { utf8 } from '../../foundation/bytes.ts'
+import { encodeKey, keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
+import { concatBytes, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkJsonDepth } from '../../foundation/json-depth.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
+import { type Entry, parseEntryLine } from '../export/entry-line.ts'
 import { compactJson } from '../output/compact-json.ts'
 import type { KeyTemplate } from '../parse/key-template.ts'
 import { BatchSender } from './batch-sender.ts'
+import { type ImportTarget, plainTarget } from './import-target.ts'
 import { KeyCounter } from './key-counter.ts'
 import type { FileRecord } from './read-records.ts'
 import { stoppedImport } from './stopped-import.ts'
-import { WriteQueue } from './write-queue.ts'
+import { type Write, WriteQueue } from './write-queue.ts'
 
 export interface ImportOptions {
-  readonly key: KeyTemplate
+  /** Undefined for a file from `dure export`, whose records have their own keys. */
+  readonly key: KeyTemplate | undefined
   readonly keyspace: string
   /** Maximum number of records in flight. */
   readonly concurrency: number
-  /** The keyspace cannot change several keys in one commit. */
-  readonly isLeaderless?: boolean
+  /** By default a keyspace with a leader. */
+  readonly target?: ImportTarget
+  readonly ttlMs?: number | undefined
+  /** Keeps only the first of a key's concurrent values. */
+  readonly dropSiblings?: boolean | undefined
   /** How long to keep retrying while no write succeeds. */
   readonly patienceMs: number
   readonly onProgress?: (imported: number) => void
@@ -52,20 +58,18 @@ export async function importRecords(
   records: AsyncIterable<FileRecord>,
   options: ImportOptions,
 ): Promise<Imported> {
-  const batchRecordsMax =
-    store.guarantees.commit === 'key' || options.isLeaderless
-      ? 1
-      : Math.min(BATCH_RECORDS_MAX, limits.commitOperationsMax)
+  const { target = plainTarget(store) } = options
+  const batchRecordsMax = target.commitsOneKey ? 1 : Math.min(BATCH_RECORDS_MAX, limits.commitOperationsMax)
   const batchesMax = Math.max(1, Math.floor(options.concurrency / batchRecordsMax))
   const queue = new WriteQueue({ batchRecordsMax, batchBytesMax: BATCH_BYTES_MAX })
-  const sender = new BatchSender(store, queue, { ...options, batchesMax })
+  const sender = new BatchSender(target.write, queue, { ...options, batchesMax })
   const counter = new KeyCounter()
   let unreadable: unknown
   try {
     for await (const record of records) {
-      const { name, operation } = toWrite(record, options.key, options.keyspace)
-      counter.add(name)
-      queue.add(name, operation)
+      const write = toWrite(record, target, options)
+      counter.add(write.key)
+      queue.add(write)
       while (queue.isFull) await sender.send()
       while (queue.waitingBytes > WAITING_BYTES_MAX) await sender.oneDone()
       options.signal?.throwIfAborted()
@@ -81,14 +85,13 @@ export async function importRecords(
   return { records: sender.written, keys: counter.keys, isExact: counter.isExact }
 }
 
-function toWrite({ record, json, number }: FileRecord, template: KeyTemplate, keyspace: string) {
+function toWrite(record: FileRecord, target: ImportTarget, options: ImportOptions): Omit<Write, 'records'> {
+  const { key: template, keyspace, ttlMs } = options
   try {
-    checkJsonDepth(json)
-    const name = template(record, json)
-    const key = encodeKey(keyspace, name)
-    const written = utf8(json)
-    // Remove whitespace before rejecting a record as too large.
-    const value = written.length <= limits.valueBytesMax ? written : utf8(compactJson(json))
+    const entry =
+      template === undefined ? exportedEntry(record, keyspace) : keyedEntry(record, template, keyspace)
+    const { key, value } = entry
+    const siblings = options.dropSiblings ? undefined : entry.siblings
     if (key.length > limits.keyBytesMax)
       throw new DureError(
         'invalid',
@@ -99,9 +102,26 @@ function toWrite({ record, json, number }: FileRecord, template: KeyTemplate, ke
         'invalid',
         `it has ${value.length} bytes, at most ${limits.valueBytesMax} are accepted`,
       )
-    return { name, operation: { kind: 'put', key, value } as const }
+    target.check({ key, value, siblings })
+    const operation = { kind: 'put', key, value, ...(ttlMs !== undefined && { ttlMs }) } as const
+    // Latin-1 gives distinct strings also for keys that are not UTF-8.
+    return { key: Buffer.from(key).toString('latin1'), operation, siblings }
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    throw new DureError('invalid', `record ${number}: ${error.message}`, { cause: error })
+    const where = record.line === undefined ? `record ${record.number}` : `line ${record.line}`
+    throw new DureError('invalid', `${where}: ${error.message}`, { cause: error })
   }
+}
+
+function keyedEntry({ record, json }: FileRecord, template: KeyTemplate, keyspace: string): Entry {
+  checkJsonDepth(json)
+  const key = encodeKey(keyspace, template(record, json))
+  const written = utf8(json)
+  // Remove whitespace before rejecting a record as too large.
+  return { key, value: written.length <= limits.valueBytesMax ? written : utf8(compactJson(json)) }
+}
+
+function exportedEntry({ record, json }: FileRecord, keyspace: string): Entry {
+  const entry = parseEntryLine(record, json)
+  return { ...entry, key: concatBytes([keyspacePrefix(keyspace), entry.key]) }
 }

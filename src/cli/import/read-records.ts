@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer'
 import { DureError } from '../../foundation/errors.ts'
 import { compactJson } from '../output/compact-json.ts'
-import { toUtf8 } from './to-utf8.ts'
+import { ENCODING_ADVICE } from './to-utf8.ts'
 
 /** One record of a file, with its position for error messages. */
 export interface FileRecord {
@@ -11,6 +11,8 @@ export interface FileRecord {
   readonly json: string
   /** Starts at 1. */
   readonly number: number
+  /** For a row of a table: the line of the file on which it starts. */
+  readonly line?: number
 }
 
 const [QUOTE, BACKSLASH, COMMA, OPEN_LIST, CLOSE_LIST, OPEN, CLOSE, LINE_FEED] = [
@@ -21,7 +23,7 @@ const [QUOTE, BACKSLASH, COMMA, OPEN_LIST, CLOSE_LIST, OPEN, CLOSE, LINE_FEED] =
 const RECORD_BYTES_MAX = 16 << 20
 
 /**
- * Streams the records of a JSON array or of JSON Lines, without holding the whole file in memory. `source` names the
+ * Streams the records of a JSON array or of JSON Lines in UTF-8, without holding the whole file in memory. `source` names the
  * input in messages.
  *
  * Errors: `invalid`, with the number of the record.
@@ -31,7 +33,7 @@ export async function* readRecords(
   source: string,
 ): AsyncGenerator<FileRecord> {
   const scanner = new Scanner(source)
-  for await (const chunk of toUtf8(chunks, source)) yield* scanner.push(chunk)
+  for await (const chunk of chunks) yield* scanner.push(chunk)
   scanner.end()
 }
 
@@ -174,8 +176,10 @@ class Scanner {
   }
 
   #refuseEncoding(number: number): never {
-    const advice = 'save the file as UTF-8 (it seems to be in an older encoding, such as Windows-1252)'
-    throw new DureError('invalid', `record ${number} of ${this.#source} is not UTF-8 text: ${advice}`)
+    throw new DureError(
+      'invalid',
+      `record ${number} of ${this.#source} is not UTF-8 text: ${ENCODING_ADVICE}`,
+    )
   }
 
   #refuse(found: string): never {

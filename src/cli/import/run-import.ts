@@ -2,24 +2,28 @@ import { createHash } from 'node:crypto'
 import { createReadStream, statSync } from 'node:fs'
 import { basename } from 'node:path'
 import { addAbortSignal, type Readable } from 'node:stream'
-import { settingsOf } from '../../blocks/keyspace/create-keyspace.ts'
 import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say } from '../command-context.ts'
 import { formatCount, formatDuration, formatRecords } from '../output/format.ts'
 import { Progress } from '../output/progress.ts'
+import { printable } from '../output/style.ts'
 import { parseKeyTemplate } from '../parse/key-template.ts'
 import { ImportMarker } from './import-marker.ts'
 import { type Imported, importRecords } from './import-records.ts'
-import { readRecords } from './read-records.ts'
+import { importTarget } from './import-target.ts'
+import { type FileOptions, readFile } from './read-file.ts'
 
-export interface ImportSource {
+export interface ImportSource extends FileOptions {
   /** A path, or `-` for stdin. */
   readonly file: string
-  readonly template: string
+  /** Undefined for a file from `dure export`. */
+  readonly template: string | undefined
   readonly keyspace: string
   readonly concurrency: number
+  readonly ttlMs?: number | undefined
+  readonly dropSiblings?: boolean | undefined
 }
 
 export interface ImportResult extends Imported {
@@ -35,12 +39,12 @@ export async function runImport(
   store: KeyValueStore,
   source: ImportSource,
 ): Promise<ImportResult> {
-  const { file, keyspace, concurrency } = source
+  const { file, keyspace, concurrency, template, ttlMs, dropSiblings } = source
   const signal = context.shell.interrupted
   checkKeyspace(keyspace)
-  const key = parseKeyTemplate(source.template)
+  const key = template === undefined ? undefined : parseKeyTemplate(template)
   const sizeBytes = fileSize(file)
-  const isLeaderless = await checkTarget(store, keyspace, signal)
+  const target = await importTarget(store, source, { signal, timeoutMs: PATIENCE_MS })
   const name = file === '-' ? 'stdin' : basename(file)
   const progress = new Progress(context.shell.stderr)
   const marker =
@@ -56,13 +60,18 @@ export async function runImport(
       yield chunk
     }
   }
+  const warn = (message: string): void => {
+    progress.abandon()
+    say(context, `${context.styles.stderr('warn', 'warning')}   ${printable(message)}`)
+  }
+  const fileRecords = readFile(counted(), { ...source, name, keyFields: key?.fields, warn })
   try {
     await marker?.begin()
-    const imported = await importRecords(store, readRecords(counted(), name), {
+    const imported = await importRecords(store, fileRecords, {
       key,
       keyspace,
       concurrency,
-      isLeaderless,
+      ...{ target, ttlMs, dropSiblings },
       patienceMs: PATIENCE_MS,
       signal,
       onProgress: (records) =>
@@ -81,18 +90,6 @@ export async function runImport(
     if (signal.aborted && error instanceof DureError) say(context, error.message)
     throw error
   }
-}
-
-/** Resolves with whether the keyspace is leaderless. Throws `unsupported` if it cannot hold records. */
-async function checkTarget(store: KeyValueStore, keyspace: string, signal: AbortSignal): Promise<boolean> {
-  if (store.guarantees.leaderless !== true) return false
-  const settings = await settingsOf(store, keyspace, { signal, timeoutMs: PATIENCE_MS })
-  if (settings?.copy !== 'quorum') return false
-  if (settings.type === undefined) return true
-  throw new DureError(
-    'unsupported',
-    `asked to import records into ${keyspace}, but each value of that keyspace is a ${settings.type}: import into another keyspace, or change ${settings.type}s with dure keyspace add. Nothing was imported`,
-  )
 }
 
 /** Whether the same import has already completed, and the file has not changed since. */
@@ -138,7 +135,7 @@ function fileSize(file: string): number | undefined {
   } catch (cause) {
     throw unreadable(cause)
   }
-  throw new DureError('invalid', `${file} is not a file: name a JSON file, or - for stdin`)
+  throw new DureError('invalid', `${file} is not a file: name a JSON or CSV file, or - for stdin`)
 }
 
 const unreadable = (cause: unknown) =>

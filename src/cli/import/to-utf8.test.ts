@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import { readRecords } from './read-records.ts'
+import { toUtf8 } from './to-utf8.ts'
 
 const json = '{"id":"a","name":"Zoë"}\n{"id":"b","name":"日本 👩‍🎨"}\n'
 const utf16le = Buffer.from(`\ufeff${json}`, 'utf16le')
@@ -9,7 +10,7 @@ async function read(bytes: Uint8Array, chunkBytes: number): Promise<string> {
     for (let i = 0; i < bytes.length; i += chunkBytes) yield bytes.subarray(i, i + chunkBytes)
   }
   let text = ''
-  for await (const { json } of readRecords(chunks(), 'a.jsonl')) text += `${json}\n`
+  for await (const { json } of readRecords(toUtf8(chunks(), 'a.jsonl'), 'a.jsonl')) text += `${json}\n`
   return text
 }
 

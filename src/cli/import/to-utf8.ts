@@ -1,43 +1,57 @@
 import { TextDecoder } from 'node:util'
-import { concatBytes, utf8 } from '../../foundation/bytes.ts'
+import { utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { peek } from './peek.ts'
 
 /** Number of bytes needed to detect the encoding. */
 const BEGINNING_BYTES = 4
 
+export const ENCODING_ADVICE =
+  'save the file as UTF-8, or name its encoding, such as --encoding windows-1252 (Western Europe), shift_jis or euc-kr'
+
+/** Windows names of code pages that the Encoding Standard lists under another label. */
+const ALIASES: ReadonlyMap<string, string> = new Map([
+  ['cp932', 'shift_jis'],
+  ['cp936', 'gbk'],
+  ['cp949', 'euc-kr'],
+  ['cp950', 'big5'],
+  ['latin-1', 'latin1'],
+])
+
 /**
- * The content of a JSON file as UTF-8. Reads UTF-8 and UTF-16, the encodings in which editors and PowerShell save text.
+ * The content of a text file as UTF-8. Detects UTF-8 and UTF-16, the encodings in which editors and PowerShell save text.
+ * `encoding` names another one; a byte order mark overrides it. UTF-8 is passed through, and the caller validates it.
  *
- * Errors: `invalid`, with the name of the format, for UTF-32 and compressed files.
+ * Errors: `invalid`, with the name of the format, for UTF-32, workbooks and compressed files.
  */
-export async function* toUtf8(chunks: AsyncIterable<Uint8Array>, source: string): AsyncGenerator<Uint8Array> {
-  let decoder: TextDecoder | undefined
-  let isFirst = true
-  for await (const chunk of withWholeBeginning(chunks)) {
-    if (isFirst) decoder = utf16Decoder(chunk, source)
-    isFirst = false
-    yield decoder === undefined ? chunk : decode(decoder, chunk, source)
-  }
-  if (decoder !== undefined) yield decode(decoder, undefined, source)
+export async function* toUtf8(
+  chunks: AsyncIterable<Uint8Array>,
+  source: string,
+  encoding?: string,
+): AsyncGenerator<Uint8Array> {
+  const named = encoding === undefined ? undefined : decoderFor(encoding)
+  const { beginning, all } = await peek(chunks, (bytes) => bytes.length >= BEGINNING_BYTES)
+  const hasUtf8Mark = beginning[0] === 0xef && beginning[1] === 0xbb && beginning[2] === 0xbf
+  const decoder = utf16Decoder(beginning, source) ?? (hasUtf8Mark ? undefined : named)
+  if (decoder === undefined || decoder.encoding === 'utf-8') return yield* all
+  for await (const chunk of all) yield decode(decoder, chunk, source)
+  yield decode(decoder, undefined, source)
 }
 
-/** Rechunks the input so that the first chunk has at least `BEGINNING_BYTES`, unless the whole input is shorter. */
-async function* withWholeBeginning(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let beginning: Uint8Array = new Uint8Array()
-  for await (const chunk of chunks) {
-    if (beginning.length >= BEGINNING_BYTES) {
-      yield chunk
-      continue
-    }
-    beginning = concatBytes([beginning, chunk])
-    if (beginning.length >= BEGINNING_BYTES) yield beginning
+function decoderFor(encoding: string): TextDecoder {
+  try {
+    return new TextDecoder(ALIASES.get(encoding.toLowerCase()) ?? encoding, { fatal: true })
+  } catch (cause) {
+    const advice = 'use a name such as windows-1252, windows-1251, macintosh, shift_jis, gbk or euc-kr'
+    throw new DureError('invalid', `the encoding ${JSON.stringify(encoding)} is unknown: ${advice}`, {
+      cause,
+    })
   }
-  if (beginning.length < BEGINNING_BYTES) yield beginning
 }
 
 /**
- * Returns undefined for UTF-8. JSON starts with an ASCII character, so zero bytes reveal the encoding even without a
- * byte order mark.
+ * Returns undefined for UTF-8. If the file starts with an ASCII character, zero bytes reveal the encoding even
+ * without a byte order mark.
  */
 function utf16Decoder(beginning: Uint8Array, source: string): TextDecoder | undefined {
   const refuse = (found: string, advice: string): never => {
@@ -45,7 +59,10 @@ function utf16Decoder(beginning: Uint8Array, source: string): TextDecoder | unde
   }
   const [a, b, c, d] = beginning
   if (a === 0x1f && b === 0x8b) refuse('compressed with gzip', 'zcat FILE | dure import - --key TEMPLATE')
-  if (a === 0x50 && b === 0x4b) refuse('a ZIP archive or a spreadsheet', 'import a JSON file from it')
+  if (a === 0x50 && b === 0x4b && c === 3 && d === 4)
+    refuse('a ZIP archive or a spreadsheet', 'unpack the archive, or save the sheet as CSV')
+  if (a === 0xd0 && b === 0xcf && c === 0x11 && d === 0xe0)
+    refuse('an Excel workbook', 'save the sheet as CSV')
   const isUtf32 = (a === 0 && b === 0) || (c === 0 && d === 0)
   if (isUtf32 && beginning.some((byte) => byte !== 0)) refuse('in UTF-32', 'save it as UTF-8')
   if ((a === 0xff && b === 0xfe) || (a !== 0 && b === 0)) return new TextDecoder('utf-16le', { fatal: true })
@@ -58,7 +75,9 @@ function decode(decoder: TextDecoder, chunk: Uint8Array | undefined, source: str
   try {
     return utf8(decoder.decode(chunk, { stream: chunk !== undefined }))
   } catch (cause) {
-    const message = `${source} begins as UTF-16, but not all of it is: save it as UTF-8`
+    const message = decoder.encoding.startsWith('utf-16')
+      ? `${source} begins as UTF-16, but not all of it is: save it as UTF-8`
+      : `${source} is not valid ${decoder.encoding}: name another --encoding, or save it as UTF-8`
     throw new DureError('invalid', message, { cause })
   }
 }

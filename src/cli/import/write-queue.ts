@@ -4,6 +4,8 @@ import type { Operation } from '../../ports/key-value/key-value-store.ts'
 export interface Write {
   readonly key: string
   readonly operation: Extract<Operation, { readonly kind: 'put' }>
+  /** The other concurrent values of the key, for a keyspace with siblings. */
+  readonly siblings?: readonly Uint8Array[] | undefined
   /** Number of records that it covers: itself, and earlier ones with the same key that it replaced. */
   readonly records: number
 }
@@ -28,9 +30,9 @@ export class WriteQueue {
     this.#limits = limits
   }
 
-  add(key: string, operation: Write['operation']): void {
+  add({ key, operation, siblings }: Omit<Write, 'records'>): void {
     const writes = this.#inFlight.has(key) ? this.#waiting : this.#ready
-    writes.set({ key, operation, records: 1 + (writes.take(key)?.records ?? 0) })
+    writes.set({ key, operation, siblings, records: 1 + (writes.take(key)?.records ?? 0) })
   }
 
   /** Whether there is enough for a full batch. */

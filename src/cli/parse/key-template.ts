@@ -3,7 +3,11 @@ import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 
 /** Builds the key of a record from its fields. `json` is the record's original text. */
-export type KeyTemplate = (record: Readonly<Record<string, unknown>>, json: string) => string
+export interface KeyTemplate {
+  (record: Readonly<Record<string, unknown>>, json: string): string
+  /** The fields that the template names. */
+  readonly fields: readonly string[]
+}
 
 /**
  * Parses a key template. `{country}/{name}` inserts the fields `country` and `name`, and keeps the text between them.
@@ -34,11 +38,12 @@ export function parseKeyTemplate(template: string): KeyTemplate {
   }
   if (!parts.some((part) => 'field' in part)) refuse('names no field: every record would have the same key')
 
-  return (record, json) => {
+  const keyOf = (record: Readonly<Record<string, unknown>>, json: string): string => {
     let key = ''
     for (const part of parts) key += 'text' in part ? part.text : fieldText(record, json, part.field)
     return key
   }
+  return Object.assign(keyOf, { fields: parts.flatMap((part) => ('field' in part ? [part.field] : [])) })
 }
 
 function fieldText(record: Readonly<Record<string, unknown>>, json: string, field: string): string {

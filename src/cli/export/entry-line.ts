@@ -1,0 +1,85 @@
+import { isUtf8 } from 'node:buffer'
+import { utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { checkDepthIfJson } from '../../foundation/json-depth.ts'
+import { showValue } from '../output/value.ts'
+import { jsonMembers } from './json-members.ts'
+
+/** A key and its value. In a line of an export, the key does not include the keyspace. */
+export interface Entry {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+  /** The other concurrent values, if there are any. */
+  readonly siblings?: readonly Uint8Array[] | undefined
+}
+
+/** `version` is ignored. It is accepted so that the output of `dure list --json` can be imported. */
+const FIELDS = new Set(['key', 'key_base64', 'encoding', 'value', 'siblings', 'version'])
+
+/**
+ * One line of an export, from which `parseEntryLine` restores the same bytes.
+ *
+ * ```ts
+ * entryLine({ key: utf8('a'), value: utf8('[1.10]') }) // '{"key":"a","encoding":"json","value":[1.10]}\n'
+ * ```
+ */
+export function entryLine({ key, value, siblings }: Entry): string {
+  const isText = isUtf8(key)
+  const name = JSON.stringify(Buffer.from(key).toString(isText ? 'utf8' : 'base64'))
+  const keyField = `"${isText ? 'key' : 'key_base64'}":${name}`
+  const others = siblings?.map((sibling) => `{${valueFields(sibling, false)}}`)
+  return `{${keyField},${valueFields(value, true)}${others === undefined ? '' : `,"siblings":[${others}]`}}\n`
+}
+
+/** JSON is written as a string if a line cannot hold its whitespace, and for a sibling, so that it needs no scanner. */
+function valueFields(value: Uint8Array, mayEmbed: boolean): string {
+  const { encoding, text } = showValue(value)
+  if (encoding === 'json' && mayEmbed && !/^\s|[\r\n]|\s$/.test(text))
+    return `"encoding":"json","value":${text}`
+  return `"encoding":"${encoding === 'base64' ? 'base64' : 'text'}","value":${JSON.stringify(text)}`
+}
+
+/** `record` is the parsed `json`. Errors: `invalid` if it is not a line of an export. */
+export function parseEntryLine(record: Readonly<Record<string, unknown>>, json: string): Entry {
+  const fields = Object.keys(record)
+  const { key, key_base64, encoding, value, siblings = [] } = record
+  const hasKey = (key === undefined) !== (key_base64 === undefined)
+  if (
+    !hasKey ||
+    encoding === undefined ||
+    value === undefined ||
+    !fields.every((field) => FIELDS.has(field))
+  ) {
+    throw new DureError(
+      'invalid',
+      `--key is required, because this is not a line from dure export (its fields are ${fields.join(', ') || 'missing'}): write for example --key "{${fields[0] ?? 'id'}}"`,
+    )
+  }
+  if (key === '') throw new DureError('invalid', 'the key is empty: a key needs at least one character')
+  if (!Array.isArray(siblings)) throw new DureError('invalid', '"siblings" must be an array')
+  const bytes = encoding === 'json' ? utf8(jsonMembers(json).get('value')!) : decode('value', encoding, value)
+  checkDepthIfJson(bytes)
+  return {
+    key: key === undefined ? decode('key_base64', 'base64', key_base64) : decode('key', 'text', key),
+    value: bytes,
+    siblings:
+      siblings.length === 0
+        ? undefined
+        : siblings.map((other) => decode('siblings', other?.encoding, other?.value)),
+  }
+}
+
+function decode(field: string, encoding: unknown, text: unknown): Uint8Array {
+  if (encoding !== 'text' && encoding !== 'base64')
+    throw new DureError(
+      'invalid',
+      `the encoding of "${field}" is ${JSON.stringify(encoding)}: use text or base64`,
+    )
+  if (typeof text !== 'string' || !text.isWellFormed())
+    throw new DureError('invalid', `"${field}" must be a string of well-formed Unicode`)
+  if (encoding === 'text') return utf8(text)
+  const bytes = Buffer.from(text, 'base64')
+  // `Buffer.from` skips characters that are not base64.
+  if (bytes.toString('base64') !== text) throw new DureError('invalid', `"${field}" is not valid base64`)
+  return new Uint8Array(bytes)
+}

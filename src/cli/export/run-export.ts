@@ -1,0 +1,114 @@
+import type { FileHandle } from 'node:fs/promises'
+import { settingsOf } from '../../blocks/keyspace/create-keyspace.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { type CommandContext, say, withStore, writeData } from '../command-context.ts'
+import { readRecords } from '../import/read-records.ts'
+import type { GlobalOptions } from '../options.ts'
+import { formatRecords } from '../output/format.ts'
+import { Progress } from '../output/progress.ts'
+import { entryLine } from './entry-line.ts'
+import { chunksOf, isStream, withSpool, writeAtomically, writeStream } from './export-file.ts'
+import { scanKeyspace } from './scan-keyspace.ts'
+
+export interface ExportTarget {
+  /** A path, or `-` for stdout. */
+  readonly file: string
+  /** Undefined for JSON Lines. */
+  readonly separator: string | undefined
+  readonly overwrite: boolean
+}
+
+export interface Exported {
+  readonly records: number
+  /** Whether all records come from one snapshot. */
+  readonly isSnapshot: boolean
+  /** Whether some keys may have had a TTL, which an export does not record. */
+  readonly mayExpire: boolean
+}
+
+type Chunks = AsyncIterable<string | Uint8Array>
+
+/** A scan restarts if its snapshot is lost, for example in a leader change. */
+const SCAN_ATTEMPTS = 3
+
+/**
+ * Exports a keyspace. The scan always writes to a file, and the store is closed before a pipe gets its first byte. So a
+ * slow reader cannot make the snapshot expire, and a failed scan outputs nothing.
+ */
+export async function runExport(
+  context: CommandContext,
+  { file, separator, overwrite }: ExportTarget,
+  options: GlobalOptions,
+): Promise<Exported> {
+  const signal = context.shell.interrupted
+  const scanInto = (lines: FileHandle) =>
+    withStore(context, options, 'export', (store) => writeLines(context, store, lines, options))
+  const spooled = (deliver: (chunks: Chunks) => Promise<void>) =>
+    withSpool(async (spool) => {
+      const exported = await scanInto(spool)
+      if (separator === undefined) await deliver(chunksOf(spool, signal))
+      else {
+        // Imported lazily, so that other commands do not load the CSV writer.
+        const { toTable } = await import('./to-table.ts')
+        const lines = () => readRecords(chunksOf(spool, signal), 'the export')
+        await deliver(toTable(lines, separator, (message) => warn(context, message)))
+      }
+      return exported
+    })
+  if (file === '-') {
+    return spooled(async (chunks) => {
+      for await (const chunk of chunks) await writeData(context, chunk)
+    })
+  }
+  if (await isStream(file, overwrite)) return spooled((chunks) => writeStream(file, chunks))
+  if (separator === undefined) return writeAtomically(file, scanInto)
+  return writeAtomically(file, (table) =>
+    spooled(async (chunks) => {
+      for await (const chunk of chunks) await table.appendFile(chunk)
+    }),
+  )
+}
+
+async function writeLines(
+  context: CommandContext,
+  store: KeyValueStore,
+  lines: FileHandle,
+  { keyspace, consistency, timeoutMs }: GlobalOptions,
+): Promise<Exported> {
+  const call = { timeoutMs, signal: context.shell.interrupted }
+  const settings = store.guarantees.leaderless ? await settingsOf(store, keyspace, call) : undefined
+  const isLeaderless = settings?.copy === 'quorum'
+  const hasSiblings = isLeaderless && settings.conflicts === 'siblings'
+  // The range reads all nodes, so the siblings are read from all replicas too.
+  const read = hasSiblings && consistency !== 'eventual' ? await store.replicas?.(keyspace, call) : undefined
+  const isSnapshot = !isLeaderless && !(settings?.copy === 'consensus' && consistency === 'eventual')
+  const progress = new Progress(context.shell.stderr)
+  for (let attempt = 1; ; attempt++) {
+    let records = 0
+    try {
+      for await (const entries of scanKeyspace(store, {
+        ...call,
+        keyspace,
+        consistency,
+        hasSiblings,
+        read,
+      })) {
+        await lines.appendFile(entries.map(entryLine).join(''))
+        records += entries.length
+        progress.update(() => `exporting ${keyspace}  ${formatRecords(records)}`)
+      }
+      progress.abandon()
+      return { records, isSnapshot, mayExpire: store.guarantees.leases && !isLeaderless }
+    } catch (error) {
+      progress.abandon()
+      if (!(error instanceof DureError) || error.code !== 'snapshot-expired' || attempt === SCAN_ATTEMPTS)
+        throw error
+      warn(context, `the snapshot was lost after ${formatRecords(records)}: starting again from a new one`)
+      await lines.truncate(0)
+    }
+  }
+}
+
+export const warn = (context: CommandContext, message: string): void =>
+  say(context, `${context.styles.stderr('warn', 'warning')}   ${message}`)

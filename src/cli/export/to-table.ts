@@ -1,0 +1,111 @@
+import { stringify } from 'csv-stringify/sync'
+import type { FileRecord } from '../import/read-records.ts'
+import { jsonMembers } from './json-members.ts'
+
+/** The cells of one row. The fields of the value are kept apart, because one may be named like an own column. */
+interface Cells {
+  readonly own: ReadonlyMap<OwnColumn, string>
+  readonly fields: ReadonlyMap<string, string>
+}
+
+type OwnColumn = 'key' | 'value' | 'siblings'
+
+/** With more distinct fields than this, the values are maps and not records, and each is written to one cell. */
+const COLUMNS_MAX = 1_000
+const BATCH_CHARACTERS = 64 << 10
+
+/**
+ * Converts the lines of an export to CSV for a spreadsheet: the key, and a column for each field of the values. It reads
+ * the lines twice, first to find the columns.
+ */
+export async function* toTable(
+  lines: () => AsyncIterable<FileRecord>,
+  separator: string,
+  warn: (message: string) => void,
+): AsyncGenerator<string> {
+  let columns = await findColumns(lines(), true)
+  const hasFields = columns.fields.length <= COLUMNS_MAX
+  if (!hasFields) {
+    warn(
+      `the values have more than ${COLUMNS_MAX} different fields, so each value is written as JSON in one cell`,
+    )
+    columns = await findColumns(lines(), false)
+  }
+  const { own, fields } = columns
+  const ownNames = own.map((column) => {
+    let name: string = column
+    while (fields.includes(name)) name = `_${name}`
+    return name
+  })
+  // Cells with any common separator are quoted, because a spreadsheet may be set to split at several.
+  const options = { delimiter: separator, record_delimiter: '\r\n', quoted_match: /[,;\t\r\n]/ }
+  // Excel reads a file as UTF-8 only if it has a byte order mark.
+  yield `\ufeff${stringify([[...ownNames, ...fields].map(asText)], options)}`
+  let rows: string[][] = []
+  let characters = 0
+  for await (const line of lines()) {
+    const cells = cellsOf(line, hasFields)
+    rows.push([
+      ...own.map((name) => cells.own.get(name) ?? ''),
+      ...fields.map((name) => cells.fields.get(name) ?? ''),
+    ])
+    characters += line.json.length + fields.length
+    if (characters < BATCH_CHARACTERS) continue
+    yield stringify(rows, options)
+    rows = []
+    characters = 0
+  }
+  yield stringify(rows, options)
+}
+
+async function findColumns(
+  lines: AsyncIterable<FileRecord>,
+  hasFields: boolean,
+): Promise<{ readonly own: readonly OwnColumn[]; readonly fields: readonly string[] }> {
+  const [own, fields] = [new Set<OwnColumn>(['key']), new Set<string>()]
+  for await (const line of lines) {
+    const cells = cellsOf(line, hasFields)
+    for (const name of cells.own.keys()) own.add(name)
+    for (const name of cells.fields.keys()) fields.add(name)
+    if (fields.size > COLUMNS_MAX) break
+  }
+  return { own: [...own], fields: [...fields] }
+}
+
+function cellsOf({ record, json }: FileRecord, hasFields: boolean): Cells {
+  const own = new Map<OwnColumn, string>([['key', asText(`${record.key ?? `base64:${record.key_base64}`}`)]])
+  const fields = new Map<string, string>()
+  const value = valueJson(record, json)
+  if (hasFields && value.startsWith('{'))
+    for (const [name, text] of jsonMembers(value)) fields.set(name, cellOf(text))
+  else own.set('value', cellOf(value))
+  if (Array.isArray(record.siblings))
+    own.set('siblings', `[${record.siblings.map((other) => valueJson(other, ''))}]`)
+  return { own, fields }
+}
+
+/** The value of a line as JSON text. Text that is not JSON becomes a JSON string. */
+function valueJson({ encoding, value }: FileRecord['record'], line: string): string {
+  if (encoding === 'json') return jsonMembers(line).get('value')!
+  if (encoding === 'base64') return `"base64:${value}"`
+  try {
+    JSON.parse(value as string)
+    return (value as string).trim()
+  } catch {
+    // It is plain text.
+    return JSON.stringify(value)
+  }
+}
+
+/** Numbers, booleans, arrays and objects keep their JSON text, which is never a formula. */
+function cellOf(json: string): string {
+  if (json === 'null') return ''
+  return json.startsWith('"') ? asText(JSON.parse(json)) : json
+}
+
+/**
+ * Puts an apostrophe before text that a spreadsheet would run as a formula, also with full-width signs or after
+ * whitespace. The `escape_formulas` option of csv-stringify would turn negative numbers into text too.
+ */
+const asText = (text: string): string =>
+  /^[\t\r\n]|^\s*[=+\-@＝＋－＠]/.test(text) && !/^-\d+(\.\d+)?$/.test(text) ? `'${text}` : text

@@ -1,0 +1,145 @@
+import { DureError } from '../../../foundation/errors.ts'
+import { type Dialect, type Row, readRows } from './read-rows.ts'
+import type { TableSource } from './table-options.ts'
+
+export interface Layout extends Dialect {
+  /** The cells of the header, or the names of `--columns`. */
+  readonly header: readonly string[]
+  /** The line on which the header starts. Data follows it. Without a header, the line before the data. */
+  readonly headerLine: number
+  /** The number of non-empty rows above the header. */
+  readonly titleRows: number
+}
+
+/** The first rows of the file, as read with one separator. */
+interface Reading {
+  readonly separator: string
+  readonly rows: readonly Row[]
+  /** What ended the rows early. */
+  readonly error?: DureError
+}
+
+const SEPARATORS = [',', ';', '\t', '|']
+const ROWS_MAX = 1_000
+
+/**
+ * Finds the separator and the header in the beginning of a table. The header is the first row that contains every field
+ * of the key, and the separator is the one that yields such a row, so neither is guessed from statistics.
+ *
+ * Returns undefined if the table has no rows. Errors: `invalid` if there is no header, or several are possible.
+ */
+export async function findLayout(beginning: Uint8Array, source: TableSource): Promise<Layout | undefined> {
+  const { name, columns, headerLine, literalQuotes } = source
+  // Excel's way to name the separator, on the first line.
+  const declared = /^"?sep=(.)"?[,;\t ]*[\r\n]/i.exec(
+    new TextDecoder().decode(beginning.subarray(0, 256)),
+  )?.[1]
+  const given = source.separator ?? declared
+  const firstLine = declared === undefined ? 1 : 2
+  const readings: Reading[] = []
+  for (const separator of given === undefined ? SEPARATORS : [given])
+    readings.push(await read(beginning, separator, firstLine, source))
+  if (readings.some(({ rows, error }) => rows.length === 0 && error === undefined)) return undefined
+
+  const found = readings.flatMap((reading) => {
+    const row = reading.rows.find((row) => (headerLine ?? row.line) === row.line && isHeader(row, source))
+    return row === undefined ? [] : [{ ...reading, row }]
+  })
+  const split = found.filter(({ row }) => row.cells.length > 1)
+  if (split.length > 1) {
+    const names = split.map(({ separator }) => JSON.stringify(separator)).join(' or ')
+    throw new DureError(
+      'invalid',
+      `the separator of ${name} is ambiguous, ${names}: name it with --separator`,
+    )
+  }
+  const chosen = split[0] ?? found[0]
+  if (chosen === undefined) throw noHeader(readings, source)
+  const { separator, rows, row } = chosen
+  if (columns !== undefined && headerLine === undefined)
+    return {
+      separator,
+      literalQuotes,
+      isPadded: false,
+      header: columns,
+      headerLine: firstLine - 1,
+      titleRows: 0,
+    }
+  // A title such as "name,Sales report" can contain the key's field too.
+  const wider = rows.find(
+    (other) => other.line > row.line && isHeader(other, source) && width(other) > width(row),
+  )
+  if (headerLine === undefined && wider !== undefined) {
+    const problem = `the header of ${name} is ambiguous, line ${row.line} or line ${wider.line}`
+    throw new DureError('invalid', `${problem}: name it with --header-line`)
+  }
+  const isPadded =
+    separator !== '\t' && row.cells.length > 1 && row.cells.slice(1).every((cell) => /^ /.test(cell))
+  const header = columns ?? row.cells.map((cell) => (isPadded ? unquoted(cell) : cell))
+  return { separator, literalQuotes, isPadded, header, headerLine: row.line, titleRows: rows.indexOf(row) }
+}
+
+async function read(
+  bytes: Uint8Array,
+  separator: string,
+  firstLine: number,
+  source: TableSource,
+): Promise<Reading> {
+  const rows: Row[] = []
+  try {
+    for await (const row of readRows([bytes], source.name, { ...source, separator, isPadded: false }))
+      if (row.line >= firstLine && rows.push(row) === ROWS_MAX) break
+    return { separator, rows }
+  } catch (error) {
+    if (!(error instanceof DureError)) throw error
+    // Expected with a wrong separator, and where the beginning is cut off. It is reported if no header is found.
+    return { separator, rows, error }
+  }
+}
+
+/** With `--columns`, the names cannot be compared, so a row matches if it has as many cells. */
+function isHeader({ cells }: Row, { columns, keyFields }: TableSource): boolean {
+  if (columns !== undefined) return cells.length === columns.length && keyFields !== undefined
+  const names = cells.map((cell) => columnName(unquoted(cell)))
+  return keyFields?.every((field) => names.includes(columnName(field))) === true
+}
+
+/** A header cell without padding, and with composed accents, as a keyboard types them. */
+export const columnName = (cell: string): string => cell.trim().normalize()
+
+/** The parser does not recognize a quotation mark that follows padding. */
+const unquoted = (cell: string): string => cell.replace(/^ +"(.*)"$/, '$1')
+
+const width = ({ cells }: Row): number => cells.filter((cell) => cell.trim() !== '').length
+
+function noHeader(
+  readings: readonly Reading[],
+  { name, keyFields, columns, headerLine }: TableSource,
+): DureError {
+  const rows = readings.flatMap(({ rows }) =>
+    rows.filter(({ line }) => (headerLine ?? line) === line).slice(0, 20),
+  )
+  const [likely] = rows.toSorted((a, b) => width(b) - width(a) || a.line - b.line)
+  const errors = readings.flatMap(({ error }) => error ?? [])
+  if (errors.length === readings.length && (likely === undefined || width(likely) === 1)) return errors[0]!
+  if (likely === undefined)
+    return new DureError('invalid', `no row of ${name} starts on line ${headerLine}: correct --header-line`)
+  const cells = likely.cells.slice(0, 30).map((cell) => JSON.stringify(cell.slice(0, 60)))
+  const found = `line ${likely.line} has ${cells.join(', ')}`
+  if (keyFields === undefined) {
+    const advice = 'name the columns that identify a row, for example --key "{id}"'
+    return new DureError('invalid', `${name} is read as a table, which needs --key (${found}): ${advice}`)
+  }
+  if (columns !== undefined) {
+    const advice = 'name every column, and check --separator'
+    return new DureError(
+      'invalid',
+      `--columns has ${columns.length} names, but in ${name} ${found}: ${advice}`,
+    )
+  }
+  const wanted = keyFields.map((field) => JSON.stringify(field)).join(' and ')
+  return new DureError(
+    'invalid',
+    `${name} is read as a table, but has no header with ${wanted} (${found}): use the exact column names in --key, name the separator with --separator, or add --columns if there is no header`,
+  )
+}
