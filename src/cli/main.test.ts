@@ -165,7 +165,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect(stderr).toMatch(/are kept for the next run: pacelc-\w+, pacelc-\w+/)
     const [features, accounts] = stdout.split('\n\n')
     expect(features).toMatch(/refuses strong, causal\nCALL +WHOLE .+ CUT 1,2 .+ CUT 3,4,5 /)
-    // The columns are: whole, the minority, the majority.
+    // The columns are: no partition, the minority side, the majority side.
     expect(features).toMatch(/^write( +\d+ % +[\d.]+ ms +–){3}$/m)
     expect(accounts).toMatch(/^write .+ ms +– +0 % +– +– .+ ms +–$/m)
     expect((await cluster.run('list', '--keyspace', 'accounts', '--node', '1')).stderr).toContain(

@@ -17,7 +17,7 @@ const runnable = (command: Command): Command[] =>
     ...runnable(each),
   ])
 
-/** What the check says, without running the command. */
+/** The result of the flag check, without running the command. */
 async function verdictOf(line: string): Promise<string> {
   const args = line.split(' ')
   let said = ''

@@ -58,7 +58,10 @@ async function consumes(topic: Pick<ReturnType<Dure['topic']>, 'subscribe'>): Pr
   await handled.promise
 }
 
-/** By the roles of its user, what a program does. The first role is the one that the documentation gives for the block. They run in order. */
+/**
+ * A program for each block, with the roles of its user. The first role is the documented one for the block. The
+ * programs run in order.
+ */
 const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
   async 'publisher:orders'(dure) {
     const orders = dure.topic('orders')
@@ -267,7 +270,7 @@ const programs: Readonly<Record<string, (dure: Dure) => Promise<unknown>>> = {
     expect(await both.transact(async () => 'paid')).toBe('paid')
     await recovered.promise
   },
-  // These two do what the databases do in the store, without a database server.
+  // These two perform the store operations of `databases`, without a database server.
   async 'writer:+database/*'(dure) {
     new DatabaseReporter(contextOf(dure)).report('db1:5432', [])
     await expect.poll(() => readDatabases(dure.store, {})).toHaveLength(1)

@@ -7,7 +7,7 @@ import { EMPTY } from './queue-suite.ts'
 const HOUR_MS = 3_600_000
 const never = (): Promise<never> => new Promise(() => {})
 
-/** The control over jobs that every engine must provide. `clients` returns clients of one store. */
+/** The job control operations that every engine must support. `clients` returns clients of one store. */
 export function jobControlSuite(clients: () => readonly [Dure, Dure]): void {
   /** A queue as its producer and its worker see it. */
   const open = <Data, Result = void>(name: string) => {

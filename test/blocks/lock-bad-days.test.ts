@@ -11,7 +11,7 @@ import { SimulatedCluster } from '../../src/proof/simulation/simulated-cluster.t
 import type { SimulatedProcess } from '../../src/runtime/simulated/simulated-process.ts'
 import { Simulation } from '../../src/runtime/simulated/simulation.ts'
 
-/** How long a lock outlives its holder, and some time to notice it. */
+/** How long a lock outlives its holder, plus a margin for detection. */
 const FREE_WITHIN_MS = 13_000
 
 interface Service {
@@ -68,7 +68,7 @@ test('a process that dies at any moment of a lock keeps others out for no longer
   const survivor = world.service('survivor')
   await world.within(5_000, increment(survivor.dure))
   let died = 0
-  // The whole of it takes about 10 ms.
+  // The whole operation takes about 10 ms.
   for (let afterMs = 0.2; afterMs < 12; afterMs += 0.6) {
     const { process, dure } = world.service(`dies after ${afterMs} ms`)
     let isDone = false

@@ -12,7 +12,7 @@ export const hooksOf = (tenant: string, length: number): Hook[] =>
 export const keyed = (perKey?: PerKey) => ({ key: ([tenant]: Hook) => tenant, perKey })
 export const EMPTY = { waiting: 0, delayed: 0, running: 0, failed: 0 } as const
 
-/** Disposing of it opens it, so that a failed assertion does not leave handlers blocked. */
+/** A gate that opens when it is disposed, so that a failed assertion does not leave handlers blocked. */
 export function latch() {
   const { promise, resolve } = Promise.withResolvers<void>()
   return { opened: promise, open: resolve, [Symbol.dispose]: resolve }

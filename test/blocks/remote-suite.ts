@@ -145,7 +145,7 @@ export function remoteSuite(client: () => Dure, connect?: () => Promise<Dure>): 
     const [first, second] = [callApi(dying), call].map((api) => consumerOf(api, 'remote-death'))
     const [acked, open] = [await first!.next(), await first!.next()]
     expect(await second!.end('ack', acked)).toBe('ok')
-    // Without a timeout for its workers, the member neither commits its offsets nor hands its slots over.
+    // With a shutdown timeout of 0, the member closes without committing its offsets or releasing its slots.
     await dying.close({ timeoutMs: 0 })
     const again = await second!.next()
     expect(again.data).toBe(open.data)

@@ -48,7 +48,7 @@ const inTrace = <Result>(run: () => Promise<Result>): Promise<Result> =>
 const ended = (name: string): Promise<unknown> =>
   expect.poll(() => exporter.getFinishedSpans().some((span) => span.name === name)).toBe(true)
 
-/** One line for each span, below the one that it belongs to. */
+/** One line per span, indented below its parent. */
 function tree(): string[] {
   const spans = exporter.getFinishedSpans()
   const below = (parent: string | undefined, indent: string): string[] =>
@@ -69,10 +69,10 @@ test('a request, its events, jobs, sagas and calls are one trace, whoever does t
       ...nodeTime,
       fetch: async (url, init) => {
         const headers = new Headers(init.headers)
-        // As an instrumentation of `fetch` does.
+        // This mimics an instrumentation of `fetch`.
         propagation.inject(context.active(), headers, { set: (to, name, value) => to.append(name, value) })
         sent.push(headers.get('traceparent'))
-        // The other process knows nothing of the spans of this one.
+        // The other process has no access to the spans of this one.
         return context.with(trace.deleteSpan(context.active()), async () =>
           app.request(url, { ...init, headers }),
         )
@@ -163,7 +163,7 @@ test('spans that wait are sent when the store is closed: a process may end right
       spanProcessors: [new BatchSpanProcessor({ exporter: late }), new SimpleSpanProcessor({ exporter })],
     }),
   )
-  // As simulated ones and that of a node are: a class.
+  // A class instance, like the simulated runtimes and the runtime of a node.
   class OwnRuntime {
     readonly clock = nodeTime.clock
     readonly random = nodeTime.random

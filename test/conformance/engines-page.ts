@@ -1,7 +1,7 @@
 import type { CaseResult } from '../../src/ports/key-value/conformance/run-cases.ts'
 import type { Guarantees } from '../../src/ports/key-value/guarantees.ts'
 
-/** What one engine did. */
+/** The conformance results of one engine. */
 export interface EngineRun {
   readonly engine: string
   readonly description: string

@@ -1,5 +1,5 @@
 import { remoteGround } from './grounds/remote-ground.ts'
 import { testGround } from './grounds/test-ground.ts'
 
-// In a file of its own, beside the others: most of its time it waits.
+// This mostly waits, so it has a separate file that can run in parallel with the others.
 testGround('the remote engine on three processes', remoteGround)

@@ -1,4 +1,5 @@
-// `node bin/run.js test/conformance/write-engines-page.ts [--only remote]` writes docs/engines.md; with --only it just says.
+// `node bin/run.js test/conformance/write-engines-page.ts [--only remote]` writes docs/engines.md. With --only, it only
+// prints the results.
 import { writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'

@@ -24,7 +24,7 @@ const analyze = '/usr/bin/systemd-analyze'
 test.skipIf(!existsSync(analyze))('systemd takes the unit', () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-unit-'))
   try {
-    // It wants the program to be there.
+    // systemd-analyze requires the executable to exist.
     const unit = readFileSync(example('dure.service'), 'utf8').replace('/usr/bin/node', process.execPath)
     writeFileSync(join(directory, 'dure.service'), unit)
     execFileSync(analyze, ['verify', join(directory, 'dure.service')], { stdio: 'pipe' })

@@ -14,7 +14,7 @@ const connect = NODES.map((node) => `10.0.0.${node}:7001`).join()
 /** How long each workload runs. */
 const SECONDS = Number(process.env.DURE_NAMESPACES ?? 1)
 
-/** Three machines and the one of a person, as far as the network can tell. The system's own network is not touched. */
+/** Network namespaces that act as three servers and an operator's machine. The host's network is not changed. */
 class Machines {
   readonly #name = `dure-${process.pid}`
   readonly #made: string[] = []
@@ -49,7 +49,7 @@ class Machines {
     })
   }
 
-  /** What a person types on the fourth machine. */
+  /** Runs a command on the operator's machine. */
   type(line: readonly string[], env: Readonly<Record<string, string>> = {}) {
     return this.run([process.execPath, DURE, ...line], env)
   }
@@ -151,7 +151,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
     expect(await ask('put', 'alice', '1', '--keyspace', 'accounts')).toMatchObject({ code: 0 })
     const refused = await ask('put', 'zone', '1', '--keyspace', 'config')
     expect(refused.stderr).toContain('billing may not write "config/zone"')
-    // It is noted after the answer.
+    // It is recorded after the response is sent.
     const refusals = async () => (await machines.type(['audit', '--refused', ...own])).stdout
     await expect.poll(refusals, { timeout: 20_000 }).toContain('config/zone')
   })
@@ -204,7 +204,7 @@ describe.runIf(hasNamespaces())('three machines, by following the manual', { tim
     expect(runs.length).toBeGreaterThan(30)
     const others = []
     for (let run of runs) {
-      // A slow machine makes too few calls for a verdict in so short a time.
+      // In such a short run, a slow machine makes too few calls for a verdict.
       for (const longer of [4, 30]) {
         if (run.verdict === 'unknown') run = (await play(run.workload.name, longer * SECONDS))[0]!
       }

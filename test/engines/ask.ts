@@ -1,6 +1,6 @@
 import pg from 'pg'
 
-/** One statement, on a connection of its own and in no transaction. */
+/** Runs one statement on a new connection, outside any transaction. */
 export async function ask(url: string, text: string): Promise<readonly Record<string, unknown>[]> {
   const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: 2_000 })
   client.on('error', () => undefined)

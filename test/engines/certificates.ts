@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** A certificate authority of its own, made by `openssl`, and what it signed: for a server on loopback and for a client. */
+/** A private certificate authority created with `openssl`, and its certificates for a loopback server and a client. */
 export class Certificates implements Disposable {
   readonly #directory = mkdtempSync(join(tmpdir(), 'dure-certificates-'))
 

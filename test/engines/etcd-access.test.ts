@@ -9,8 +9,8 @@ const one = utf8('1')
 const key = utf8('a')
 
 describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60_000 }, () => {
-  // Every change is kept in its backend at once. It would replay others from its log when it starts again, and with them
-  // the logins: then it depended on the machine's speed whether it forgets a token.
+  // Makes etcd commit every change to its backend immediately. Otherwise it would replay logins from its log on
+  // restart, and whether it forgets a token would depend on the machine's speed.
   const cluster = new EtcdCluster({ program: etcdPrograms[0]!, args: ['--backend-batch-limit', '1'] })
   const user = { username: 'app', password: 'app-password' }
   const tenant = { ...user, keyPrefix: 'app/' }
@@ -71,7 +71,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
     await using store = await openStore(cluster, tenant)
     const from = await store.cursor()
     const { version } = await store.put(key, one)
-    // Nothing but the watch itself asks etcd in here, which so is the one to find out.
+    // Only the watch sends requests to etcd here, so the watch has to detect the problem.
     for (const forget of [async () => {}, () => admin.changePassword(user.username, user.password)]) {
       await forget()
       for await (const change of store.watch(prefixRange(key), { from })) {
@@ -89,7 +89,7 @@ describe.runIf(requireEtcd())('an etcd that asks for credentials', { timeout: 60
     const lease = await store.lease({ ttlMs: 60_000 })
     cluster.kill(0)
     await cluster.restart(0)
-    // Many at once, which share the login.
+    // Many concurrent calls, which share one login.
     const puts = Array.from({ length: 50 }, (_, i) =>
       store.put(utf8(`many/${i}`), one, { timeoutMs: 20_000 }),
     )

@@ -8,7 +8,7 @@ import {
 import { MessageWriter } from '../../src/engines/etcd/wire/message-writer.ts'
 import { FieldReader } from '../../src/foundation/field-reader.ts'
 
-/** What an operator does to etcd, and what the engine has no use for. */
+/** Administrative etcd operations that tests need, but the engine does not. */
 export class EtcdAdmin {
   readonly #endpoint: string
   #token: string | undefined
@@ -17,13 +17,13 @@ export class EtcdAdmin {
     this.#endpoint = endpoint
   }
 
-  /** Forgets all revisions below this one. */
+  /** Compacts all revisions below this one. */
   async compact(revision: number): Promise<void> {
     // CompactionRequest { revision = 1, physical = 2 }
     await this.#call('/etcdserverpb.KV/Compact', new MessageWriter(0).number(2, 1).number(1, revision))
   }
 
-  /** Ends every lease of the cluster: as an expiry of all of them. */
+  /** Revokes every lease in the cluster, as if all had expired. */
   async revokeAllLeases(): Promise<number> {
     const ids: number[] = []
     // LeaseLeasesResponse { header = 1, leases = 2 } with LeaseStatus { ID = 1 }
@@ -37,7 +37,7 @@ export class EtcdAdmin {
     return ids.length
   }
 
-  /** A root, a user with a role that may use one prefix, and authentication switched on. */
+  /** Creates the root user and a user whose role may access one prefix, and enables authentication. */
   async enableAuthentication(user: {
     readonly name: string
     readonly password: string
@@ -67,13 +67,13 @@ export class EtcdAdmin {
     )
   }
 
-  /** A member that has no vote; who is there is to be started at this URL. */
+  /** Adds a learner. The caller has to start it at this URL. */
   async addLearner(peerUrl: string): Promise<void> {
     // MemberAddRequest { peerURLs = 1, isLearner = 2 }
     await this.#call('/etcdserverpb.Cluster/MemberAdd', new MessageWriter(0).number(2, 1).string(1, peerUrl))
   }
 
-  /** With it etcd forgets the tokens of this user, also when the password is the one that it was. */
+  /** This makes etcd invalidate the user's tokens, even if the password is unchanged. */
   async changePassword(name: string, password: string): Promise<void> {
     // AuthUserChangePasswordRequest { name = 1, password = 2 }
     const message = new MessageWriter(0).string(2, password).string(1, name)

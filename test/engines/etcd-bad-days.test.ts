@@ -93,7 +93,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     await store.put(utf8('a'), one)
     const learner = await cluster.addLearner()
     const alone = await open(cluster, { endpoints: [learner] })
-    // It serves what needs no agreement, once it was told everything.
+    // Once it has caught up, the learner serves reads that need no consensus.
     const isTold = async () => {
       const found = alone.get(utf8('a'), { consistency: 'eventual', timeoutMs: 1_000 })
       return found.then(({ exists }) => exists).catch(() => false)
@@ -107,7 +107,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
       ...{ outcome: 'failed', retryable: true },
       message: expect.stringContaining('not supported for learner'),
     })
-    // A store begins with either of them.
+    // A store may connect to either endpoint first.
     for (let i = 0; i < 6; i++) {
       const both = await open(cluster, { endpoints: [learner, ...cluster.endpoints] })
       const watch = both.watch(everything)
@@ -174,7 +174,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     await slow.ready
     const pages = store.range(prefixRange(utf8('page/')), { pageSize: 2 })[Symbol.asyncIterator]()
     await pages.next()
-    // More than the watch takes unread, and more than etcd keeps ready for it.
+    // More than the watch buffers, and more than etcd buffers for it.
     const value = new Uint8Array(100_000)
     for (let i = 0; i < 200; i++) await store.put(utf8(`fill/${i}`), value)
     const { version } = await store.put(utf8('last'), one)
@@ -191,7 +191,8 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
       return 'an end'
     }
     const ended = await readAll().catch((error: unknown) => (error as DureError).code)
-    // Depending on how much was on its way: all of it, or a gapless beginning and then the truth.
+    // Depending on how much was in flight, the watch delivers either everything, or a gapless prefix followed by an
+    // error.
     expect(['everything', 'compacted']).toContain(ended)
     expect(seen.map(({ key }) => text(key))).toEqual(seen.map((_, i) => `fill/${i}`))
     const now = await store.cursor()
@@ -215,7 +216,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     const store = await open(cluster)
     const lease = await store.lease({ ttlMs: 2_000 })
     await store.put(utf8('held'), one, { lease })
-    // The whole process stands still: no timer fires, no promise settles.
+    // Blocks the whole process, so that no timer fires and no promise settles.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, lease.ttlMs + 1_000)
     expect(lease.signal.aborted).toBe(true)
     const lost = { code: 'lease-lost', outcome: 'failed' }
@@ -245,7 +246,7 @@ describe.runIf(requireEtcd())('etcd on a bad day', { timeout: 90_000 }, () => {
     const next = await store.lease({ ttlMs: 2_000 })
     expect(next.token).toBeGreaterThan(lease.token)
 
-    // Ended behind its holder's back: etcd says so itself.
+    // The lease is revoked without its holder's knowledge, and etcd reports that.
     await new EtcdAdmin(cluster.endpoints[0]!).revokeAllLeases()
     await expect(store.put(utf8('held'), one, { lease: next })).rejects.toMatchObject(lost)
     await eventually('the holder is told', () => next.signal.aborted)
@@ -283,7 +284,7 @@ async function act(
     tally.done.push(key)
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    // Nobody else writes this key: "it is there already" would be a second time.
+    // No other client writes this key, so a conflict would mean that the write was applied twice.
     expect(error.code).not.toBe('comparison-failed')
     if (error.outcome === 'failed') tally.failed.push(key)
   }

@@ -15,7 +15,7 @@ import { EtcdAdmin } from './etcd-admin.ts'
 
 const START_TIMEOUT_MS = 30_000
 
-/** The servers to test with: `ETCD` names one or more, separated like PATH; else the one that is installed. */
+/** The etcd executables to test with: those in `ETCD`, separated like PATH, or else the installed one. */
 export const etcdPrograms: readonly string[] = findPrograms()
 
 export const requireEtcd = (): boolean =>
@@ -41,7 +41,7 @@ export interface ServerTls {
   readonly key: string
 }
 
-/** A cluster of etcd on loopback, with data of its own. */
+/** An etcd cluster on loopback, with its own data directory. */
 export class EtcdCluster implements AsyncDisposable {
   readonly #program: string
   readonly #directory = mkdtempSync(join(tmpdir(), 'dure-etcd-'))
@@ -67,12 +67,15 @@ export class EtcdCluster implements AsyncDisposable {
     return this.#ports.slice(0, this.#size).map((port) => `127.0.0.1:${port}`)
   }
 
-  /** From 3.4.25 and 3.5.8 on a notice of progress never overtakes changes, so it may move the cursor of a quiet watch. */
+  /**
+   * Since 3.4.25 and 3.5.8, a progress notification never overtakes changes, so it can advance the cursor of an idle
+   * watch.
+   */
   get tellsExactProgress(): boolean {
     return hasExactProgress(/\d+\.\d+\.\d+/.exec(this.version)![0])
   }
 
-  /** What the program says of itself. */
+  /** The version that the executable reports. */
   get version(): string {
     return execFileSync(this.#program, ['--version'], { encoding: 'utf8' })
   }
@@ -81,7 +84,7 @@ export class EtcdCluster implements AsyncDisposable {
     return this.#members[member]!.process.pid
   }
 
-  /** With what a client needs to be let in. */
+  /** Includes the credentials that a client needs. */
   async start(options: Partial<EtcdOptions> = {}): Promise<void> {
     this.#ports = await freePorts(this.#size * 2)
     for (let member = 0; member < this.#size; member++) {
@@ -91,7 +94,7 @@ export class EtcdCluster implements AsyncDisposable {
     await this.ready(options)
   }
 
-  /** Waits until a strong read is answered; for a cluster that asks clients for credentials, with those. */
+  /** Waits until a strong read succeeds, using credentials if the cluster requires them. */
   async ready(options: Partial<EtcdOptions> = {}): Promise<void> {
     await using store = await etcd({ endpoints: this.endpoints, ...options }).open()
     try {
@@ -102,7 +105,7 @@ export class EtcdCluster implements AsyncDisposable {
     }
   }
 
-  /** One more member, which is told everything and has no vote. Answers with its endpoint, where it is not waited for. */
+  /** Adds a learner, which replicates but does not vote. Returns its endpoint without waiting for it to be ready. */
   async addLearner(): Promise<string> {
     const [clientPort, peerPort] = await freePorts(2)
     const peerUrl = `http://127.0.0.1:${peerPort}`
@@ -120,7 +123,7 @@ export class EtcdCluster implements AsyncDisposable {
     return (await findEtcdLeader(this.endpoints)).node
   }
 
-  /** `kill -9` of the leader, and its return after a new one was found. */
+  /** Kills the leader with `kill -9`, and restarts it after a new leader is elected. */
   async killLeader(): Promise<void> {
     const leader = await this.leader()
     this.kill(leader)
@@ -134,7 +137,7 @@ export class EtcdCluster implements AsyncDisposable {
     this.#members[member]!.process.kill()
   }
 
-  /** After a kill. `wiped`: with an empty directory; `token`: as a cluster of another id. */
+  /** Restarts a killed member. `wiped` uses an empty directory, and `token` gives it a different cluster id. */
   async restart(
     member: number,
     options: { readonly wiped?: boolean; readonly token?: string } = {},
@@ -219,11 +222,11 @@ export class EtcdCluster implements AsyncDisposable {
   }
 }
 
-/** A store for the time of a test. */
+/** Opens a store that is closed when the test ends. */
 export const openStore = (cluster: EtcdCluster, options: Partial<EtcdOptions> = {}): Promise<KeyValueStore> =>
   etcd({ endpoints: cluster.endpoints, ...options }).open()
 
-/** Asks until it is so. */
+/** Polls until the condition holds. */
 export async function eventually(
   what: string,
   isSo: () => Promise<boolean> | boolean,

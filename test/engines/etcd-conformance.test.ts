@@ -8,7 +8,7 @@ import { checkObservedHistory } from '../../src/proof/conformance/check-observed
 import { EtcdCluster, etcdPrograms, openStore, requireEtcd } from './etcd-cluster.ts'
 import { TcpDoor } from './tcp-door.ts'
 
-/** On each server, and in more layouts than the table in docs/engines.md has. */
+/** Runs on each server version, and in more layouts than docs/engines.md lists. */
 describe.runIf(requireEtcd())('the conformance cases on a real etcd', () => {
   describe.each(etcdPrograms.map((program) => [basename(program), program] as const))('%s', (_, program) => {
     describe.each([
@@ -19,7 +19,7 @@ describe.runIf(requireEtcd())('the conformance cases on a real etcd', () => {
       const doors = new Map<KeyValueStore, readonly TcpDoor[]>()
       const results = new Map<string, CaseResult>()
 
-      // All at once: what waits for time to pass waits together.
+      // The cases run concurrently, so that their real-time waits overlap.
       beforeAll(async () => {
         await cluster.start()
         const context = {

@@ -50,7 +50,7 @@ describe.runIf(requireEtcd())(
         const door = doors[i % 3]!
         const fault = i % 5
         if (fault === 0 || fault === 2) {
-          // Long enough for other attempts to have taken their place, and for others to have written since.
+          // Long enough for retries to have replaced the delayed attempts, and for other clients to have written since.
           const deliver = door.holdBack()
           late.push(pause(2_500).then(deliver))
         } else if (fault === 1) {
@@ -79,7 +79,7 @@ describe.runIf(requireEtcd())(
   },
 )
 
-/** Makes calls by a fixed plan and writes down what was seen. */
+/** Makes calls according to a fixed plan, and records the history. */
 class Recorder {
   readonly history: ObservedOperation[] = []
   readonly #lastVersions = new Map<string, number>()

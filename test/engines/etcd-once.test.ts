@@ -7,7 +7,6 @@ import { EtcdAdmin } from './etcd-admin.ts'
 import { EtcdCluster, etcdPrograms, eventually, openStore, requireEtcd } from './etcd-cluster.ts'
 import { TcpDoor } from './tcp-door.ts'
 
-/** What nobody has to write for these tests, and no other test reads. */
 const one = utf8('1')
 const two = utf8('2')
 
@@ -30,7 +29,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     await cluster[Symbol.asyncDispose]()
   })
 
-  /** The answer of the first attempt is lost: it is made, and the caller does not know. */
+  /** The first attempt is applied, but its response is lost. */
   async function losingAnswer<Result>(
     isMade: () => Promise<boolean>,
     call: () => Promise<Result>,
@@ -99,7 +98,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     const second = await store.put(key, two)
     expect(second.version).toBeGreaterThan(first.version)
     deliver()
-    // It is there when the server has answered something that came behind it.
+    // The delayed attempt has arrived once the server has responded to a later request.
     await pause(500)
     await direct.put(utf8('behind'), one)
     expect(await direct.get(key)).toEqual({ exists: true, value: two, version: second.version })
@@ -121,7 +120,8 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
     const key = utf8('refused')
     const { version } = await direct.put(key, one)
     const deliver = door.holdBack()
-    // Its second attempt finds the key. What then shuts out the first one names the place of the write, and not the key.
+    // The second attempt finds the key. The request that then fences off the first attempt names the write's slot, but
+    // not the key.
     door.swallowAnswersTo((said) => said.includes('dure/slot/') && !said.includes('refused'))
     const refused = store.put(key, two, { ifVersion: absent, timeoutMs: 30_000 })
     refused.catch(() => {})
@@ -139,7 +139,7 @@ describe.runIf(requireEtcd())('each write happens once', { timeout: 60_000 }, ()
       Promise.all(keys.map((key) => by.put(key, value, { timeoutMs: 30_000 })))
     await using own = await TcpDoor.before(cluster.endpoints[0]!)
     await using young = await openStore(cluster, { endpoints: [own.endpoint], keyPrefix: 'young/' })
-    // One at a time: it has the slots that it begins with, fewer than there are keys.
+    // Sequential writes, so the store keeps its initial slots, which are fewer than the keys.
     await young.put(utf8('warm'), one)
     const deliverSlots = own.holdBack()
     await putAll(young, one)

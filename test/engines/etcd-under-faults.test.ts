@@ -18,7 +18,7 @@ beforeAll(() => {
 })
 afterAll(() => rmSync(store, { recursive: true }))
 
-/** With a directory of its own for what etcd keeps. */
+/** Uses a separate directory for etcd's data. */
 function begin(program: string, ...args: readonly string[]) {
   const temporary = mkdtempSync(join(store, 'temporary-'))
   const child = spawn(process.execPath, [join(root, program), ...args], {
@@ -44,7 +44,7 @@ async function ended(child: ChildProcess) {
   return { stdout, stderr, code }
 }
 
-/** Members whose data is in there. */
+/** The etcd processes whose data is in this directory. */
 const membersOf = (directory: string): readonly string[] =>
   execFileSync('ps', ['-eo', 'args='], { encoding: 'utf8' })
     .split('\n')
@@ -67,7 +67,7 @@ describe.runIf(requireEtcd())(
       const { child, temporary } = begin('src/cli/main.ts', 'test', ...args)
       const { stdout, stderr, code } = await ended(child)
       const results = JSON.parse(stdout) as TestResults & TestSetup
-      // A machine that is busy may do too little in this time to show anything.
+      // A busy machine may make too few calls in this time for a verdict.
       expect([0, 2], stderr).toContain(code)
       expect(results.anomalies).toEqual([])
       expect(results.surprises).toEqual([])
@@ -115,7 +115,7 @@ describe.runIf(requireEtcd())(
       expectNothingLeft(members.temporary)
     })
 
-    // Its steps are timed: beside the others it would miss them more often.
+    // Its steps are timed, and would miss their deadlines more often if it ran concurrently with the others.
     test('reads stale values by the schedule that is known to bring them about, before they were mended', {
       concurrent: false,
       retry: 2,

@@ -74,7 +74,7 @@ describe.runIf(requireEtcd())('watches on etcd', { timeout: 60_000 }, () => {
     const count = 300
     const writing = (async () => {
       for (let i = 0; i < count; i++) {
-        // Each transaction has two changes, so that a break may come between them.
+        // Each transaction has two changes, so that a disconnection can occur between them.
         const puts = ['a', 'b'].map((name) => ({
           kind: 'put' as const,
           key: utf8(`cut/${name}`),

@@ -136,7 +136,7 @@ describe.runIf(found)('a Kafka that is killed and comes back at another port', {
     for (const added of [3, 4, 5])
       await expect.poll(partitionOfNext, { ...patiently, interval: 50 }).toBe(added)
     await expect.poll(() => sorted(byRunning), patiently).toEqual(upTo(count))
-    // What one group has not handled has to stay.
+    // Events that a consumer group has not handled must be retained.
     await topic.trim({ olderThanMs: 0 })
     await using _back = await joinAway()
     await expect.poll(() => sorted(byAway), patiently).toEqual(upTo(count))
@@ -154,7 +154,7 @@ describe.runIf(found)('a Kafka that is killed and comes back at another port', {
         transactionalId: 'other',
         retries: 30,
         timeout: 60_000,
-        // Without these the client is refused as fenced when it starts again.
+        // Without these, the client is rejected as fenced when it restarts.
         producerId: -1n,
         producerEpoch: -1,
       })
@@ -171,7 +171,7 @@ describe.runIf(found)('a Kafka that is killed and comes back at another port', {
     await (await sendInTransaction(2)).commit()
     await expect(old.commit()).rejects.toThrow()
     await expect.poll(() => sorted(handled), patiently).toEqual([0, 2])
-    // The marks that end transactions take offsets, and are no events.
+    // Transaction markers occupy offsets, but are not events.
     await expect.poll(() => topic.groups(), patiently).toMatchObject([{ events: 0 }])
   })
 })

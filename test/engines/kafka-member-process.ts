@@ -22,7 +22,7 @@ const member = await dure.topic(topic).subscribe('group', async (event) => {
   void leave()
 })
 
-/** Stores its position, if the store still takes it. */
+/** Commits its position, if the store still accepts it. */
 async function leave(): Promise<void> {
   await member[Symbol.asyncDispose]()
   await dure.close()

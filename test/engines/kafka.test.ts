@@ -89,7 +89,7 @@ describe.runIf(found !== undefined)('topics on a real Kafka', () => {
     await using _running = await sizes.run()
     for (const count of [2, 3]) await carts.decide('cart-9', () => [{ count }])
     await expect.poll(async () => (await sizes.get('cart-9')).value, { timeout: 60_000 }).toBe(5)
-    // Event stores keep their one order, so they stay in the store.
+    // Event stores need a total order, so they stay in the store instead of Kafka.
     expect((await log.extent('carts')).end).toEqual([0, 0, 0])
   })
 

@@ -27,7 +27,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
 
   const open = (waitMs = 10_000) => {
     const [primary, ...replicas] = servers.urls as [string, ...string[]]
-    // However busy this machine is, a replica that is well answers.
+    // Long enough for a healthy replica to respond even on a busy machine.
     return dure.databases({ kind: 'mariadb', primary, replicas, waitMs })
   }
 
@@ -52,7 +52,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     },
   )
 
-  /** What a replica does not have yet can't be missed by accident. */
+  /** Holds back replication, so that a stale read cannot go unnoticed by chance. */
   const whileReplicasStand = async (run: () => Promise<void>) => {
     await Promise.all(['2', '3'].map((node) => servers.query(node, 'stop slave sql_thread')))
     try {
@@ -101,7 +101,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     const connection = await db.pool.promise().getConnection()
     await connection.beginTransaction()
     await connection.query('insert into noted values (1, 1)')
-    // It was never committed, so the next one must not find itself inside of it.
+    // The transaction was never committed, so the connection's next user must not end up inside it.
     connection.release()
     await db.pool.promise().query('insert into noted values (2, 2)')
     expect(await rows(db.pool, 'select id from noted')).toEqual([{ id: 2 }])
@@ -126,7 +126,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
       expect((await replicaReads()) - before, text).toBe(Number(onMariadb.reads.includes(text)))
     }
     for (const [i, text] of onMariadb.writes.entries()) {
-      // A new session, which no earlier write keeps from the replicas.
+      // A new session has no earlier writes, so it may read from the replicas.
       await using db = open(1)
       await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
       await whileReplicasStand(async () => {
@@ -226,7 +226,7 @@ describe.runIf(requireMariadb())('a MariaDB with replicas', { timeout: 120_000 }
     await expect
       .poll(() => servers.query('2', 'select id, value from app.noted'))
       .toEqual([{ id: 1, value: 1 }])
-    // The second server never gets what the third one does.
+    // The second server never receives the writes that the third one does.
     await servers.query('2', 'stop slave')
     await db.pool.promise().query('insert into noted values (2, 2)')
     expect(await rows(db.pool, 'select id from noted')).toHaveLength(2)

@@ -78,7 +78,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
   }, 90_000)
 
   const urlOf = (name: string, server = 0) => servers.urls[server]!.replace(/app$/, `shard${name}${round}`)
-  /** Shards in capitals have a replica. */
+  /** Shards with uppercase names have a replica. */
   const open = (names: string, more: { pool?: PoolOptions; mysql2?: object } = {}): ShardedMariadb => {
     const shards = [...names].map((given) => {
       const name = given.toLowerCase()
@@ -589,7 +589,7 @@ describe.runIf(requireMariadb())('MariaDB with shards', { timeout: 180_000 }, ()
     const places = new Set<string>()
     let wasRead = false
     const mysql2 = watched((text) => {
-      // From its first lock on, and until it has asked where the databases are.
+      // Count statements from the first lock until the query for the databases' locations.
       if (left === Number.POSITIVE_INFINITY && text.endsWith('for update')) left = last
       // A crash at any of several consecutive reads leaves the same state.
       const isRead = text.startsWith('select')

@@ -61,7 +61,7 @@ describe.runIf(requireMariadb())(
         expect.stringMatching(/Duplicate entry.*mariadb-two-phase\.test/s),
       )
       expect(await found('b')).toEqual([0, 1])
-      // A statement that would commit by itself.
+      // A statement that causes an implicit commit.
       const definition = both.transact(async ({ shop, bank }) => {
         await shop.query('insert into orders values ($1)', ['c'])
         await bank.query('create table other (id int)')
@@ -112,7 +112,7 @@ describe.runIf(requireMariadb())(
       await bank.query("insert into payments values ('x'), ('y')")
       const other = await bank.getConnection()
       await other.beginTransaction()
-      // The one that has changed less is rolled back.
+      // The transaction with fewer changes is rolled back.
       await other.query("insert into payments values ('1'), ('2'), ('3'), ('4')")
       await other.query("select * from payments where id = 'y' for update")
       const swallowed = both.transact(async ({ shop, bank }) => {
@@ -130,7 +130,7 @@ describe.runIf(requireMariadb())(
       expect(await pendingCount()).toBe(0)
     })
 
-    /** Its process dies when it has prepared, or when it has decided. */
+    /** The coordinator's process crashes after the prepare, or after the decision. */
     const dying = (when: 'prepare' | 'finish'): JoinableDatabase => {
       const bank = mariadb(bankUrl())
       const never = new Promise<never>(() => {})
@@ -150,7 +150,7 @@ describe.runIf(requireMariadb())(
       async (when, expected) => {
         const first = await open({ engine: engine() })
         void pay(joined(first, dying(when)), when).catch(() => undefined)
-        // Prepared in both, or committed in the first one.
+        // The transaction is prepared in both databases, or already committed in the first.
         const isThere = async () =>
           when === 'prepare' ? (await pendingCount()) === 2 : (await found(when))[0] === 1
         await expect.poll(isThere).toBe(true)
@@ -176,7 +176,7 @@ describe.runIf(requireMariadb())(
         expect(await pendingCount()).toBe(0)
         expect(await found(when)).toEqual(expected)
 
-        // The replica has followed through the crash: it has the same rows, and nothing prepared.
+        // The replica kept up across the crash: it has the same rows, and no prepared transactions.
         await bank.query('insert into payments values (?)', [`after ${when}`])
         const all = `select id from ${new URL(bankUrl()).pathname.slice(1)}.payments order by id`
         await expect.poll(() => servers.query('2', all)).toEqual(await rowsOf(all))

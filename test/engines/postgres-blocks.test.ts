@@ -110,8 +110,9 @@ describe.runIf(requirePostgres())('what people import, on PostgreSQL', { timeout
     for await (const { data } of placed.read()) if (seen.push(data) === 2) break
     expect(seen).toEqual(['o-1', 'o-2'])
 
-    // An event is handled and confirmed in the same transaction as what it changes: once, also where the first try was rolled back.
-    // Events of different keys are handled at the same time, so each has a connection of its own.
+    // An event is acknowledged in the same transaction as its handler's writes, so it takes effect once even if the
+    // first attempt was rolled back. Events with different keys are handled concurrently, so each has its own
+    // connection.
     let tries = 0
     const pool = new pg.Pool({ connectionString: server.url })
     await using _stock = await placed.subscribe('stock', async (event) => {

@@ -42,7 +42,7 @@ test.runIf(requirePostgres())(
     expect(await read()).toEqual([{ id: 0 }])
     expect(await read()).toEqual([{ id: 0 }])
 
-    // Reads of the other databases do not keep the visitor from the replica.
+    // Reads of the other databases do not prevent the session from using the replica.
     await ask(replica, 'select pg_wal_replay_resume()')
     await expect
       .poll(async () => {

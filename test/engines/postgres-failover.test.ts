@@ -13,15 +13,15 @@ import { requirePostgres } from './postgres-server.ts'
 const { clock, timer } = nodeTime
 const dure = new Dure(new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer })))
 
-/** Visitors who write a row and look whether it is there, until they are told to stop. */
+/** Sessions that repeatedly write a row and read it back, until they are stopped. */
 class Visitors {
   readonly #pool: Pool
   readonly #running: Promise<unknown>
   #isStopping = false
   reads = 0
-  /** Reads that did not find what their visitor had written. */
+  /** Reads that missed a write of their own session. */
   stale = 0
-  /** What reads ended with. */
+  /** The errors of failed reads. */
   readonly readErrors: string[] = []
   /** Writes that had to be repeated, and those that failed for longer than a failover takes. */
   repeated = 0
@@ -107,7 +107,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
       await ask(servers.urls[1]!, 'select pg_wal_replay_pause()')
       await pause(2_500)
       const { leftOut } = (await db.status())[1]!
-      // A server writes some records by itself, now and then: those count like any others.
+      // A server occasionally writes WAL records on its own, and those count like any others.
       isQuiet = (await written()) === before
       if (isQuiet) expect(leftOut).toBe(undefined)
     }
@@ -138,7 +138,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
   test('a write that a failover lost is never shown as there, also by a replica that has it', async () => {
     await using db = open()
     await db.pool.query('insert into noted values (1)')
-    // The replica that will lead hears no more, and the other one does.
+    // Replication stops for the replica that will be promoted, and continues for the other one.
     await ask(servers.urls[1]!, `alter system set primary_conninfo = ''`)
     await ask(servers.urls[1]!, 'select pg_reload_conf()')
     await expect.poll(() => ask(servers.urls[1]!, 'select from pg_stat_wal_receiver')).toEqual([])
@@ -148,7 +148,7 @@ describe.runIf(requirePostgres())('databases with replicas in trouble', { timeou
     await servers.promote('2')
     const ids = async () => (await db.pool.query('select id from noted order by id')).rows.map(({ id }) => id)
     await expect.poll(async () => (await db.status())[1]!.role).toBe('primary')
-    // Many other writes take the place of the lost one in the log.
+    // Many other writes overwrite the log position of the lost write.
     await db.pool.query('insert into noted select generate_series(10, 2000)')
     await db.pool.query('delete from noted where id >= 10')
     for (let i = 0; i < 20; i++) expect(await ids()).toEqual([1])

@@ -77,7 +77,7 @@ interface Application extends AsyncDisposable {
 
 type Opens = (dure: Dure) => ReplicatedDatabase
 
-/** Each answers `/write` by a row more, and all else with how many there are. */
+/** Each inserts a row on `/write`, and responds to any other path with the number of rows. */
 const answer = async ({ pool }: ReplicatedDatabase, path: string): Promise<string> => {
   if (path === '/write') await pool.query('insert into noted select count(*), 0 from noted')
   return String((await pool.query('select count(*) from noted')).rows[0].count)
@@ -140,7 +140,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
 
   const open = (of = dure, waitMs = 50) => {
     const [primary, ...replicas] = servers.urls as [string, ...string[]]
-    // However busy this machine is, a replica that is well answers.
+    // Long enough for a healthy replica to respond even on a busy machine.
     return of.databases({ primary, replicas, waitMs })
   }
 
@@ -169,7 +169,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     await using db = open(dure, 10_000)
     const count = async (what: 'reads' | 'waited') =>
       (await db.status()).slice(1).map((server) => server[what]!)
-    // A statement with a name never carries its question, so `waited` counts every question.
+    // A named statement is never combined with the position query, so `waited` counts every position query.
     const read = () => db.pool.query({ name: 'any', text: 'select from noted limit 1' })
     // A new connection makes a replica's position unknown again.
     await expect.poll(() => read().then(() => count('reads'))).not.toContain(0)
@@ -182,7 +182,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     expect(one! + other!).toBeLessThanOrEqual(20)
   })
 
-  /** What a replica does not have yet can't be missed by accident. */
+  /** Holds back replication, so that a stale read cannot go unnoticed by chance. */
   const whileReplicasStand = async (run: () => Promise<void>) => {
     // The replicas must first have the test's setup, such as a truncate.
     const [primary] = await ask(servers.urls[0]!, 'select pg_current_wal_flush_lsn()::text as position')
@@ -228,7 +228,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
         expect(await text({ 'dure-session': written.headers.get('dure-session')! })).toBe('1')
         expect(await text({ cookie: 'dure-session=~a.b.c~<script>' })).toBe('0')
       })
-      // Who has only read needs no cookie.
+      // A session that has only read needs no cookie.
       expect((await reading.get('/')).headers.get('set-cookie')).toBe(null)
     },
   )
@@ -284,7 +284,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
       expect((await replicaReads()) - before, text).toBe(Number(onPostgres.reads.includes(text)))
     }
     for (const [i, text] of onPostgres.writes.entries()) {
-      // A new session, which no earlier write keeps from the replicas.
+      // A new session has no earlier writes, so it may read from the replicas.
       await using db = open(dure, 1)
       await expect.poll(async () => (await db.status()).filter(({ leftOut }) => leftOut)).toEqual([])
       await whileReplicasStand(async () => {
@@ -349,7 +349,7 @@ describe.runIf(requirePostgres())('databases with replicas', { timeout: 60_000 }
     ]
     expect((await Promise.all(all))[1]!.rows).toEqual([{ count: 1, replica: false }])
     expect((await db.pool.query('select count(*)::int as count from noted')).rows).toEqual([{ count: 0 }])
-    // It was never committed, so the next one must not find itself inside of it.
+    // The transaction was never committed, so the connection's next user must not end up inside it.
     client.release()
     expect(() => client.release()).toThrow('already been released')
     await db.pool.query('insert into noted values (2, 2)')

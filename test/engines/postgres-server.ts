@@ -12,7 +12,7 @@ import { hasPrerequisite } from '../suites/prerequisite.ts'
 const NOBODY = 65_534
 const START_MS = 30_000
 
-/** Where the programs of PostgreSQL are: `POSTGRES` names the directory; else the newest that Debian installed. */
+/** The directory of the PostgreSQL executables: `POSTGRES`, or else the newest Debian installation. */
 const programs = ((): string | undefined => {
   const { POSTGRES } = process.env
   if (POSTGRES !== undefined) return POSTGRES
@@ -29,7 +29,10 @@ export const requirePostgres = (): boolean =>
     requiredBy: 'DURE_REQUIRE_ENGINES',
   })
 
-/** A PostgreSQL on loopback, with data of its own. It never runs as root, so as root it runs as nobody. */
+/**
+ * A PostgreSQL server on loopback, with its own data directory. It refuses to run as root, so root starts it as
+ * `nobody`.
+ */
 export class PostgresServer implements AsyncDisposable {
   readonly #directory = mkdtempSync(join(tmpdir(), 'dure-postgres-'))
   readonly #isRoot = process.getuid?.() === 0
@@ -52,7 +55,7 @@ export class PostgresServer implements AsyncDisposable {
     }
     const [program, args] = this.#command('postgres', ['-D', data])
     await waitFor('PostgreSQL', START_MS, async () => {
-      // After a kill the old one's connections hold its memory for a moment, and a new one ends at once.
+      // After a kill, the old server's backends briefly hold its shared memory, and a new server exits immediately.
       if (this.#process?.isRunning !== true) {
         this.#process = new ServerProcess({ program, args, logPath: join(this.#directory, 'log') })
       }
@@ -69,7 +72,7 @@ export class PostgresServer implements AsyncDisposable {
     return postgres({ url: this.url }).open()
   }
 
-  /** As a power cut of the program: what it synced is there. */
+  /** Simulates a server crash. Synced data survives. */
   async kill(): Promise<void> {
     this.#process?.kill()
     await this.#process?.exited

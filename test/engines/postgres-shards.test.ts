@@ -362,7 +362,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
     let next = 1_000
     const written: number[] = []
     const wrong: string[] = []
-    // One that knows of the third shard, and transactions as well as statements of their own.
+    // A writer that knows the third shard. It uses both transactions and single statements.
     const write = async (isTransaction: boolean) => {
       while (isMoving) {
         const id = next++
@@ -409,7 +409,7 @@ describe.runIf(requirePostgres())('databases with shards', { timeout: 120_000 },
       expect(rows[0].same).toBe(true)
     })
     expect(onNew).toBeGreaterThan(80)
-    // Nothing is left to do, and a process that knows two shards alone says so.
+    // A second rebalance has nothing to do, and a process that knows only two shards gets an error.
     await shop.rebalance(tables)
     await expect(before.on(moved).pool.query('select from customer')).rejects.toThrow(
       'the shard "c" has rows',

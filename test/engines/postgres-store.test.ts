@@ -53,7 +53,7 @@ describe.runIf(requirePostgres())('the engine for PostgreSQL', { timeout: 60_000
     const guest = await engine.open()
     await guest.put(utf8('a'), utf8('1'))
     await guest.close()
-    // As a release of before left it.
+    // Recreates the state that an earlier release left.
     await client.query('comment on function given.commit is null')
     const next = await engine.open()
     expect(await next.get(utf8('a'))).toMatchObject({ exists: true })

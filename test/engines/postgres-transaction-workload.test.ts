@@ -72,7 +72,7 @@ describe.runIf(requirePostgres())('the workload of application transactions', ()
         ),
       )
     }
-    // A killed process may have left a COMMIT on its way.
+    // A killed process may have left a COMMIT in flight.
     const others = `select from pg_stat_activity where backend_type = 'client backend' and application_name = ''`
     await expect.poll(async () => (await admin.query(others)).rowCount, POLL).toBe(2)
 

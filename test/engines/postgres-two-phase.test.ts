@@ -202,7 +202,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
     await using others = second.databases({ shop: database(urls[0]), bank: database(urls[1]) })
     await others.transact(pay('first') as never)
 
-    // It dies before the decision, and after it.
+    // The coordinator crashes before the decision, and after it.
     const dying = (when: 'prepare' | 'finish'): SqlDatabase => {
       const bank = database(urls[1])
       const never = new Promise<never>(() => {})
@@ -224,7 +224,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
       const first = await open({ engine: engine() })
       const both = first.databases({ shop: database(urls[0]), bank: dying(when) })
       void both.transact(pay(id) as never).catch(() => undefined)
-      // Prepared in both, or committed in the first one.
+      // The transaction is prepared in both databases, or already committed in the first.
       const isThere = async () =>
         when === 'prepare'
           ? (await shop.query('select from pg_prepared_xacts')).rowCount === 2
@@ -247,7 +247,7 @@ describe.runIf(requirePostgres())('a transaction over two databases', { timeout:
 
   test('a server that prepares no transactions, as by default, is refused with advice', async () => {
     await shop.query('alter system set max_prepared_transactions = 0')
-    // With the lower limit it would not start, if it had to replay a prepared transaction.
+    // With the lower limit, the server would not start if it had to replay a prepared transaction.
     await shop.query('checkpoint')
     await Promise.all([shop.end(), bank.end()])
     await server.kill()

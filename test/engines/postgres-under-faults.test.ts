@@ -15,21 +15,21 @@ describe.runIf(requirePostgres())('a PostgreSQL of our own under faults', { time
         ...['test', '--engine', 'postgres', '--store', store, '--json'],
         ...['--workload', 'cas-register', '--time-limit', seconds, '--nemesis-interval', '1', '--seed', '3'],
       ])
-      // A machine that is busy may do too little in this time to show anything.
+      // A busy machine may make too few calls in this time for a verdict.
       expect([0, 2], stderr).toContain(code)
       const found = JSON.parse(stdout) as TestResults & TestSetup
       expect(found.anomalies).toEqual([])
       return found
     }
     const short = await run('6')
-    // On such a machine the start after the first kill may take all of the time.
+    // On a busy machine, the restart after the first kill may take the whole run.
     const results = 'pause' in short.faults ? short : await run('40')
     expect(results.nodes).toEqual(['1'])
     expect(Object.keys(results.faults).sort()).toEqual(['kill', 'pause'])
     expect(results.files).toContain('node-1.log')
   })
 
-  // A minute each: DURE_FAILOVERS=1 asks for them.
+  // These take a minute each, so they run only with DURE_FAILOVERS=1.
   test.runIf(process.env.DURE_FAILOVERS !== undefined).for([
     ['postgres', 'set'],
     ['postgres-replicas', 'session'],

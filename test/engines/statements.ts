@@ -1,4 +1,4 @@
-/** Statements on the table `noted`, for real servers: which of them a replica answers. Each of `writes` adds one row. */
+/** Statements on the table `noted`, classified by whether a replica may run them. Each of `writes` adds one row. */
 export interface Statements {
   readonly reads: readonly string[]
   readonly others: readonly string[]

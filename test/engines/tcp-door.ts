@@ -1,15 +1,14 @@
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 
 /**
- * Stands before a server, on a port of its own. It can swallow what the server answers, hold back what clients ask, and
- * be shut.
+ * A TCP proxy in front of a server. It can drop the server's responses, delay the clients' requests, and be shut down.
  */
 export class TcpDoor implements AsyncDisposable {
   readonly #sockets = new Set<Socket>()
   readonly #server: Server
   readonly #held: { readonly to: Socket; readonly chunks: Buffer[] }[] = []
   #isSwallowing = false
-  /** Begins to swallow with the answer to what a client says. */
+  /** Selects the request whose response is the first to be dropped. */
   #swallowsFrom: ((said: Buffer) => boolean) | undefined
   #swallowed = 0
   #connections = 0
@@ -30,17 +29,17 @@ export class TcpDoor implements AsyncDisposable {
     return `127.0.0.1:${(this.#server.address() as AddressInfo).port}`
   }
 
-  /** How many were made through it. */
+  /** The number of connections made through the proxy. */
   get connections(): number {
     return this.#connections
   }
 
-  /** From now on nothing that the server says gets through, on connections there are and on new ones. */
+  /** Drops all further responses, on existing and new connections. */
   swallowAnswers(): void {
     this.#isSwallowing = true
   }
 
-  /** The same, from the answer to the first request that `isMeant`. */
+  /** Drops all responses, starting with the response to the first request that matches `isMeant`. */
   swallowAnswersTo(isMeant: (said: Buffer) => boolean): void {
     this.#swallowsFrom = isMeant
     this.#swallowed = 0
@@ -56,8 +55,8 @@ export class TcpDoor implements AsyncDisposable {
   }
 
   /**
-   * What clients say on the connections of now waits, and is delivered by `deliver` even if they are long gone. New
-   * connections get through.
+   * Buffers the requests on existing connections until `deliver` is called, even if their clients have disconnected by
+   * then. New connections are not affected.
    */
   holdBack(): () => void {
     const held = [...this.#sockets].map((to) => ({ to, chunks: [] as Buffer[] }))
@@ -67,12 +66,12 @@ export class TcpDoor implements AsyncDisposable {
     }
   }
 
-  /** Breaks what is open; new connections get through. */
+  /** Closes the open connections. New connections are accepted. */
   cut(): void {
     for (const socket of this.#sockets) socket.destroy()
   }
 
-  /** For good. */
+  /** Closes the proxy permanently. */
   async [Symbol.asyncDispose](): Promise<void> {
     if (!this.#server.listening) return
     const closed = new Promise((resolve) => this.#server.close(resolve))
@@ -105,7 +104,7 @@ export class TcpDoor implements AsyncDisposable {
       socket.on('error', () => {})
       socket.on('close', () => {
         this.#sockets.delete(socket)
-        // What is held back for a server needs its connection.
+        // Keep the server connection open, so that buffered requests can still be delivered.
         if (!this.#held.some(({ to }) => to === other)) other.destroy()
       })
     }

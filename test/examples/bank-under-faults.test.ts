@@ -6,7 +6,7 @@ import { type TestCluster, testCluster } from '../../src/entries/testing.ts'
 const OPENING_BALANCE = 100
 const FAULTS_MIN = 4
 
-/** Kills the leader, and cuts off the next one. */
+/** Kills the leader, and isolates its successor. */
 async function strike(cluster: TestCluster): Promise<void> {
   const leader = await cluster.leader()
   await cluster.kill(leader)
@@ -17,7 +17,7 @@ async function strike(cluster: TestCluster): Promise<void> {
   await cluster.heal()
 }
 
-/** What this node holds itself, without asking the others. */
+/** Reads this node's local replica, without contacting the others. */
 async function balancesOn(
   cluster: TestCluster,
   node: number,
@@ -49,7 +49,7 @@ test.for(ways)(
       for (let i = 0; i < 5 || faults < FAULTS_MIN; i++) {
         const to = names[(customer + 1 + (i % 2)) % names.length]!
         const transfer = { id: `${from}/${i}`, from, to, amount: 5 + customer + i }
-        // Two processes are asked for the same one.
+        // The same transfer is sent to two processes.
         const [receipt, same] = await Promise.all([send(transfer, 0), send(transfer, 1)])
         expect(same).toEqual(receipt)
         await cluster.sleep(100)

@@ -20,7 +20,7 @@ test.for([1, 2, 3])(
     await cluster.kill(node)
     await expect(second.load('epoch-7')).rejects.toThrow('no complete checkpoint')
     expect(await second.save('epoch-7', chunks)).toEqual({ skipped: 4, sent: 2 })
-    // The node that was away catches up, and then another one may go.
+    // The restarted node catches up, after which another node may be stopped.
     await cluster.start(node)
     await cluster.sleep(5_000)
     await cluster.kill((node % 3) + 1)

@@ -25,7 +25,7 @@ test('eventual stock sells on both sides of a cut, and the audit reports what it
   const shops = await Promise.all(
     [1, 2, 3].map(async (node) => new EventualStock(await cluster.open({ node }))),
   )
-  // The node is away for longer than one try lasts.
+  // The node is down for longer than the timeout of one attempt.
   await cluster.pause(1)
   await Promise.all([shops[0]!.deliver('lamp', 3, 'd-1'), cluster.sleep(3_000).then(() => cluster.resume(1))])
   await audit(shops)

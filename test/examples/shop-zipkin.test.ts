@@ -6,7 +6,7 @@ import { createLog } from '../../src/server/log/log.ts'
 import { type ServerOptions, startServer } from '../../src/server/start-server.ts'
 import type { ServiceGraphJson } from '../../src/server/traces/traces-json.ts'
 
-/** `DURE_ZIPKIN=http://127.0.0.1:9411`: a Zipkin to which nothing else sends. */
+/** Set `DURE_ZIPKIN=http://127.0.0.1:9411` to a Zipkin server that receives no other traces. */
 const zipkin = process.env.DURE_ZIPKIN
 
 type Links = readonly { parent: string; child: string; callCount: number; errorCount?: number }[]

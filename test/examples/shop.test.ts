@@ -16,7 +16,7 @@ test('the shop takes orders while its payment service is gone, and each is paid 
   expect(stdout).toContain('Process 2 answers: pot, tea.')
 })
 
-/** `DURE_SHOP_CHAOS=60`: for so many seconds. */
+/** `DURE_SHOP_CHAOS=60` sets the duration of the chaos run, in seconds. */
 const seconds = process.env.DURE_SHOP_CHAOS
 test.skipIf(seconds === undefined)('under chaos no order is lost or paid twice', async () => {
   const program = join(import.meta.dirname, '../../examples/shop/chaos.ts')

@@ -1,6 +1,8 @@
 import fc from 'fast-check'
 
-/** Valid bytes in which a few places are overwritten, cut out or added to. Parsers get further into them than into random bytes. */
+/**
+ * Valid bytes with a few random overwrites, deletions or insertions. They reach deeper into a parser than random bytes.
+ */
 export const damaged = (valid: Uint8Array): fc.Arbitrary<Uint8Array> =>
   fc
     .array(
@@ -13,7 +15,7 @@ export const damaged = (valid: Uint8Array): fc.Arbitrary<Uint8Array> =>
       return Uint8Array.from(bytes)
     })
 
-/** Valid JSON in which some values, at any depth, are other JSON. */
+/** Valid JSON in which some values, at any depth, are replaced with other JSON values. */
 export function damagedJson(valid: unknown): fc.Arbitrary<unknown> {
   const other = fc.oneof(
     fc.jsonValue({ maxDepth: 2 }),

@@ -1,7 +1,7 @@
 import type { IProperty, Parameters } from 'fast-check'
 import { vi } from 'vitest'
 
-/** `DURE_FUZZ=100` makes each property that random input must keep try a hundred times as much as it usually does. */
+/** `DURE_FUZZ=100` runs each property test with a hundred times as many inputs as usual. */
 const factor = Number(process.env.DURE_FUZZ)
 if (factor > 1) {
   vi.doMock('fast-check', async (load) => {

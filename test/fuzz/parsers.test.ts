@@ -19,9 +19,9 @@ import { exportedTraces, readSpans } from '../../src/server/traces/otlp.ts'
 import { readProtobuf } from '../../src/server/traces/otlp-protobuf.ts'
 import { damaged, damagedJson } from './damaged.ts'
 
-// Frames, envelopes, commands, snapshots and backups have such tests beside their code.
+// The fuzz tests of frames, envelopes, commands, snapshots and backups are next to their source files.
 
-/** Each input is read, or refused with the error that callers expect. */
+/** Each input must either parse, or be rejected with the error that callers expect. */
 function survives<Input>(
   inputs: fc.Arbitrary<Input>,
   read: (input: Input) => void,

@@ -1,4 +1,4 @@
 import fc from 'fast-check'
 
-/** Properties are tried with the same random input each time: what passes here passes elsewhere. `DURE_FUZZ` looks for new input. */
+/** Property tests use a fixed seed, so that they give the same result on every machine. `DURE_FUZZ` uses new seeds. */
 fc.configureGlobal({ seed: 1 })

@@ -1,14 +1,14 @@
 import fc from 'fast-check'
 import type { Operation, Parameter, PathItem, Schema } from '../../src/server/http/openapi/openapi.ts'
 
-/** A request as the document lets one be put together, or as it does not. */
+/** A generated request, which may or may not conform to the OpenAPI document. */
 export interface GeneratedRequest {
   readonly method: string
-  /** With its query, percent-encoded. */
+  /** Includes the percent-encoded query string. */
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: string | undefined
-  /** Every value fits its schema, nothing is there that the document does not know. */
+  /** Whether every value matches its schema, and the request has nothing that the document does not define. */
   readonly isValid: boolean
 }
 
@@ -19,10 +19,10 @@ interface Value {
 
 const CHARACTERS_MAX = 200
 
-/** Values that a parameter of this name has had in earlier answers; looked at when a request is made. */
+/** The values that a parameter of this name had in earlier responses. They are read when a request is generated. */
 export type Known = (parameter: string) => readonly string[]
 
-/** Requests of one operation: about half of them with something wrong. */
+/** Generates requests for one operation. About half of them are invalid. */
 export function requestsOf(
   method: string,
   path: string,
@@ -60,7 +60,7 @@ export function requestsOf(
 
 const nameOf = (parameter: Parameter): string => `${parameter.in} ${parameter.name}`
 
-/** Once in so many. */
+/** True once in this many draws. */
 const rarely = <Item>(item: fc.Arbitrary<Item>, onceIn: number): fc.Arbitrary<Item | null> =>
   fc.oneof({ weight: onceIn - 1, arbitrary: fc.constant(null) }, { weight: 1, arbitrary: item })
 
@@ -89,15 +89,15 @@ function valueFor(parameter: Parameter, known: Known): fc.Arbitrary<Value | null
   return parameter.required ? any : rarely(any, 3)
 }
 
-/** A long poll would wait for as long as it is asked to. */
+/** A long poll would block for the whole requested duration. */
 const withoutWaiting = (name: string, schema: Schema): Schema =>
   name === 'wait_ms' ? { ...schema, maximum: schema.minimum } : schema
 
-/** Half of the time one of these, if there are any. */
+/** Picks one of these values half of the time, if there are any. */
 const oneOf = (values: readonly string[], dice: number): string | undefined =>
   dice % 2 === 0 ? values[(dice >>> 1) % values.length] : undefined
 
-/** Text that fits the schema of a parameter. */
+/** A string that matches the schema of a parameter. */
 function textOf(schema: Schema): fc.Arbitrary<string> {
   if (schema.const !== undefined) return fc.constant(String(schema.const))
   if (Array.isArray(schema.enum)) return fc.constantFrom(...schema.enum.map(String))
@@ -110,7 +110,7 @@ function textOf(schema: Schema): fc.Arbitrary<string> {
   })
 }
 
-/** Undefined when any text fits. */
+/** Undefined if every string matches the schema. */
 function textThatDoesNotFit(schema: Schema): fc.Arbitrary<string> | undefined {
   const text = fc.string({ maxLength: 20 })
   if (schema.const !== undefined) return text.filter((one) => one.trim() !== String(schema.const))
@@ -164,11 +164,11 @@ function bodyOf({ requestBody }: Operation): fc.Arbitrary<Body> {
   }
   const headers = { 'content-type': 'application/json' }
   const valid = jsonOf(schema).map((value) => ({ text: JSON.stringify(value), headers, isValid: true }))
-  // Some bodies are of a protocol that is to grow: what is unknown there is passed over.
+  // Some bodies belong to an extensible protocol, which ignores unknown fields.
   const isClosed = schema.additionalProperties === false
   const wrong = fc
     .oneof(
-      // Not a shape that fits by accident: an object with names of its own.
+      // An object with unrelated field names, so that it cannot match the schema by accident.
       fc.jsonValue().filter((value) => typeof value !== 'object' || value === null || Array.isArray(value)),
       ...(isClosed ? [jsonOf(schema).map((value) => ({ ...(value as object), unexpected: true }))] : []),
     )
@@ -184,7 +184,7 @@ function bodyOf({ requestBody }: Operation): fc.Arbitrary<Body> {
   )
 }
 
-/** As much of JSON Schema as our bodies use. */
+/** The subset of JSON Schema that the request bodies use. */
 function jsonOf(schema: Schema): fc.Arbitrary<unknown> {
   const choices = (schema.anyOf ?? schema.oneOf) as readonly Schema[] | undefined
   if (choices !== undefined) return fc.oneof(...choices.map(jsonOf))

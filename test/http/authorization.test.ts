@@ -44,7 +44,7 @@ function roleFor({ access, method, path, operationId }: Route): string {
   return role
 }
 
-/** The roles of all blocks but for other names, and of all keyspaces. */
+/** The roles of all blocks, granted for other names than the tested one, and the roles of all keyspaces. */
 const WRONG_ROLES = ['worker:', 'writer:+topic/', 'writer:+saga/', 'writer:+limiter/']
   .map((kind) => `${kind}other`)
   .concat('writer:*')

@@ -3,7 +3,7 @@ import { OpenAPIClientAxios } from 'openapi-client-axios'
 import { afterAll, beforeAll, expect, test } from 'vitest'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 
-/** A client that knows nothing of Dure but the document that a node serves. */
+/** A client that relies only on the OpenAPI document that a node serves. */
 let cluster: ProcessCluster
 // biome-ignore lint/suspicious/noExplicitAny: its methods come from the document.
 let client: any

@@ -11,17 +11,17 @@ import { type GeneratedRequest, type Known, requestsOf } from './arbitrary-reque
 import { exampleRequest } from './example-requests.ts'
 
 /**
- * Requests that the document allows, and some that it does not, to a node that runs: whatever comes, the answer is one of
- * those that the document names, with a body of that shape, and the node lives.
+ * Sends valid and invalid requests to a running node. Every response must have a status and a body that the OpenAPI
+ * document defines, and the node must keep running.
  */
 const RUNS = 60
 /** The blocks have many routes, which share their validation. `DURE_HTTP_RUNS=200` searches further, with new seeds. */
 const BLOCK_RUNS = Number(process.env.DURE_HTTP_RUNS ?? 12)
 const document = openApiDocument('0.0.0')
 
-/** Their values come from earlier answers: another one is refused, and nobody can tell from its shape. */
+/** These parameters take values from earlier responses. Other values are rejected, although they match the schema. */
 const references = new Set(['lease', 'cursor', 'id'])
-/** Each fits by itself and not with the others. */
+/** Each of these is valid alone, but not in combination with the others. */
 const exclusive = [
   ['prefix', 'from'],
   ['prefix', 'to'],
@@ -38,8 +38,8 @@ const known: Known = (parameter) => {
 }
 
 /**
- * A member has an address, and there is one member only. A trace has an id that its program made. Keyspaces that nobody made with settings
- * have no places of their own.
+ * Operations that generated requests rarely satisfy. A member needs an address, and there is only one member. A trace
+ * id is chosen by its program. Keyspaces that were created without settings have no placement of their own.
  */
 const hardToMeet = new Set([
   ...['addMember', 'removeMember', 'promoteMember', 'getTrace', 'getTraceOfCluster', 'getPlacement'],
@@ -81,7 +81,7 @@ async function createKnownValues(): Promise<void> {
   etag = String(put.etag)
 }
 
-/** What was generated may have slowed its disk down. */
+/** Generated requests may have slowed down the node's disk. */
 afterEach(async () => {
   expect((await send({ method: 'DELETE', path: '/v1/faults' })).status).toBe(200)
   expect(cluster.isRunning(1)).toBe(true)
@@ -101,7 +101,7 @@ describe('whatever is asked, the answer is one that the document names', () => {
           const answer = await send(request)
           if (operation.operationId === 'setFaults') await send({ method: 'DELETE', path: '/v1/faults' })
           checkAnswer(operation, request, answer)
-          // A generated id or token belongs to nothing.
+          // A generated id or token refers to nothing that exists.
           if (answer.status < 400 || (route !== undefined && [404, 409].includes(answer.status))) succeeded++
         }),
         route === undefined
@@ -113,7 +113,7 @@ describe('whatever is asked, the answer is one that the document names', () => {
               examples: [[{ ...exampleRequest(route, 'demo'), isValid: true }]],
             },
       )
-      // Or the requests have become worthless.
+      // Otherwise the generated requests no longer test anything.
       if (!hardToMeet.has(operation.operationId)) expect(succeeded).toBeGreaterThan(0)
     },
   )
@@ -161,7 +161,7 @@ function checkAnswer(operation: Operation, request: GeneratedRequest, answer: An
   expect(validate(parsed), `${said}\n${JSON.stringify(validate.errors)}`).toBe(true)
 }
 
-/** It fits, and is refused for what no schema says. */
+/** Whether a request matches the schema, but is rejected by a rule that no schema states. */
 function mayBeRefused({ path, headers, body }: GeneratedRequest, operation: Operation): boolean {
   // The library has rules that JSON Schema cannot state, such as the syntax of cron expressions.
   if (blockRouteOf(operation) !== undefined) return true
@@ -173,7 +173,7 @@ function mayBeRefused({ path, headers, body }: GeneratedRequest, operation: Oper
     exclusive.some((names) => names.every((name) => query.has(name))) ||
     ('if-match' in headers && 'if-none-match' in headers) ||
     'last-event-id' in headers ||
-    // One that was used for another request.
+    // An idempotency key that was already used for another request.
     'idempotency-key' in headers ||
     // Addresses and nodes have rules of their own.
     (requestBody !== undefined && /"(block|deaf_to|mute_to|peer_address)"/.test(body ?? ''))
@@ -183,7 +183,7 @@ function mayBeRefused({ path, headers, body }: GeneratedRequest, operation: Oper
 const ajv = new Ajv2020({ strict: false })
 const validators = new Map<unknown, ValidateFunction>()
 
-/** Of a schema of the document; an answer may hold nothing that the document does not name. */
+/** Validates against a schema of the document. A response must not contain undocumented fields. */
 function validatorOf(schema: object): ValidateFunction {
   let validate = validators.get(schema)
   if (validate === undefined) validators.set(schema, (validate = ajv.compile(closed(schema) as object)))
@@ -199,7 +199,7 @@ function closed(schema: unknown): unknown {
   return 'properties' in copy ? { ...copy, additionalProperties: false } : copy
 }
 
-/** Not `fetch`: it would tidy the path up. Of an answer without end, the beginning. */
+/** Avoids `fetch`, which would normalize the path. Reads only the beginning of a streaming response. */
 function send(asked: Partial<GeneratedRequest> & { method: string; path: string }): Promise<Answer> {
   const [host, port] = cluster.httpAddresses[0]!.split(':')
   return new Promise((resolve, reject) => {

@@ -1,10 +1,10 @@
 import { requireFreePorts } from '../../src/cli/cluster/free-ports.ts'
 import { addressesOf, layoutOf } from '../../src/cli/cluster/layout.ts'
 
-/** From which on a cluster of five finds all its ports free. */
+/** Finds a base port from which all ports of a five-node cluster are free. */
 export async function freeBasePort(): Promise<number> {
   for (;;) {
-    // Below the ports that systems hand out by themselves.
+    // Stay below the ephemeral port range.
     const basePort = 30_200 + 200 * Math.floor(Math.random() * 10)
     const isFree = await requireFreePorts(addressesOf(layoutOf(5, basePort))).then(
       () => true,

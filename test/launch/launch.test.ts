@@ -10,7 +10,7 @@ const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../..')
 const RUN = join(root, 'bin/run.js')
 
-/** The Nodes a person may have: the one of this test, and the system's, when that is too old to run anything itself. */
+/** The Node versions to test: the one running this test, and the system's if it is too old to run Dure directly. */
 const nodes = [process.execPath, ...['/usr/bin/node', '/usr/local/bin/node'].filter(existsSync)]
 
 let directory: string
@@ -69,7 +69,7 @@ test('a checkout without packages says so when they cannot be installed', async 
   for (const file of ['package.json', 'package-lock.json', 'tsconfig.json'])
     cpSync(join(root, file), join(checkout, file))
   const failure = execute(process.execPath, [join(checkout, 'bin/dure.js'), '--version'], {
-    // No registry, no cache, and no npm but one that fails.
+    // Provides no registry, no cache, and only an npm that fails.
     env: { PATH: fakeNpm(), HOME: directory },
   })
   await expect(failure).rejects.toMatchObject({

@@ -27,7 +27,7 @@ afterEach(() => rmSync(directory, { recursive: true, force: true }))
 test('npm start: five nodes, real places in them, a hint what to try, and an end by Ctrl-C', {
   timeout: WITHIN_MS,
 }, async () => {
-  // What `npm start` imports is there; a part of it is enough here.
+  // Checks that the imports of `npm start` exist. A subset is enough here.
   const cities = JSON.parse(readFileSync(CITIES, 'utf8')) as readonly City[]
   expect(cities.length).toBeGreaterThan(100_000)
   const part = join(directory, 'part.json')

@@ -11,7 +11,10 @@ import type { MaelstromWorkload } from '../../src/proof/maelstrom/workloads/mael
 import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
 
-/** Programs in two languages, as processes of their own: each workload acquits the right one and convicts the wrong one. */
+/**
+ * Runs programs in two languages as real processes. Each workload must pass the correct program and fail the faulty
+ * one.
+ */
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-languages-'))
 afterAll(() => rmSync(directory, { recursive: true, force: true }))
@@ -24,7 +27,7 @@ const hasPython = hasPrerequisite({
 })
 
 const AT_ONCE = 10
-/** On a busy machine a wrong program may be asked too little to show what is wrong with it. */
+/** On a busy machine, a faulty program may receive too few requests to reveal its bug. */
 const TRIES = 3
 
 interface Program {
@@ -132,7 +135,7 @@ const cases = languages.flatMap(({ language, programOf }) =>
 describe('the runner', () => {
   const ran = new Map<string, Promise<MaelstromRun>>()
 
-  // They wait more than they compute: many at a time.
+  // These tests mostly wait, so many run concurrently.
   beforeAll(() => {
     const left = [...cases]
     const settled = new Map(cases.map(({ told }) => [told, Promise.withResolvers<MaelstromRun>()]))

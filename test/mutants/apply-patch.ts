@@ -5,8 +5,8 @@ interface Hunk {
 }
 
 /**
- * Applies a unified diff, and cares for its text alone: each hunk must match at exactly one place of its file, wherever
- * that is by now. So a patch outlives changes around it, and says so when its own lines have changed.
+ * Applies a unified diff by content, ignoring line numbers: each hunk must match exactly one location in its file. A
+ * patch therefore survives changes around it, and fails when its own lines have changed.
  *
  * ```ts
  * const changed = applyPatch(patch, (path) => readFileSync(path, 'utf8')) // path → new text

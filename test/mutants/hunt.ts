@@ -4,16 +4,16 @@ import { SeededRandom } from '../../src/runtime/seeded-random.ts'
 import type { SeedOrder, SeedOutcome } from './seed-process.ts'
 
 const SEED_MAX = 2 ** 32 - 1
-/** A seed of a mutant may never end. */
+/** A mutant can make a seed run forever. */
 const GRACE_MS = 120_000
 
-/** The seeds that follow from a master seed: the same on every machine. */
+/** Derives seeds from a master seed, deterministically. */
 export function seedsFrom(master: number, count: number): number[] {
   const random = new SeededRandom(master)
   return Array.from({ length: count }, () => random.integer(1, SEED_MAX))
 }
 
-/** Runs seeds in a process of their own until one fails or all have passed. */
+/** Runs seeds in a separate process until one fails or all have passed. */
 export function hunt(order: SeedOrder): Promise<SeedOutcome> {
   const script = fileURLToPath(new URL('./seed-process.ts', import.meta.url))
   return new Promise((resolve, reject) => {
@@ -30,7 +30,7 @@ export function hunt(order: SeedOrder): Promise<SeedOutcome> {
     child.on('error', reject)
     child.on('close', (code, signal) => {
       if (code === 0) return resolve(JSON.parse(output) as SeedOutcome)
-      // It stopped on an error that no seed may cause, or it never came back.
+      // The process crashed with an unexpected error, or timed out.
       const broken =
         signal === null ? 'the simulator itself failed' : 'a seed did not end in any reasonable time'
       resolve({ tried: 1, virtualMs: 0, found: { seed: order.seeds[0]!, broken } })

@@ -13,20 +13,20 @@ const scenarioNames = [
 ] as const
 export type ScenarioName = (typeof scenarioNames)[number]
 
-/** A known bug: a patch to the source that is never shipped, and what is claimed about it. */
+/** A known bug: a patch to the source that is never shipped, with its metadata. */
 export interface Mutant {
-  /** Of the pitfall, two digits. */
+  /** The two-digit number of the pitfall. */
   readonly number: string
   readonly name: string
   readonly title: string
   readonly bug: string
-  /** Which real system had it. */
+  /** The real system that had this bug. */
   readonly seenIn: string
-  /** What finds it: the standing scenario, or a drill. */
+  /** The scenario that detects it: the standard one (`standing`), or a drill. */
   readonly scenario: ScenarioName
-  /** With all of these switched off it must not be found. */
+  /** With all of these faults disabled, the bug must not be detected. */
   readonly faults: readonly FaultKind[]
-  /** What is expected to break, for the reader. */
+  /** The invariants that are expected to fail. Informational only. */
   readonly breaks: string
   readonly patch: string
 }
@@ -40,7 +40,7 @@ export function readMutants(): Mutant[] {
     .map((file) => readMutant(file, readFileSync(join(folder, file), 'utf8')))
 }
 
-/** A patch begins with lines `name: value`; a value goes on in indented lines. An empty line ends them. */
+/** A patch begins with `name: value` header lines, and an empty line ends them. Indented lines continue a value. */
 export function readMutant(file: string, text: string): Mutant {
   const end = text.indexOf('\n\n')
   const fields = new Map<string, string>()

@@ -7,7 +7,7 @@ import { readMutant, readMutants } from './mutant.ts'
 import { makeCopy, readSource } from './mutated-copy.ts'
 
 const PITFALLS = 20
-/** Quickly found: it breaks at the first crash. */
+/** This mutant is detected quickly, at the first crash. */
 const CHEAP = 'acknowledged-before-the-sync'
 const WITHIN_MS = 20_000
 

@@ -5,7 +5,7 @@ import { applyPatch } from './apply-patch.ts'
 
 const root = resolve(import.meta.dirname, '../..')
 
-/** A copy of the source, with the patch applied to it, that can be run. Undefined patch: as it is. */
+/** Creates a runnable copy of the source with the patch applied, or an unmodified copy if there is no patch. */
 export function makeCopy(patch: string | undefined): { readonly root: string; remove(): void } {
   const copy = mkdtempSync(join(tmpdir(), 'dure-mutant-'))
   const remove = (): void => rmSync(copy, { recursive: true, force: true })

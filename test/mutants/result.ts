@@ -5,14 +5,14 @@ import type { Mutant } from './mutant.ts'
 export interface MutantResult {
   readonly number: string
   readonly name: string
-  /** How many seeds it took from each master seed; null where it was not found. */
+  /** For each master seed, the number of seeds until the bug was detected, or null if it was not. */
   readonly seeds: readonly (number | null)[]
   /** Null when most master seeds did not find it. */
   readonly medianSeeds: number | null
-  /** Of all seeds up to the one that found it. */
+  /** The total over all seeds, up to the one that detected the bug. */
   readonly medianVirtualMs: number
   readonly broken: readonly string[]
-  /** With the responsible faults switched off. */
+  /** The control run, with the responsible faults disabled. */
   readonly control:
     | {
         readonly seeds: number
@@ -33,7 +33,7 @@ export function describeResult(result: MutantResult, { faults }: Mutant): string
   return `${`${number} ${name}`.padEnd(38)} ${found}; broke: ${broken.join(' | ')}; ${off}`
 }
 
-/** From every master seed. */
+/** Whether the bug was detected from every master seed. */
 export const isFound = ({ seeds }: MutantResult): boolean => seeds.every((count) => count !== null)
 
 const docs = resolve(import.meta.dirname, '../../docs')

@@ -13,10 +13,10 @@ const { values: options } = parseArgs({
   options: {
     only: { type: 'string', multiple: true },
     'seeds-max': { type: 'string', default: '2000' },
-    /** Of each mutant and each master seed, at most. */
+    /** The limit per mutant and master seed. */
     minutes: { type: 'string', default: '5' },
     'no-control': { type: 'boolean', default: false },
-    /** Into docs/mutants.json and docs/mutants.md. */
+    /** Whether to write the results to docs/mutants.json and docs/mutants.md. */
     record: { type: 'boolean', default: false },
   },
 })
@@ -41,7 +41,10 @@ process.exitCode = results.every((result) => isFound(result) && (result.control?
   ? 0
   : 1
 
-/** From each master seed until it is found; then with the responsible faults switched off, to see that it is not. */
+/**
+ * Searches from each master seed until the bug is detected. Then disables the responsible faults, and checks that it is
+ * not.
+ */
 async function examine(mutant: Mutant): Promise<MutantResult> {
   const { number, name, scenario, faults, patch } = mutant
   const copy = makeCopy(patch)
@@ -66,7 +69,7 @@ async function examine(mutant: Mutant): Promise<MutantResult> {
         ...order,
         seeds: seedsFrom(master, Math.ceil(controlSeeds / 2)),
         without: faults,
-        // So many are promised, however slow the machine.
+        // The control run must complete this many seeds, however slow the machine is.
         withinMs: 4 * withinMs,
       }),
     )
@@ -77,7 +80,7 @@ async function examine(mutant: Mutant): Promise<MutantResult> {
   }
 }
 
-/** All of them, `AT_ONCE` side by side, answers in order. */
+/** Runs all tasks, `AT_ONCE` at a time, and returns their results in order. */
 async function inTurns<Item, Answer>(
   items: readonly Item[],
   work: (item: Item) => Promise<Answer>,

@@ -9,13 +9,13 @@ export interface SeedOrder {
   readonly scenario: ScenarioName
   readonly seeds: readonly number[]
   readonly without: readonly FaultKind[]
-  /** No seed begins after so long. */
+  /** No new seed starts after this time. */
   readonly withinMs: number
 }
 
 export interface SeedOutcome {
   readonly tried: number
-  /** Of all seeds that were tried. */
+  /** The total over all seeds that were run. */
   readonly virtualMs: number
   readonly found: { readonly seed: number; readonly broken: string } | undefined
 }

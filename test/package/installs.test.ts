@@ -10,10 +10,10 @@ import { hasPrerequisite } from '../suites/prerequisite.ts'
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../..')
 
-/** The oldest Node of each line that `engines` names; the registry has them for most machines. */
+/** The oldest Node version of each release line in `engines`. The npm registry has builds for most platforms. */
 const OLDEST_NODES = ['20.15.0', '22.2.0']
 
-/** `npm test` puts this checkout's own Node first: a user's npm runs on the one of the machine. */
+/** `npm test` puts this checkout's Node first in PATH, but a user's npm runs on the system's Node. */
 const systemPath = process.env
   .PATH!.split(delimiter)
   .filter((folder) => !folder.includes('node_modules'))
@@ -22,9 +22,11 @@ const systemPath = process.env
 const directory = await mkdtemp(join(tmpdir(), 'dure-installs-'))
 const nodes = await findNodes()
 
-/** Each way of the README to install Dure, and the README's first program on every Node that could be had. */
+/**
+ * Tests each installation method in the README, and runs the README's first program on every available Node version.
+ */
 describe('Dure', { timeout: 600_000 }, () => {
-  /** What is committed: a git URL gives nothing else. */
+  /** Contains only committed files, because a git URL installs nothing else. */
   const clone = join(directory, 'clone')
   let program: string
 
@@ -35,7 +37,8 @@ describe('Dure', { timeout: 600_000 }, () => {
   afterAll(() => rm(directory, { recursive: true, force: true }))
 
   describe.each([
-    // The first finds a clone without its packages. It runs on the Node that builds Dure, the others on the machine's.
+    // The first installation starts from a clone without packages. It runs on the Node that builds Dure, and the others
+    // on the system's Node.
     { way: 'as a folder', source: () => clone, node: process.execPath },
     { way: 'from a git URL', source: () => `git+file://${clone}` },
     { way: 'from a packed file', source: () => packedFile(clone) },
@@ -60,7 +63,7 @@ describe('Dure', { timeout: 600_000 }, () => {
       const esbuild = join(project, 'node_modules/.bin/esbuild')
       const settings = ['--bundle', '--platform=node', '--format=esm', '--outfile=first.mjs']
       await execute(esbuild, ['source.mjs', ...settings], { cwd: project })
-      // What is in the bundle must not be needed beside it.
+      // Bundled packages must not also be needed as dependencies.
       await rm(join(project, 'node_modules/dure'), { recursive: true })
     }, 600_000)
 
@@ -81,7 +84,7 @@ async function pack(clone: string): Promise<string> {
 async function install(project: string, source: string, node?: string): Promise<void> {
   await mkdir(project)
   await writeFile(join(project, 'package.json'), JSON.stringify({ name: 'empty', private: true }))
-  // npm says so when this Node is not among the `engines` of a package.
+  // npm warns if this Node version is outside the `engines` of a package.
   expect(await npm(['install', source], project, node)).not.toContain('EBADENGINE')
 }
 
@@ -91,7 +94,7 @@ async function runs(node: string, project: string): Promise<void> {
   expect(stdout).toBe("1\n{ id: 'o-1' }\n")
 }
 
-/** The Node of this machine, the one that builds Dure and runs this test, and the oldest ones. */
+/** The system's Node, the Node that builds Dure and runs this test, and the oldest supported versions. */
 async function findNodes(): Promise<readonly { readonly version: string; readonly path: string }[]> {
   const paths = ['node', process.execPath]
   for (const version of OLDEST_NODES) {
@@ -118,7 +121,7 @@ async function findNodes(): Promise<readonly { readonly version: string; readonl
   return nodes
 }
 
-/** The machine's npm, on its own Node or on this one; resolves with all that it wrote. */
+/** Runs the system's npm, on its own Node or on this one. Resolves with all its output. */
 async function npm(args: readonly string[], cwd: string, node?: string): Promise<string> {
   const path = node === undefined ? systemPath : `${dirname(node)}${delimiter}${systemPath}`
   const { stdout, stderr } = await execute('npm', [...args, '--no-fund', '--no-audit', '--prefer-offline'], {

@@ -91,7 +91,7 @@ test('the compiler accepts the code of the pages', async () => {
   }
 })
 
-/** Public to the language alone: Dure's own parts call them. */
+/** These are public in TypeScript, but only Dure's internals call them. */
 const ourOwn: Readonly<Record<string, readonly string[] | 'all'>> = {
   HistoryError: ['at', 'onLine'],
   IsolationHistory: 'all',

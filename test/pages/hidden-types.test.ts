@@ -2,17 +2,17 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { readHiddenTypes } from './hidden-types.ts'
 
-/** Programs need no word for these. */
+/** Types that programs never need to name. */
 const ourOwn = [
-  // Of which `Cursor` and other names are made.
+  // The basis of `Cursor` and other branded types.
   ...['Branded', 'Integer', 'Specification'],
-  // What the types of `dure/crdt` look through; only they can reach it.
+  // An internal view of the types of `dure/crdt`, which only they can access.
   'View',
   // Only the runtime of `testDure` receives it.
   'SpanDescriptor',
-  // It stands for the type that it is given.
+  // An alias for its type argument.
   'NotInferred',
-  // Parts of the simulated world that do the work of those with a name.
+  // Internal parts of the simulator, behind its exported types.
   ...[
     'Incarnation',
     'Nemesis',
@@ -22,9 +22,9 @@ const ourOwn = [
     'SimulatedDisk',
     'SimulationEvent',
   ],
-  // How transactions over several databases prepare them.
+  // The internal interface through which multi-database transactions are prepared.
   'SqlBranches',
-  // What histories and the states of models are inside.
+  // The internal representations of histories and model states.
   ...['IsolationArrays', 'KnownOrder'],
   ...['ElementSet', 'Elements', 'Grant', 'GrownList', 'Holder', 'Registers'],
 ]
@@ -32,6 +32,6 @@ const ourOwn = [
 test('a program can name every type that the package speaks of', () => {
   const hidden = readHiddenTypes(join(import.meta.dirname, '../..'))
   expect(hidden.filter((each) => !ourOwn.includes(each.split(' ')[0]!))).toEqual([])
-  // An empty list would say that nothing was read.
+  // An empty list would mean that no types were read.
   expect(hidden.length).toBeGreaterThan(0)
 })

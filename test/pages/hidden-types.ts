@@ -11,8 +11,8 @@ import { entriesOf } from '../promises/surface/read-names.ts'
 import { closeCompiler } from '../tidy/read-project.ts'
 
 /**
- * Types that the exports of the package speak of, and that no entry exports: a program can get such a value and not say
- * what it is. Each with a place where it is met: `LoadWorker of ServiceTest.open`.
+ * Finds types that the package's exports refer to, but that no entry point exports. A program can receive such a value,
+ * but cannot name its type. Each is listed with one of its uses: `LoadWorker of ServiceTest.open`.
  */
 export function readHiddenTypes(root: string): string[] {
   const api = new API({ cwd: root })
@@ -39,7 +39,7 @@ class HiddenTypes {
   readonly #exported: readonly Named[]
   readonly #exportedIds: ReadonlySet<number>
   readonly #seen = new Set<number>()
-  /** By the name of the type, where it was met first. */
+  /** The first use of each type, by type name. */
   readonly #hidden = new Map<string, string>()
 
   constructor(checker: Checker, sources: string, exported: readonly Named[]) {
@@ -89,7 +89,7 @@ class HiddenTypes {
     for (const [i, { name }] of properties.entries()) if (types[i]) this.#visit(types[i], `${place}.${name}`)
   }
 
-  /** Not of the language or of a package. */
+  /** Whether it is declared by Dure, rather than by TypeScript or a dependency. */
   #isOurs({ declarations }: Named): boolean {
     return declarations.some(({ path }) => path.startsWith(this.#sources))
   }

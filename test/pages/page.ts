@@ -28,11 +28,14 @@ export const codeBlocks = (page: string): CodeBlock[] =>
     code: code!,
   }))
 
-/** What its lines that print say they print: `console.log(value) // { balance: 90 }`. */
+/** The expected output, taken from comments such as `console.log(value) // { balance: 90 }`. */
 export const toldOutput = (code: string): string =>
   [...code.matchAll(/console\.log\(.*\) +\/\/ (.+)$/gm)].map(([, told]) => `${told}\n`).join('')
 
-/** Runs a program of a page as its reader would, in a directory with nothing but packages; `dure` is the code of this checkout. */
+/**
+ * Runs a page's program as a reader would, in a directory that contains only packages. `dure` resolves to this
+ * checkout.
+ */
 export async function runProgram(name: string, code: string): Promise<string> {
   const directory = await mkdtemp(join(tmpdir(), 'dure-page-'))
   try {

@@ -3,10 +3,10 @@ import { API, type Checker, type Symbol as Named, SignatureKind, SymbolFlags } f
 import { entriesOf } from '../promises/surface/read-names.ts'
 import { closeCompiler } from '../tidy/read-project.ts'
 
-/** Something that a program can call: `open` of `dure`, `get` of the `Keyspace` of `dure`. */
+/** A public function or method, such as `open` or `Keyspace.get` in `dure`. */
 export interface PublicCall {
   readonly entry: string
-  /** The class or interface that has it. */
+  /** The class or interface that declares it. */
   readonly type?: string
   readonly name: string
 }
@@ -37,7 +37,7 @@ function isFunction(symbol: Named, checker: Checker): boolean {
   return type?.isObjectType() === true && checker.getSignaturesOfType(type, SignatureKind.Call).length > 0
 }
 
-/** Its own, and not what it takes over from another type; without those that are private or that the language calls. */
+/** The type's own methods, excluding inherited and private ones, and those that only the language calls. */
 function methodsOf(symbol: Named): string[] {
   if (!(symbol.flags & (SymbolFlags.Class | SymbolFlags.Interface))) return []
   return [...symbol.getMembers().values()]

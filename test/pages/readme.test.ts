@@ -27,7 +27,7 @@ test('README.ko.md has the same code', () => {
 test('README.ko.md has the same sections and tables, and refers to the same pages', () => {
   const shape = (page: string) => page.match(/^(#+|\|)(?= )/gm)
   expect(shape(korean)).toEqual(shape(english))
-  // Another language puts the words of a sentence in another order.
+  // A translation may order the words of a sentence differently.
   const originals = links(korean).map((link) => link.replace('.ko.md', '.md'))
   expect(originals.toSorted()).toEqual(links(english).toSorted())
 })

@@ -17,7 +17,7 @@ import { prefixRange } from '../../src/ports/key-value/prefix-range.ts'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { pause, waitFor } from '../../src/proof/clusters/wait-for.ts'
 
-/** Of a writer, between two pairs. */
+/** A writer's delay between two pairs of writes. */
 const THINK_MS = 100
 
 let directory: string
@@ -54,7 +54,7 @@ const restore = (into: string) =>
     },
   })
 
-/** Writes 1, 2, 3 … to a key and, each time that is acknowledged, to a second one. */
+/** Writes 1, 2, 3 … to one key, and writes each value to a second key once the first write is acknowledged. */
 class Counting {
   acknowledged = 0
   asked = 0
@@ -102,10 +102,10 @@ test('under load it is the state of one moment, with all that was acknowledged b
       const second = await numberAt(restored, `w${i}/second`)
       expect(second).toBeGreaterThanOrEqual(before[i]!)
       expect(first).toBeLessThanOrEqual(after[i]!)
-      // Of one moment: the second write of a pair never without the first, the next first never without the second.
+      // The backup is a consistent snapshot, so the first key equals the second or is one write ahead of it.
       expect([0, 1]).toContain(first - second)
     }
-    // What the new one is told is newer than anything that the old one said.
+    // The restored cluster assigns higher versions than any that the old cluster returned.
     const { version } = await restored.put(utf8('new'), utf8('1'))
     expect(version).toBeGreaterThan(header.index + 100_000)
   }
@@ -173,7 +173,7 @@ test('a reader that takes its time holds nobody up, and one that goes away leave
   const reader = slow.body!.getReader()
   await reader.read()
   for (let i = 0; i < 200; i++) await store.put(utf8('while it reads'), utf8(String(i)))
-  // Two at a time: the third is told to wait.
+  // Only two backups may run at a time, so the third is asked to retry later.
   const second = await cluster.fetch(1, '/v1/backup', { signal: leave.signal })
   const third = await cluster.fetch(1, '/v1/backup')
   expect(third.status).toBe(503)
@@ -203,7 +203,7 @@ test('a node that is killed in the middle is no whole backup; another one gives 
   }
   await expect(rest()).rejects.toThrow()
 
-  // One that is asked first and hangs up after a while, then those that live and the dead one.
+  // The first address is a fake node that disconnects during the transfer. The live nodes and the dead one follow.
   const impostor = createServer((request, answer) => {
     if (request.url === '/status') return void answer.end(JSON.stringify({ state: 'follower', leader_id: 1 }))
     answer.write('dure backup\n', () => answer.destroy())

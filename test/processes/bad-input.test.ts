@@ -28,7 +28,7 @@ beforeAll(async () => {
   await other.put(utf8('kept'), utf8('0'))
 })
 
-/** The node is the same process, and serves a client whose connection has been open all the time. */
+/** Checks that the node has not restarted, and still serves a client whose connection was open throughout. */
 afterEach(async () => {
   expect(cluster.isRunning(1)).toBe(true)
   await other.put(utf8('kept'), utf8(String(++written)))
@@ -184,7 +184,7 @@ describe('over TCP', () => {
     const streams = Array.from({ length: 300 }, (_, i) => {
       const mutated = messages.map((payload) => {
         const bytes = mutate(payload, random)
-        // Most pass their checksum, so that what lies behind it is tried as well.
+        // Most frames keep a valid checksum, so that the decoders behind that check are exercised too.
         return i % 4 === 0 ? mutate(frame(bytes), random) : frame(bytes)
       })
       return concatBytes([frame(i % 10 === 0 ? mutate(greeting!, random) : greeting!), ...mutated])
@@ -256,7 +256,7 @@ function damaged(bytes: Uint8Array): Uint8Array {
   return bytes
 }
 
-/** A frame's header that announces so many bytes. */
+/** A frame header that declares a payload of this size. */
 function lengthOf(bytes: number): Uint8Array {
   const header = new Uint8Array(9)
   new DataView(header.buffer).setUint32(0, bytes, true)

@@ -67,7 +67,7 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
         '--members',
         members,
       ],
-      // The first one serves HTTP on all addresses of the machine.
+      // The first node serves HTTP on all addresses of the machine.
       ...['--http', node === 1 ? `0.0.0.0:${http}` : `127.0.0.1:${(await freePorts(1))[0]}`],
       ...['--initialize', '--found', '--certificates', certificates],
     ])
@@ -103,7 +103,7 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
   expect(await status('/healthz', tls)).toBe(200)
   expect(await status('/healthz', { ca: tls.ca })).toBe(401)
 
-  // A sealed backup over HTTPS.
+  // An encrypted (`--sealed`) backup over HTTPS.
   const file = join(directory, 'snapshot.dure')
   const env = { DURE_BACKUP_PASSPHRASE: '비밀 문장' }
   const backup = ['backup', file, '--sealed', '--http', `127.0.0.1:${http}`, '--certificates', certificates]
@@ -121,7 +121,8 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
   const added = await administer('user', 'add', 'mayor', '--role', 'reader:cities/*')
   const token = added.stdout.trim()
 
-  // A browser asks by the name in the node's certificate, with a token as the password or with the certificate of a user.
+  // A browser connects to the host name in the node's certificate. It authenticates with a token as the password, or
+  // with a user certificate.
   const password = (await administer('user', 'add', 'night', '--role', 'viewer')).stdout.trim()
   const browser = { ca: tls.ca, headers: { host: 'a.example' } }
   for (const night of [{ auth: `night:${password}` }, { cert: read('night.crt'), key: read('night.key') }]) {
@@ -140,7 +141,7 @@ test('three nodes beyond loopback serve whoever has a certificate, and nobody el
     const statuses = await Promise.all(paths.map((path) => status(path, { ca: tls.ca, headers })))
     expect(statuses).toEqual([200, 403, 403, 403])
 
-    // A lease is there for the user that took it, and for nobody else.
+    // A lease is visible only to the user that created it.
     const clerk = (await administer('user', 'add', 'clerk')).stdout.trim()
     const ask = (method: string, path: string, as: string) =>
       new Promise<string>((resolve, reject) => {

@@ -12,7 +12,7 @@ import { type Refusal, refusedStart } from './refused-start.ts'
 
 const NOT_PERMITTED = 'this process may not mount a file system: run it as root'
 
-/** What was asked, what was found, what to do. */
+/** The error must say what was asked, what was found and what to do. */
 function expectRefusal(found: Refusal, code: string, asked: string, what: string, advice: string): void {
   expect(found.code).toBe(code)
   for (const part of [asked, what, advice]) expect(found.message).toContain(part)
@@ -34,7 +34,7 @@ describe('a node that has run and stopped', () => {
 
   const refuse = (...args: string[]) => refusedStart([...cluster.argsOf(1), ...args])
 
-  /** Refused with the file changed, and started as if nothing had been with the file as it was. */
+  /** The node must refuse to start with the modified file, and start normally once the file is restored. */
   async function withFile(name: string, change: (bytes: Buffer) => Buffer, run: () => Promise<void>) {
     const path = join(directory, name)
     const before = readFileSync(path)
@@ -173,7 +173,7 @@ test('a read-only directory is refused', async ({ skip }) => {
 test('a node whose disk is full stops, the others go on, and with more space it is back with all it had', async ({
   skip,
 }) => {
-  // Two segments of the log and the tables, and not a third segment.
+  // There is room for two log segments and the tables, but not for a third segment.
   using disk = SmallDisk.mount(42)
   if (disk === undefined) return skip(NOT_PERMITTED)
   const directory = disk.directory('node')

@@ -18,7 +18,7 @@ import { createNodeRuntime } from '../../src/runtime/node/node-runtime.ts'
 
 const MAIN = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
 const WAIT_MS_MAX = 30_000
-/** So many calls of a load show a store that loses writes. */
+/** This many calls are enough to detect a store that loses writes. */
 const ANSWERS = 600
 
 let store: string
@@ -28,7 +28,7 @@ beforeAll(() => {
 })
 afterAll(() => rmSync(store, { recursive: true }))
 
-/** With a directory of its own for what nodes keep. */
+/** Uses a separate directory for the nodes' data. */
 function begin(...args: readonly string[]): { readonly child: ChildProcess; readonly temporary: string } {
   const temporary = mkdtempSync(join(store, 'temporary-'))
   const child = spawn(process.execPath, [MAIN, 'test', ...args, '--store', store], {
@@ -60,7 +60,7 @@ async function ended(child: ChildProcess) {
   return { stdout, stderr, code }
 }
 
-/** Nodes whose data is in there. */
+/** The node processes whose data is in this directory. */
 const nodesOf = (directory: string): number[] =>
   execFileSync('ps', ['-eo', 'pid=,args='], { encoding: 'utf8' })
     .split('\n')

@@ -14,7 +14,7 @@ describe('faults of processes of ours', () => {
     const leader = (await cluster.leader())!
     const { term } = await processes.status(Number(leader))
     const others = cluster.nodes.filter((node) => node !== leader)
-    // Its messages reach nobody; theirs reach it.
+    // A one-way partition: the node's messages are dropped, but it receives those of the others.
     await cluster.cut(others.map((to) => ({ from: leader, to })))
     await processes.electedAfter(term, others.map(Number))
     const faultsOf = async (node: string) =>
@@ -61,7 +61,7 @@ describe('faults of processes of ours', () => {
     expect(cluster.nodes).toHaveLength(2)
     expect(cluster.nodes).not.toContain(removed)
     for (const act of ['kill', 'start', 'pause', 'resume'] as const) await cluster[act](removed)
-    // While nobody runs it waits, and nothing is done to it before it votes.
+    // The new node waits while no other node runs, and receives no faults until it is a voter.
     const left = cluster.nodes
     await Promise.all(left.map((node) => cluster.kill(node)))
     const added = cluster.addMember()
@@ -75,7 +75,7 @@ describe('faults of processes of ours', () => {
       return found.length === 3 ? found : undefined
     })
     expect([...voters].sort()).toEqual([...cluster.nodes].sort())
-    // It is a node like all others: it keeps what it has through a kill.
+    // Like any other node, it keeps its data across a kill.
     await cluster.kill('4')
     await cluster.start('4')
     await processes.agreed()

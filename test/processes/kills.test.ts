@@ -2,14 +2,14 @@ import { describe, expect, test } from 'vitest'
 import { ProcessCluster } from '../../src/proof/clusters/processes/process-cluster.ts'
 import { RecordedLoad } from './recorded-load.ts'
 
-/** More: `DURE_KILL_ROUNDS=10`. */
+/** For a longer run, set `DURE_KILL_ROUNDS=10`. */
 const ROUNDS = Number(process.env.DURE_KILL_ROUNDS ?? 2)
 /** Enough that every key is written several times in each round. */
 const WRITES = 100
 
 /**
- * Each round: one node dies, another one in each round, and the others go on; then all that are left die at once. On a
- * plain disk this leaves the operating system's cache; on the other one nothing but what was synced.
+ * Each round kills a different node while the others continue, and then kills all remaining nodes at once. On a plain
+ * disk, the operating system's cache survives a kill. On the other disk, only synced data survives.
  */
 describe.concurrent.for([
   ['the plain disk', []],

@@ -87,7 +87,7 @@ test('a drill changes nothing in production, and cannot be resumed while the ori
     expect(stderr).toContain(`still runs at ${eu.peer}`)
   }
 
-  // A pause and a resume take longer than the copy would need to start its link.
+  // Pausing and resuming takes longer than the copied cluster would need to start its link.
   await dure(`link pause eu=${eu.peer} us=${us.peer} --keyspace cat`)
   await us.run('put desk 5')
   await soon(us.links).toContain('eu has paused the link')

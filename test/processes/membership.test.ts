@@ -14,7 +14,7 @@ import { RecordedLoad } from './recorded-load.ts'
 
 const WRITES = 100
 const WAIT_MS_MAX = 30_000
-/** Of a client over HTTP, between two writes. */
+/** An HTTP client's delay between two writes. */
 const THINK_MS = 10
 
 interface Listed {
@@ -22,7 +22,7 @@ interface Listed {
   readonly members: readonly { readonly node_id: number; readonly role: string }[]
 }
 
-/** A local cluster, driven as a person would, and stopped at the end. */
+/** A local cluster that is operated through the CLI, and stopped when the test ends. */
 async function upWith(nodes: number): Promise<TestCluster> {
   const cluster = await TestCluster.create()
   onTestFinished(() => cluster.dispose())
@@ -77,11 +77,11 @@ describe('a live cluster under load', () => {
     await expect.poll(() => rolesIn(cluster)).toEqual(expected)
     expect(load.errors).toEqual([])
 
-    // A number is used up, here and on the directory that is left.
+    // The id of a removed node can never be reused, neither by a new member nor from its old directory.
     const again = await cluster.run('member', 'add', String(dead))
     expect(again).toMatchObject({ code: 64, stderr: expect.stringContaining('never used again') })
 
-    // The next start knows who belongs to it, and everything is there.
+    // After a restart, the cluster has the same members and all its data.
     await cluster.stop()
     await cluster.up()
     await expect.poll(() => rolesIn(cluster)).toEqual(expected)
@@ -128,17 +128,17 @@ describe('a live cluster under load', () => {
     const refused = await cluster.run('member', 'remove', String(other), '--timeout-ms', '2000')
     expect(refused).toMatchObject({ code: 64, stderr: expect.stringContaining('2 are needed') })
     expect(refused.stderr).toContain('start node 1 first')
-    // The one that is gone may go.
+    // The dead node can be removed.
     await fine(cluster, 'member', 'remove', '1')
     await fine(cluster, 'put', 'a', '1')
     expect(await cluster.run('start', '1')).toMatchObject({ code: 64 })
 
-    // Started by hand, on what it had when it died: it does not know yet, is told, and ends.
+    // Started manually on its old directory, the node learns that it was removed, and exits.
     const late = await started(cluster, 1)
     expect(late.stdout).toContain('"event":"removed"')
     expect(late.stdout).toContain('node 1 was removed from this cluster')
     expect(late.code).toBe(0)
-    // One that heard of it while it ran refuses to start.
+    // A node that learned of its removal while it was running refuses to start.
     await fine(cluster, 'member', 'add', '4')
     await fine(cluster, 'member', 'remove', '4')
     const refusedStart = await started(cluster, 4)
@@ -154,7 +154,7 @@ describe('a majority that is lost for good', () => {
     const store = await connect(cluster, 5)
     const keys = Array.from({ length: 200 }, (_, i) => `k${i}`)
     await Promise.all(keys.map((key) => store.put(utf8(key), utf8(`of ${key}`))))
-    // All nodes hold all of it, so any two of them are enough to show that nothing is lost.
+    // Every node has all the data, so checking any two of them shows that nothing is lost.
     await waitFor('all nodes to hold the same', WAIT_MS_MAX, async () => {
       const { nodes } = await cluster.json('status')
       return nodes.every(({ lag }: { lag: number | null }) => lag === 0) ? true : undefined
@@ -185,7 +185,7 @@ describe('a majority that is lost for good', () => {
       await fine(cluster, 'member', 'promote', node, '--timeout-ms', '20000')
     }
     await alone.put(utf8('after'), utf8('recovery'))
-    // The other survivor belongs to a cluster that is over.
+    // The other surviving node still belongs to the old cluster, which no longer exists.
     const [, other] = nodes
     expect(await cluster.run('start', String(other.nodeId))).toMatchObject({ code: 64 })
     const report = await cluster.run('recover', '--inspect')
@@ -196,7 +196,7 @@ describe('a majority that is lost for good', () => {
   })
 })
 
-/** The process of a node of which the supervisor wants nothing to know, until it ends by itself. */
+/** Runs a node's process without the supervisor, until it exits. */
 function started(cluster: TestCluster, node: number): Promise<Ran> {
   const { clusterId } = JSON.parse(readFileSync(join(cluster.directory, 'cluster.json'), 'utf8'))
   const members = addressesOf({ ...layoutOf(3, cluster.basePort), members: [1, 2, 3, 4] })
@@ -221,7 +221,7 @@ function started(cluster: TestCluster, node: number): Promise<Ran> {
 const addressOf = (cluster: TestCluster, node: number): string =>
   addressesOf({ ...layoutOf(5, cluster.basePort), members: [node] })[0]!.peer
 
-/** Writes over HTTP, to one node after another, as a client that retries would. */
+/** Writes over HTTP, rotating through the nodes like a client that retries. */
 class WebClient {
   readonly bad: string[] = []
   answers = 0
@@ -243,7 +243,7 @@ class WebClient {
       await pause(THINK_MS)
       const url = `http://${addresses[i % addresses.length]}/v1/keys/web`
       const response = await fetch(url, { method: 'PUT', body: String(i) }).catch(() => undefined)
-      // Nobody listens while a process starts: the next node is asked.
+      // A node that is starting refuses connections, so try the next one.
       if (response === undefined) continue
       this.answers++
       const retryAfter = response.headers.get('retry-after')

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
 /**
- * A small file system of its own, in memory: it can be full and it can be read-only, for the superuser too.
+ * A small in-memory file system that can be made full or read-only, even for the superuser.
  *
  * ```ts
  * using disk = SmallDisk.mount(40)
@@ -14,7 +14,7 @@ import { join } from 'node:path'
 export class SmallDisk implements Disposable {
   readonly path: string
 
-  /** Undefined where this process may not mount. */
+  /** Returns undefined if this process is not permitted to mount. */
   static mount(sizeMiB: number): SmallDisk | undefined {
     const path = mkdtempSync(join(tmpdir(), 'dure-mount-'))
     try {
@@ -36,7 +36,7 @@ export class SmallDisk implements Disposable {
     return path
   }
 
-  /** `size=80m`, `ro`, `rw`. */
+  /** Takes mount options, such as `size=80m`, `ro` or `rw`. */
   remount(options: string): void {
     execFileSync('mount', ['-o', `remount,${options}`, this.path], { stdio: 'ignore' })
   }

@@ -24,7 +24,7 @@ test('nodes that come back at another address are found again, and vote', async 
     return isKnown || undefined
   })
 
-  // The two that moved are the majority now.
+  // The two nodes that changed their addresses now form the majority.
   await cluster.stop(leader)
   await cluster.leader(followers)
   await using after = await cluster.connect()

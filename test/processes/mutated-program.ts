@@ -12,14 +12,14 @@ interface Change {
   readonly to: string
 }
 
-/** The program of a node with some of its sources changed: nodes can be started from it. */
+/** A copy of the node program with modified source files, from which nodes can be started. */
 export class MutatedProgram implements Disposable {
   readonly #directory = mkdtempSync(join(tmpdir(), 'dure-mutated-'))
   readonly path = join(this.#directory, 'main.mjs')
 
   /**
-   * `place` is a file of `src/` and a line, as `cluster/storage/log/recovery.ts:255`. Undefined where the line does not hold
-   * what is to be replaced. `also` changes another file.
+   * `place` is a file under `src/` and a line, such as `cluster/storage/log/recovery.ts:255`. Returns undefined if that
+   * line does not contain the text to replace. `also` modifies a second file.
    */
   static make(place: string, from: string, to: string, also: Change): MutatedProgram | undefined {
     const [file, number] = place.split(':') as [string, string]
@@ -36,7 +36,7 @@ export class MutatedProgram implements Disposable {
   private constructor(sources: Readonly<Record<string, string>>) {
     const urlOf = (path: string): string => pathToFileURL(join(SOURCES, path)).href
     const byUrl = Object.fromEntries(Object.entries(sources).map(([file, source]) => [urlOf(file), source]))
-    // The question mark makes Node load the sources, and not the one file that tests start otherwise.
+    // The question mark makes Node load the source files instead of the bundle that tests normally use.
     const program = `
 import { registerHooks } from 'node:module'
 const sources = ${JSON.stringify(byUrl)}

@@ -6,8 +6,8 @@ import { waitFor } from '../../src/proof/clusters/wait-for.ts'
 import { RecordedLoad } from './recorded-load.ts'
 
 /**
- * A second is what is promised of a machine that is not busy, and what the simulator holds a majority to (`majority-elects`).
- * Here other tests want the processors too, and a disk may stand still: so much no machine should need.
+ * The documented bound on an idle machine is one second, and the simulator enforces it (`majority-elects`). This limit
+ * is much higher, because other tests compete for the CPU and the disk may stall.
  */
 const ELECTED_MS_MAX = 5_000
 
@@ -20,7 +20,10 @@ const errorOf = async (call: Promise<unknown>): Promise<DureError> => {
   return error as DureError
 }
 
-/** A client waits 100 ms longer than it says. A node that a busy machine holds up for so long leaves it in doubt, which shows nothing here. */
+/**
+ * A client waits 100 ms beyond its stated timeout. If a busy machine delays the node that long, the outcome is unknown,
+ * which proves nothing here.
+ */
 async function certain(
   write: (attempt: number) => Promise<DureError | undefined>,
 ): Promise<DureError | undefined> {
@@ -45,14 +48,15 @@ test.concurrent('cut in two, the majority goes on and the minority never lies; h
   const { term } = await cluster.status(leader)
   await using atLeader = await cluster.connect(leader)
   await using atCompanion = await cluster.connect(companion)
-  // Their sessions are open before the cut: a write that follows is sent at once.
+  // Open their sessions before the partition, so that the next write is sent immediately.
   for (const [i, pinned] of [atLeader, atCompanion].entries())
     await load.write(200 + i, `cut${i}`, 'before', pinned)
 
   await cluster.partition(minority, majority)
   const cutMs = performance.now()
   const elected = cluster.electedAfter(term, majority).then(() => performance.now() - cutMs)
-  // The old leader takes this write before it knows: it may happen yet, and says so. On a busy machine it may know already, and refuses it.
+  // The old leader accepts this write before it notices the partition, so the outcome is unknown. On a busy machine it
+  // may have noticed already, and rejects the write.
   const atOnce = load.write(200, 'cut0', 'at once', atLeader, 2_500)
   await waitFor('the old leader to give up', 10_000, async () =>
     (await cluster.status(leader)).state === 'follower' ? true : undefined,
@@ -62,11 +66,11 @@ test.concurrent('cut in two, the majority goes on and the minority never lies; h
   expect((await cluster.status(next)).term).toBeGreaterThan(term)
   expect(['unknown', 'failed']).toContain((await atOnce)?.outcome)
 
-  // Those of the majority are asked directly: a client that knows all nodes would find them by itself.
+  // Connect directly to the majority. A client that knows all nodes would find it automatically.
   await using atMajority = await cluster.connect(next)
   expect(await load.write(300, 'cut0', 'of the majority', atMajority)).toBeUndefined()
   for (const [i, pinned] of [atLeader, atCompanion].entries()) {
-    // There is no leader, so nothing was tried: both failed for certain.
+    // Without a leader nothing was proposed, so both writes have definitely failed.
     const read = await load.read(200 + i, `cut${i}`, pinned, 1_000)
     const written = await certain((attempt) =>
       load.write(200 + i, `cut${i}`, `lost ${i} ${attempt}`, pinned, 1_000),

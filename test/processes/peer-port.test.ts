@@ -67,10 +67,10 @@ const asking = (request: Request, group = FIRST): RequestEnvelope => ({
   request,
 })
 
-/** Sends envelopes over a connection of its own, and returns the first message that comes back. */
+/** Sends envelopes over a new connection, and returns the first message received. */
 async function exchange(name: string, ...envelopes: readonly Envelope[]): Promise<readonly Envelope[]> {
   const token = tokens.get(name)
-  // Without a token the test would ask as an administrator.
+  // Without a token, the test would have administrator rights.
   expect(token).toMatch(/^dure_/)
   const runtime = await createNodeRuntime({
     directory,
@@ -141,7 +141,7 @@ describe.each(['stranger', 'reader', 'elsewhere'])('the peer port, asked by the 
     const split = dure.keyspace('split')
     const lease = await dure.lease({ ttlMs: 60_000 })
     await split.put('held', 1, { lease })
-    // As its holder knows it, and as the log does.
+    // The lease id as its holder sees it, and as it is stored in the log.
     for (const number of [Number(lease.id), lease.token]) {
       const command = encodeCommand({ kind: 'end-lease', logTimeMs: 0, lease: leaseId(number) })
       await exchange(name, asking({ kind: 'command', command }, PARTITION))
@@ -152,7 +152,7 @@ describe.each(['stranger', 'reader', 'elsewhere'])('the peer port, asked by the 
   })
 })
 
-// It ends within the rows that every user may read.
+// The range ends within the rows that every user may read.
 describe('a range that ends before it begins', () => {
   test.each([
     ['plain', FIRST],

@@ -5,7 +5,7 @@ import { StreamFrameDecoder } from '../../src/cluster/wire/frame/frame-decoder.t
 import { decodeGreeting, encodeGreeting } from '../../src/cluster/wire/frame/greeting.ts'
 import type { Greeting, Hello } from '../../src/runtime/node/framing.ts'
 
-/** A payload with its length and checksum before it. */
+/** A payload, prefixed with its length and checksum. */
 export function frame(payload: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES + payload.length)
   writeHeader(bytes, 0, payload)
@@ -20,13 +20,13 @@ export const hello = (clusterId: string, nodeId = 0): Uint8Array => {
 
 export interface RawAnswer {
   readonly greeting: Greeting | undefined
-  /** Payloads behind the greeting. */
+  /** A greeting, followed by these payloads. */
   readonly payloads: readonly Uint8Array[]
 }
 
 /**
- * Sends bytes as they are and resolves with what came back: once the other side has hung up, or, with
- * `until: 'answered'`, once it has said something after its greeting.
+ * Sends raw bytes, and resolves with the bytes received once the peer disconnects. With `until: 'answered'`, it
+ * resolves as soon as the peer sends anything after its greeting.
  */
 export async function sendRaw(
   address: string,
@@ -51,7 +51,7 @@ export async function sendRaw(
   return { greeting, payloads: payloads.slice(1) }
 }
 
-/** Sends bytes, says no more and leaves: whatever they mean, the other side must bear it. */
+/** Sends bytes and disconnects. The peer must survive any content. */
 export async function sendAndLeave(address: string, bytes: Uint8Array): Promise<void> {
   const socket = open(address)
   socket.resume()
@@ -62,12 +62,12 @@ export async function sendAndLeave(address: string, bytes: Uint8Array): Promise<
 
 function open(address: string): Socket {
   const socket = connect(Number(address.split(':')[1]), '127.0.0.1')
-  // The other side may hang up while we still write.
+  // The peer may disconnect during the write.
   socket.on('error', () => {})
   return socket
 }
 
-/** Stands between a client and a node and keeps what the client says, as payloads. */
+/** A proxy between a client and a node, which records the client's payloads. */
 export class Eavesdropper implements AsyncDisposable {
   readonly heard: Uint8Array[] = []
   readonly #server = createServer()

@@ -12,18 +12,18 @@ import type {
 
 export interface LoadOptions {
   readonly keyCount?: number
-  /** Callers with one call under way each. */
+  /** The number of callers. Each has one call in flight. */
   readonly callers?: number
-  /** Between an answer and the next call of a caller: a load that takes all processors makes every test wait. */
+  /** A caller's delay between a response and its next call, so that the load does not starve other tests of CPU. */
   readonly thinkMs?: number
   readonly timeoutMs?: number
-  /** One call of so many is a read. */
+  /** One in this many calls is a read. */
   readonly readEvery?: number
 }
 
 const PROGRESS_MS_MAX = 30_000
 
-/** Callers that write and read under a few keys until they are told to stop, with all that they saw written down. */
+/** Callers that write and read a few keys until they are stopped, and record the history. */
 export class RecordedLoad {
   readonly #store: KeyValueStore
   readonly #options: Required<LoadOptions>
@@ -39,7 +39,7 @@ export class RecordedLoad {
     for (let caller = 0; caller < this.#options.callers; caller++) this.#callers.push(this.#run(caller))
   }
 
-  /** Resolves once so many more writes were acknowledged than were when it was called. */
+  /** Resolves once this many additional writes have been acknowledged. */
   async progress(count: number): Promise<void> {
     const enough = this.acknowledged + count
     await waitFor(`${count} more writes to be acknowledged`, PROGRESS_MS_MAX, async () =>
@@ -52,7 +52,7 @@ export class RecordedLoad {
     await Promise.all(this.#callers)
   }
 
-  /** Reads every key once more and checks the whole history; undefined when it is valid, else why it is not. */
+  /** Reads every key again and checks the whole history. Returns undefined if it is valid, and otherwise the reason. */
   async verdict(): Promise<string | undefined> {
     for (let i = 0; i < this.#options.keyCount; i++) await this.read(-1, keyName(i))
     const result = checkLinearizable(this.#recorder.history(), keyValueModel)
@@ -66,7 +66,7 @@ export class RecordedLoad {
     }
   }
 
-  /** One recorded read, of this store unless another is given. Resolves with its error. */
+  /** One recorded read, from this store by default. Resolves with its error, if any. */
   read(caller: number, key: string, store = this.#store, timeoutMs = this.#options.timeoutMs) {
     const operation = this.#recorder.start(caller, { kind: 'get', key })
     return this.#ended(operation, async () => {
@@ -76,7 +76,7 @@ export class RecordedLoad {
     })
   }
 
-  /** One recorded write. Resolves with its error. */
+  /** One recorded write. Resolves with its error, if any. */
   write(
     caller: number,
     key: string,

@@ -7,7 +7,7 @@ export interface Refusal {
   readonly message: string
 }
 
-/** Starts a node that must not start; its own words of why. */
+/** Starts a node that is expected to refuse to start, and returns its error message. */
 export async function refusedStart(args: readonly string[]): Promise<Refusal> {
   const child = spawn(process.execPath, args, {
     stdio: ['pipe', 'pipe', 'ignore'],

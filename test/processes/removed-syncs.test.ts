@@ -16,8 +16,8 @@ const RAISES_NO_VERSION = {
 }
 
 /**
- * A node writes, is killed on the disk that forgets what was not synced, and starts again. Resolves with what is wrong
- * then. What only a machine that loses power shows, `src/proof/chaos/removed-syncs.test.ts` looks for, at every sync.
+ * Lets a node write, kills it on a disk that loses unsynced data, and restarts it. Resolves with the problem found, if
+ * any. `src/proof/chaos/removed-syncs.test.ts` covers, for every sync, the failures that only a power loss reveals.
  */
 async function afterKill(program?: string): Promise<string | undefined> {
   await using cluster = await ProcessCluster.start({

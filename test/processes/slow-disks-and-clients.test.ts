@@ -20,7 +20,7 @@ test.concurrent('a disk that takes half a second for each sync, of the leader or
   for (const node of [leader, follower]) {
     await cluster.setFaults(node, { disk_stall_ms: STALL_MS })
     expect(await (await cluster.fetch(node, '/v1/faults')).json()).toMatchObject({ disk_stall_ms: STALL_MS })
-    // The length of the stall is what is tried here, so time itself is waited for.
+    // The duration of the stall is under test, so this waits for real time instead of a condition.
     await new Promise((resolve) => setTimeout(resolve, STALLED_MS))
     await load.progress(50)
     await cluster.setFaults(node, { disk_stall_ms: 0 })
@@ -41,7 +41,7 @@ test.concurrent('stalls hold writes up for as long as they last and no longer', 
   const beganMs = performance.now()
   await store.put(key, key)
   expect(performance.now() - beganMs).toBeGreaterThanOrEqual(STALL_MS)
-  // Longer than a call waits: it would end in an error.
+  // Longer than a call's timeout, so a call that waited for it would fail.
   await cluster.setFaults(1, { disk_stall_ms: 30_000 })
   await cluster.fetch(1, '/v1/faults', { method: 'DELETE' })
   await store.put(key, key)
@@ -60,7 +60,8 @@ test.concurrent('clients that send slowly hold nobody up, and are told to go', a
   }, 200)
   try {
     for (let i = 0; i < 20; i++) expect((await cluster.fetch(1, '/healthz')).status).toBe(200)
-    // Until the node does, at most twenty seconds: ten for the headers, five until it looks.
+    // Waits until the node closes them, for at most twenty seconds. Its header timeout is ten seconds, checked every
+    // five.
     const answers = await Promise.all(slow.map(({ answer }) => answer))
     for (const answer of answers) expect(answer).toMatch(/^HTTP\/1\.1 408 .*the request took too long/s)
     expect((await cluster.fetch(1, '/healthz')).status).toBe(200)

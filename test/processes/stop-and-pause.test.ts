@@ -34,7 +34,7 @@ test.concurrent('a paused leader is replaced, and answers nothing from the past 
     const { term } = await cluster.status(paused)
     cluster.pause(paused)
     const others = cluster.nodes.filter((node) => node !== paused)
-    // Asked now, answered when it goes on: it must not answer as the leader that it was.
+    // The node receives this request while paused. When it resumes, it must not respond as if it were still the leader.
     const reads = ['k0', 'k1', 'k2'].map((key) => load.read(100, key, pinned))
     const next = await cluster.leader(others)
     expect((await cluster.status(next)).term).toBeGreaterThan(term)

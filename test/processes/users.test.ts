@@ -67,7 +67,7 @@ const run = (...line: readonly string[]) =>
 
 async function tokenOf(name: string, ...roles: readonly string[]): Promise<string> {
   const { stdout } = await run('user', 'add', name, ...roles.flatMap((role) => ['--role', role]))
-  // Without a token the test would ask as an administrator.
+  // Without a token, the test would have administrator rights.
   expect(stdout, `a token for ${name}`).toMatch(/^dure_/)
   return stdout.trim()
 }
@@ -109,17 +109,17 @@ test('a user is held to its limits at every door, and the figures tell', async (
   const accounts = dure.keyspace('accounts')
   await accounts.get('alice')
   const asked = async (path: string) => {
-    // A connection that is kept for later counts as well.
+    // An idle keep-alive connection counts too.
     const headers = { authorization: `Bearer ${token}`, connection: 'close' }
     const response = await fetch(web + path, { headers })
     return [response.status, await response.text()] as const
   }
   expect(await asked('/metrics')).toEqual([200, expect.stringContaining('user="greedy"')])
-  // What is kept is for operators, and who may do what for administrators.
+  // Operators may inspect stored contents. Only administrators may see users and the audit log.
   expect((await asked('/v1/contents?kind=queues'))[0]).toBe(200)
   for (const kind of ['users', 'audit']) expect((await asked(`/v1/contents?kind=${kind}`))[0]).toBe(403)
   await run('user', 'change', 'greedy', '--connections', '1')
-  // It is connected anew, and that is all it may have.
+  // The client reconnects, which uses up the user's one allowed connection.
   await expect.poll(async () => (await accounts.get('alice')).exists).toBe(false)
   await using another = await open({ connect: [address], token })
   await expect(another.keyspace('accounts').get('alice', { timeoutMs: 200 })).rejects.toMatchObject({
@@ -131,7 +131,7 @@ test('a user is held to its limits at every door, and the figures tell', async (
   expect(stdout).toMatch(/greedy +\S+ +any +any +any +1 /)
 })
 
-/** Each route, how to ask it, and whom of the three it serves besides those with the role for it. */
+/** For each route: its request, and which of the three users it serves in addition to those with the required role. */
 const doors: Readonly<Record<string, readonly [path: string, served: string, body?: unknown]>> = {
   'GET /': ['/', ''],
   'GET /status': ['/status', 'reader elsewhere'],
@@ -204,7 +204,7 @@ test('every route refuses a stranger, and those whose roles are for something el
         continue
       }
       if (route.includes('/leases/:id') && name !== 'stranger') {
-        // A lease of somebody else is as good as gone.
+        // Another user's lease is reported as missing.
         expect(await response.text(), `${route} refuses ${name}`).toMatch(/"lease-lost"|^{"existed":false}$/)
         continue
       }
@@ -281,7 +281,7 @@ test('a client cannot speak as a member, whatever number it has', async () => {
   const runtime = await createNodeRuntime({ directory, network: { framing: tcpFraming, clusterId: 'shop' } })
   const writer = new EnvelopeWriter()
   const group = groupId(0)
-  // It does not know which number it has there, and tries some.
+  // The client does not know its id on the node, so it tries several.
   for (let from = NODE_ID_MAX + 1; from < NODE_ID_MAX + 200; from++) {
     const header = { from: nodeId(from), to: nodeId(1), term: term(before + 9) }
     writer.add({ type: 'raft', group, message: { type: 'heartbeat-response', ...header, readContext: 0 } })
@@ -411,7 +411,7 @@ test('a user changes what it may write by what it may read, over partitions', as
   await expect(dure.transact(async (tx) => tx.put(config, 'zone', 'busan'))).rejects.toMatchObject({
     code: 'forbidden',
   })
-  // Nothing is held any more.
+  // No key is locked any more.
   await administrator.keyspace('config').put('zone', 'busan', { timeoutMs: 1_000 })
 })
 
@@ -465,7 +465,7 @@ test('a reader cannot end a transaction over partitions, nor a part of it', asyn
       ),
   ])
     await expect(refused()).rejects.toMatchObject({ code: 'forbidden' })
-  // The id is not the secret, and another home knows nothing of this transaction.
+  // Knowing the id grants nothing, and another home partition has no record of this transaction.
   await reader.home.resolveTransaction({ kind: 'abort', home: place.home, secret: place.id }, {})
   await reader.here.resolveTransaction({ kind: 'drop', home: place.home, secret: place.id, parts }, {})
   await reader.here.resolveTransaction(

@@ -9,7 +9,7 @@ const ROUNDS = 3
 const WRITES = 60
 const WAIT_MS_MAX = 30_000
 
-/** Writes 1, 2, 3 … one after the other, each once, however long it takes. */
+/** Writes 1, 2, 3 … sequentially, each exactly once, retrying for as long as necessary. */
 class Counter {
   written = 0
   readonly #store: KeyValueStore
@@ -76,7 +76,8 @@ test('a cursor is good on any node, however often all of them were stopped or ki
   await using writer = await cluster.connect()
   const counter = new Counter(writer)
   const from = await writer.cursor()
-  // A stop flushes the tables, a kill does not: what a start finds is older each time, and a start goes on from a start.
+  // A clean stop flushes the tables, but a kill does not. So each restart finds older tables, and recovers from the
+  // state of the previous recovery.
   for (const end of ['kill', 'stop', 'kill'] as const) {
     await counter.count(10)
     await Promise.all(cluster.nodes.map((node) => cluster[end](node)))

@@ -9,8 +9,8 @@ interface CacheOptions {
 }
 
 /**
- * As people wrap a keyspace: what a caller leaves out is passed on as `undefined`. It has to compile with
- * `exactOptionalPropertyTypes` too, which `tsc --init` turns on: `test/package` sees to it.
+ * A typical user-written wrapper of a keyspace, which passes omitted options on as `undefined`. It must also compile
+ * with `exactOptionalPropertyTypes`, which `tsc --init` enables; `test/package` checks that.
  */
 export class Cache {
   readonly #entries: Keyspace<string>

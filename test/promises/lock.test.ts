@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import { afterAll, expect, test } from 'vitest'
 import { open } from '../../src/entries/index.ts'
 
-/** What both say of a directory that another process works on. */
+/** The error of both releases for a directory that another process is using. */
 const inUse = /another process is using this data directory/
 
 const parent = mkdtempSync(join(tmpdir(), 'dure-promises-'))
@@ -25,7 +25,10 @@ async function killAll(): Promise<void> {
   }
 }
 
-/** A process of the earlier release that opens the directory and stays. Answers with `held`, or why it may not. */
+/**
+ * Starts a process of the earlier release that keeps the directory open. Returns `held`, or the reason why it cannot
+ * open it.
+ */
 async function earlierRelease(): Promise<string> {
   const release = pathToFileURL(join(import.meta.dirname, 'release/release.ts')).href
   const script = `

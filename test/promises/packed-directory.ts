@@ -2,14 +2,14 @@ import { mkdirSync, readdirSync, readFileSync, truncateSync, writeFileSync } fro
 import { dirname, join, relative, sep } from 'node:path'
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 
-/** What stands before the contents of all files, in one line of JSON. */
+/** The header before the contents of all files, stored as one line of JSON. */
 type Index = readonly { readonly path: string; readonly sizeBytes: number; readonly storedBytes: number }[]
 
 const LINE_END = 0x0a
 
 /**
- * All files below a directory as a few compressed bytes. Zeros at the end of a file are not stored, because logs and tables are
- * made longer ahead of need.
+ * Packs all files below a directory into a small compressed buffer. Trailing zeros are omitted, because logs and tables
+ * are preallocated.
  */
 export function packDirectory(directory: string): Uint8Array {
   const files = readdirSync(directory, { recursive: true, withFileTypes: true })
@@ -42,7 +42,7 @@ export function unpackDirectory(packed: Uint8Array, into: string): void {
     const file = join(into, path)
     mkdirSync(dirname(file), { recursive: true })
     writeFileSync(file, bytes.subarray(at, at + storedBytes))
-    // The zeros take no time and no room.
+    // The trailing zeros become a sparse region, which costs no time or space.
     if (sizeBytes > storedBytes) truncateSync(file, sizeBytes)
     at += storedBytes
   }

@@ -47,7 +47,7 @@ test('three nodes of release 8c670ad are updated one by one, and a client of tha
   expect([...watched]).toEqual(['before node 1', 'before node 2', 'before node 3', 'last'])
   await cluster.agreed()
 
-  // Nobody goes back by mistake: the release would not know what may stand in the log by now.
+  // An accidental downgrade is refused, because the log may now contain commands that the release does not know.
   const [first] = cluster.nodes
   await cluster.stop(first!)
   updated.delete(first!)

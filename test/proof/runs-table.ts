@@ -1,13 +1,13 @@
 import { type FaultKind, faultKinds } from '../../src/proof/chaos/nemesis/cluster-under-test.ts'
 import type { TestResults, TestSetup } from '../../src/proof/workloads/run/test-record.ts'
 
-/** One line of what `dure test --json` prints. */
+/** One line of the output of `dure test --json`. */
 export type Run = TestSetup & TestResults
 
 const BEGIN = '<!-- runs: written by test/proof/write-runs.ts -->'
 const END = '<!-- runs end -->'
 
-/** The page with these runs in its table, in the place of those that were there or after them. */
+/** Returns the page with these runs in its table. They replace the existing rows, or are appended to them. */
 export function withRuns(page: string, runs: readonly Run[], { keep = false } = {}): string {
   const [before, rest] = page.split(BEGIN)
   const [table, after] = rest?.split(END) ?? []

@@ -3,7 +3,8 @@ import { parseArgs } from 'node:util'
 import { type Run, withRuns } from './runs-table.ts'
 
 /**
- * Writes the table of runs in `docs/proof.md` anew, from what `dure test --json` printed. With `--keep` the runs that are there stay.
+ * Regenerates the table of runs in `docs/proof.md` from the output of `dure test --json`. `--keep` retains the existing
+ * runs.
  *
  * ```
  * dure test --workload all --time-limit 300 --json > runs.jsonl

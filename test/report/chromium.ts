@@ -3,7 +3,7 @@ import { delimiter, join } from 'node:path'
 import { type Browser, chromium } from 'playwright-core'
 import { hasPrerequisite } from '../suites/prerequisite.ts'
 
-/** `CHROMIUM` names the program; else the one that is installed. */
+/** The executable in `CHROMIUM`, or else the installed one. */
 export const chromiumProgram: string | undefined = findProgram()
 
 export const requireChromium = (): boolean =>
@@ -17,7 +17,7 @@ export const requireChromium = (): boolean =>
 export function launchChromium(): Promise<Browser> {
   return chromium.launch({
     executablePath: chromiumProgram!,
-    // Its sandbox needs more than a container has, and the pages are our own.
+    // Chromium's sandbox needs privileges that a container lacks, and the pages are trusted.
     args: ['--no-sandbox', '--disable-gpu', '--disable-dev-shm-usage'],
   })
 }

@@ -6,7 +6,10 @@ const WORKERS = 20
 const FAULT_EVERY_MS = 20_000
 const FAULT_MS = 6_000
 
-/** A record of so many operations, without a run: five minutes of reads, writes and exchanges, with faults and anomalies. */
+/**
+ * A synthetic record with this many operations: five minutes of reads, writes and compare-and-sets, with faults and
+ * anomalies.
+ */
 export function largeRecord(operations: number): TestRecord {
   const draw = drawsFrom(42)
   const durationMs = 300_000
@@ -93,7 +96,7 @@ function recordOf(events: readonly HistoryEvent[]): TestRecord {
   }
 }
 
-/** Numbers from 0 to 1, the same every time. */
+/** Deterministic pseudo-random numbers from 0 to 1. */
 function drawsFrom(seed: number): () => number {
   let state = seed
   return () => {

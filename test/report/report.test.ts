@@ -11,7 +11,7 @@ import { launchChromium, requireChromium } from './chromium.ts'
 import { largeRecord } from './large-record.ts'
 import { type Sample, sampleRun } from './sample-runs.ts'
 
-/** What a person does with a report, in the browser that they do it in. */
+/** Tests a report's user interactions in a real browser. */
 describe.runIf(requireChromium())('a report in a browser', () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-report-'))
   let browser: Browser
@@ -253,7 +253,7 @@ const found = (page: Page): Promise<string | null> => page.locator('#found').tex
 const column = (page: Page, place: number): Promise<string[]> =>
   page.locator(`#list tbody td:nth-child(${place})`).allTextContents()
 
-/** A canvas's pixels, as a text to compare. */
+/** A canvas's pixels, as a string for comparison. */
 const pictureOf = (page: Page, selector: string): Promise<string> =>
   page.evaluate<string>(`document.querySelector('${selector}').toDataURL()`)
 

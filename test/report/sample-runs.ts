@@ -27,7 +27,7 @@ interface SampleOptions {
 const WORKERS = 8
 const NODES = ['1', '2', '3', '4', '5']
 
-/** A run on virtual time, with faults that keep the store from answering: what a report is made from. */
+/** Produces the input of a report: a run in virtual time, with faults that keep the store from responding. */
 export async function sampleRun(
   workload: Workload,
   { seed, durationMs = 8_000, ratePerSecond = 250, defect }: SampleOptions,
@@ -107,7 +107,7 @@ function recordOf(
   }
 }
 
-/** A cluster that answers late, or not in time, while something is done to it. */
+/** A cluster that responds late, or times out, while a fault is active. */
 class Silence implements ClusterUnderTest {
   readonly nodes = NODES
   readonly abilities = new Set(['kill', 'pause', 'partition'] as const)

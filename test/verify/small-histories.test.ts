@@ -40,7 +40,7 @@ test.each([
   ['history-spaces.txt', 'valid', { model: 'cas-register' }],
   ['log-with-blanks.log', 'valid', { model: 'cas-register' }],
   ['add-only.jsonl', 'unknown', { model: 'counter' }],
-  // Answers without calls, of which two transactions read from each other.
+  // Responses without invocations, in which two transactions read from each other.
   ['ok-only.edn', 'invalid', { model: 'list-append', consistency: 'read-committed' }],
   ['ok-only.edn', 'valid', { model: 'list-append', consistency: 'read-uncommitted' }],
   // Each of two transactions missed what the other wrote.

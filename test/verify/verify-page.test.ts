@@ -6,10 +6,10 @@ import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { checkNames } from '../../src/entries/verify.ts'
 
 const page = join(import.meta.dirname, '../../docs/verify.md')
-/** A history with the name of its file, and behind it what the command says of it. */
+/** Matches a history with its file name, followed by the output of the command for it. */
 const example = /```\w+ (\S+)\n([\s\S]*?)```\n\n```\n\$ npx dure (check [^\n]*)\n[\s\S]*?```/g
 
-// Files are named as on the page: how lines break must not depend on where the test runs.
+// Files have the same names as on the page, so that line wrapping does not depend on the test's directory.
 const before = process.cwd()
 let directory: string
 beforeAll(() => {

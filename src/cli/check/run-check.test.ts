@@ -31,7 +31,7 @@ test('a thread that outgrows its memory is an answer, and no crash', { timeout: 
     { length: 200_000 },
     (_, i) => `{"process":${i},"type":"invoke","f":"add","value":1}`,
   )
-  // A negative limit, which also cancels the memory that every thread gets as a base.
+  // A negative limit, which also cancels out the base amount of memory that every thread gets.
   const { result, history } = await runCheck(job(many.join('\n'), -230 * MIB), never)
   expect(result).toMatchObject({
     verdict: 'unknown',

@@ -84,7 +84,7 @@ test('a person lets a saga go on, takes a step as done, and has it undone', asyn
   expect((await run('saga', 'skip', 'tour/o-1', 'payment', '--result', '"cash"')).code).toBe(0)
   await expect.poll(waitsFor).toEqual(['start'])
   expect((await run('saga', 'undo', 'tour/o-1', '--reason', 'rain')).code).toBe(0)
-  // While it is tried again, a worker has it.
+  // While the step is being retried, a worker holds the saga.
   await expect.poll(async () => (await run('saga', 'skip', 'tour/o-1', 'ticket')).code).toBe(0)
   await expect(saga.result()).rejects.toThrow('the saga tour/o-1 was undone: rain')
   expect((await run('saga', 'undo', 'tour/o-1')).code).toBe(1)

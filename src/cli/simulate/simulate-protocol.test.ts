@@ -73,7 +73,7 @@ test('a short run is told step by step, with its one fault', async () => {
   expect(paxos.stdout).toContain('Node 1 (Byzantine) sent the decision to nodes 3 and 5: “B” for slot 1')
   expect(paxos.stdout).toMatch(/\nThe honest nodes disagree: their logs differ\.\n$/)
   expect(paxos.code).toBe(exitCodes.no)
-  // One more honest node for each liar, and they are harmless.
+  // Seven nodes tolerate two Byzantine nodes.
   const pbft = await simulate('--protocol pbft --nodes 7 --show two-lie')
   expect(pbft.stdout).toMatch(/\nAll honest nodes have the same log\.\n$/)
   expect(pbft.code).toBe(exitCodes.fine)

@@ -32,11 +32,11 @@ test.each([
     const dure = new Dure(new ReferenceStore(model))
     await dure.queue('mails').add('to alice')
     const orders = dure.topic<string>('orders')
-    // A group that nobody works for.
+    // A consumer group without any members.
     await (await orders.subscribe('payment', () => {}))[Symbol.asyncDispose]()
     await orders.publish('o-1')
     const interrupted = new AbortController()
-    // They do nothing, so it waits.
+    // The worker processes do nothing, so the command keeps waiting.
     const program = `require('fs').writeFileSync(${JSON.stringify(directory)} + '/' + process.env.${variable} + process.pid, ''); setInterval(() => {}, 1e6)`
     const words = [...line.split(' '), '--processes', '1-2', '--', process.execPath, '-e', program]
     const ended = runInProcess(['--connect', '127.0.0.1:7001', ...words], {

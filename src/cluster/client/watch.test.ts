@@ -86,7 +86,7 @@ function watching() {
   return { watch, seen: collect(watch) }
 }
 
-/** Takes changes one after the other, as soon as they come. */
+/** Consumes changes one at a time, as soon as they arrive. */
 function collect(watch: Watch) {
   const seen = { keys: [] as string[], error: undefined as DureError | undefined, isDone: false }
   const take = async (): Promise<void> => {

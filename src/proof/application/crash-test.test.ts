@@ -4,7 +4,7 @@ import { type CrashTest, crashTest } from './crash-test.ts'
 import type { TestDure } from './test-dure.ts'
 
 const DAY = 86_400_000
-/** With this, a test hangs if the clock takes a wait for Dure to be real I/O. */
+/** With this option, a test hangs if the virtual clock mistakes a wait for Dure for real I/O. */
 const QUICK = { realWaitMs: DAY, pairs: 3 }
 const list = (): string[] => []
 

@@ -4,8 +4,8 @@ import { runCrashCycles } from './testing/crash-cycles.ts'
 import { syncCallSites } from './testing/sync-call-sites.ts'
 
 /**
- * Removes each storage sync in turn and checks that something breaks: either data is lost or, for a sync that
- * only spares later ones its bytes, a batch has to sync them.
+ * Removes each storage sync in turn, and checks that something breaks. Either data is lost or, if the sync only reduces
+ * the work of later syncs, a later batch has to sync its bytes.
  */
 const sites = syncCallSites(join(import.meta.dirname, '../..'))
 /** Enough seeds to reach every sync several times. */

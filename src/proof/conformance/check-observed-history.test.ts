@@ -19,7 +19,7 @@ const runOver = (open: (model: ReferenceModel) => KeyValueStore): Promise<void> 
   })
 }
 
-/** Answers a read with what it read last time. */
+/** A faulty store that returns the result of the previous read. */
 class ReadsOneLate extends ReferenceStore {
   readonly #last = new Map<string, Stored>()
   override async get(key: Uint8Array): Promise<Stored> {
@@ -36,6 +36,6 @@ describe('what the concurrent clients of a conformance case saw', () => {
   })
 
   it('is convicted when reads are late', async () => {
-    await expect(runOver((model) => new ReadsOneLate(model))).rejects.toThrow(/There is no place/)
+    await expect(runOver((model) => new ReadsOneLate(model))).rejects.toThrow(/This operation cannot be linearized/)
   })
 })

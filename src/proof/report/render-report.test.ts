@@ -6,7 +6,7 @@ import { renderReport } from './render-report.ts'
 
 const small = largeRecord(60)
 
-/** What a page says, without the script and the style that it brings along. */
+/** The page's content, without its inline script and style. */
 const contentOf = (page: string): string => page.slice(page.indexOf('<body>'), page.indexOf('<script'))
 
 describe('a page of a run', () => {

@@ -72,7 +72,7 @@ const describeCounts = (counts: Readonly<Record<string, number>>): string =>
     .map(([name, count]) => `${name} ${count}`)
     .join(', ')
 
-/** A short seed in a process of its own: the hash of everything that happened in it. */
+/** Runs a short seed in a separate process, and returns the hash of its event trace. */
 function hashOf(seed: number, environment: Record<string, string>, directory: string): string {
   const module = pathToFileURL(join(import.meta.dirname, 'run-seed.ts')).href
   const script = `

@@ -4,7 +4,10 @@ import { workloads } from './catalogue.ts'
 import { type Defect, defects } from './testing/defective-store.ts'
 import { stagedRun } from './testing/staged-run.ts'
 
-/** Of virtual time, at 250 calls a second. Most mistakes show in the first and shortest run, which takes a tenth of the work. */
+/**
+ * In virtual time, at 250 calls per second. Most defects are detected in the first and shortest run, which is a tenth
+ * of the work.
+ */
 const CONVICTED_BY = [
   { seed: 1, withinMs: 2_000 },
   { seed: 1, withinMs: 8_000 },
@@ -14,14 +17,17 @@ const CONVICTED_BY = [
   { seed: 5, withinMs: 15_000 },
   { seed: 6, withinMs: 15_000 },
 ]
-/** How much longer it takes where one lost answer holds up everybody who waits for a lock, or a mistake needs a paused process. */
+/**
+ * The factor by which a run is extended if one lost response blocks all waiters of a lock, or if a defect needs a
+ * paused process.
+ */
 const PATIENCE = 10
 
 const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
-/** `.ci/run` asks for every mistake of every workload. */
+/** `.ci/run` tests every defect of every workload. */
 const isThorough = process.env.DURE_SEED !== undefined
 
-/** What each workload must convict. */
+/** The defects that each workload must detect. */
 const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   register: ['lost-write', 'stale-read', 'repeated-write', 'false-refusal', 'forgotten-row'],
   'cas-register': ['lost-write', 'stale-read', 'lost-update', 'repeated-write', 'forgotten-row'],
@@ -76,10 +82,10 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
   reservations: ['torn-commit'],
 }
 
-/** What a call leaves to do takes longer than the call: milliseconds between calls. */
+/** Milliseconds between calls, for workloads whose background work takes longer than the calls. */
 const unhurried: Readonly<Record<string, number>> = { topics: 20, 'event-store': 10, projections: 20 }
 
-/** So long a run takes until some call has surely ended unknown. */
+/** The run length that these workloads need before some call is certain to have an unknown outcome. */
 const fewCalls: Readonly<Record<string, number>> = {
   jobs: 15_000,
   schedules: 15_000,
@@ -125,7 +131,7 @@ describe.for(workloads.map((workload) => ({ name: workload.name, workload })))(
         const verdicts: string[] = []
         for (const { seed, withinMs } of CONVICTED_BY) {
           const durationMs = patient.has(name) ? PATIENCE * withinMs : withinMs
-          // On such a store the load may never come to its end.
+          // On such a store, the load may never finish.
           const run = await stagedRun(workload, { seed, durationMs, defect, ...pace }).catch(() => undefined)
           verdicts.push(run?.result.verdict ?? 'endless')
           if (verdicts.includes('invalid')) break

@@ -23,7 +23,7 @@ export async function etcdGround(program: string): Promise<Ground> {
       runCases(
         cases,
         {
-          // Each client has doors of its own, which shut when it dies.
+          // Each client connects through its own TCP proxies, which close when it crashes.
           async open() {
             const own = await Promise.all(cluster.endpoints.map(TcpDoor.before))
             const store = await openStore(cluster, { endpoints: own.map(({ endpoint }) => endpoint) })

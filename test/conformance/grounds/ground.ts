@@ -3,11 +3,11 @@ import type { ConformanceClock } from '../../../src/ports/key-value/conformance/
 import type { CaseResult, RunOptions } from '../../../src/ports/key-value/conformance/run-cases.ts'
 import type { Guarantees } from '../../../src/ports/key-value/guarantees.ts'
 
-/** An engine somewhere, with all that the cases may do to it. */
+/** An engine under test, with the operations and faults that the conformance cases may apply to it. */
 export interface Ground {
   readonly engine: string
   readonly guarantees: Guarantees
-  /** What is run here, for people. */
+  /** A human-readable description of the setup. */
   readonly description: string
   run(options?: RunOptions): Promise<readonly CaseResult[]>
   close(): Promise<void>

@@ -6,7 +6,7 @@ import { ReferenceStore } from '../../../src/ports/key-value/reference/reference
 import { checkObservedHistory } from '../../../src/proof/conformance/check-observed-history.ts'
 import type { Ground } from './ground.ts'
 
-/** The model, whose time passes when a case waits; one case at a time, so that each has its own waiting. */
+/** The reference model. Its clock advances when a case waits, so cases run one at a time. */
 export async function referenceGround(): Promise<Ground> {
   const time = new ManualClock()
   const model = new ReferenceModel(time)

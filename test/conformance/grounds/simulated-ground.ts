@@ -17,7 +17,7 @@ const SEED = 7
 const plan = { nodeCount: 3, raft: {}, storage: {}, tableFaults: noTableFaults }
 const WITHIN_MS = 3_600_000
 
-/** The remote engine's client on a cluster in one thread, on virtual time. */
+/** The remote engine's client on a simulated cluster, in virtual time. */
 export async function simulatedGround(): Promise<Ground> {
   const world = new Simulation({ seed: SEED })
   const cluster = new SimulatedCluster(world, plan, [])

@@ -8,7 +8,7 @@ export function testGround(name: string, open: () => Promise<Ground>): void {
   describe(name, () => {
     let ground: Ground | undefined
     const results = new Map<string, CaseResult>()
-    // All at once: what waits for time to pass waits together.
+    // The cases run concurrently, so that their real-time waits overlap.
     beforeAll(async () => {
       ground = await open()
       for (const result of await ground.run()) results.set(result.name, result)

@@ -8,7 +8,10 @@ import { makeCopy, readSource } from '../mutated-copy.ts'
 const folder = import.meta.dirname
 const root = resolve(folder, '../../..')
 
-/** A patch begins with its title, with `simulate: OPTIONS` or `test: FILE OPTIONS` that convicts it, and with words that the conviction must contain. */
+/**
+ * A patch begins with its title, the command that detects it (`simulate: OPTIONS` or `test: FILE OPTIONS`), and text
+ * that the command's output must contain.
+ */
 const mutants = readdirSync(folder)
   .filter((file) => file.endsWith('.patch'))
   .map((file) => {
@@ -17,7 +20,7 @@ const mutants = readdirSync(folder)
     return [title!, { by, words: words!.split(' '), says: says!, patch: text.slice(head.length) }] as const
   })
 
-/** Answers the command that runs a test on the copy. */
+/** Returns the command that runs a test on the copy. */
 function prepareTest(copy: string, file: string): readonly string[] {
   for (const path of [file, 'test/engines', 'bench'])
     cpSync(join(root, path), join(copy, path), { recursive: true })

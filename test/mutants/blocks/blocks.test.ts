@@ -8,7 +8,7 @@ import { readSource } from '../mutated-copy.ts'
 import type { StagedOrder } from './staged-process.ts'
 
 const folder = import.meta.dirname
-/** Most bugs show in the first one or two. */
+/** Most bugs are detected by the first one or two seeds. */
 const SEEDS = 20
 
 async function verdictOf(order: StagedOrder): Promise<string> {
@@ -17,7 +17,10 @@ async function verdictOf(order: StagedOrder): Promise<string> {
   return (await promisify(execFile)(process.execPath, words)).stdout
 }
 
-/** A patch begins with its title and the workload that convicts it. A bug that few seeds show also names a range of seeds. */
+/**
+ * A patch begins with its title and the workload that detects it. If few seeds detect the bug, it also names a range of
+ * seeds.
+ */
 const mutants = readdirSync(folder)
   .filter((file) => file.endsWith('.patch'))
   .map((file) => {

@@ -10,7 +10,10 @@ export interface StagedOrder {
   readonly seeds: number
 }
 
-/** Of virtual time. A projection waits 5 seconds for each answer that is lost, and shows little before its first version is built. */
+/**
+ * In virtual time. A projection waits 5 seconds for each lost response, and reveals little until its first version is
+ * built.
+ */
 const PACES: Readonly<Record<string, { readonly durationMs: number; readonly meanMs?: number }>> = {
   projections: { durationMs: 30_000, meanMs: 20 },
   topics: { durationMs: 5_000, meanMs: 20 },

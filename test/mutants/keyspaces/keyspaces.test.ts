@@ -9,7 +9,7 @@ import { failedTests } from './failed-tests.ts'
 import type { SeedsOrder } from './seeds-process.ts'
 
 const folder = import.meta.dirname
-/** Most bugs show in the first few, and the first that convicts is the last one tried. */
+/** Most bugs are detected by the first few seeds. The search stops at the first seed that detects the bug. */
 const SEEDS = 100
 
 async function verdictOf(order: SeedsOrder): Promise<string> {
@@ -18,7 +18,7 @@ async function verdictOf(order: SeedsOrder): Promise<string> {
   return (await promisify(execFile)(process.execPath, words)).stdout
 }
 
-/** A patch begins with its title and the workload that convicts it, or the file and name of such a test. */
+/** A patch begins with its title and either the workload that detects it, or the file and name of a test that does. */
 const mutants = readdirSync(folder)
   .filter((file) => file.endsWith('.patch'))
   .map((file) => {

@@ -16,7 +16,7 @@ const samples: Readonly<Record<'cluster' | 'embedded', Sample>> = JSON.parse(
   readFileSync(join(testdata, '8c670ad.json'), 'utf8'),
 )
 
-// Each waits for an entry to go by itself.
+// Each test waits for an entry to expire.
 describe.concurrent('what 8c670ad wrote', () => {
   let directory: string
   beforeAll(() => {
@@ -57,7 +57,7 @@ describe.concurrent('what 8c670ad wrote', () => {
       expect(await ask('DELETE', `/v1/leases/${id}`)).toEqual({ status: 200, existed: true })
       expect((await describeRows(dure.store)).filter((row) => row.startsWith('workers/'))).toEqual([])
 
-      // A text of that time means the first group. Another one is refused as long as there is none.
+      // A cursor string from that release refers to the first group. Any other group is rejected until it exists.
       const refused = (found: string) => ({ status: 400, message: expect.stringContaining(found) })
       expect(await ask('DELETE', `/v1/leases/${id}-3`)).toMatchObject(refused(`${id}-3 belongs to group 3`))
       const after = `/v1/watch?cursor=${sample.cursor}-3`
@@ -93,7 +93,9 @@ describe.concurrent('what 8c670ad wrote', () => {
   })
 })
 
-/** Keys, values, versions; and a write that was answered before is answered the same, and not done again. */
+/**
+ * Checks keys, values and versions, and that a retried write returns its original response without being applied again.
+ */
 async function expectAllOf({ rows, once }: Sample, dure: Dure): Promise<void> {
   expect(await describeRows(dure.store)).toEqual(rows)
   const { idempotencyKey, version } = once
@@ -101,7 +103,7 @@ async function expectAllOf({ rows, once }: Sample, dure: Dure): Promise<void> {
   expect(retried).toEqual({ version })
 }
 
-/** The stored cursor shows every change after it, once, then what goes by its time to live, and what is written now. */
+/** A watch from the stored cursor must deliver every later change once, then the expirations, and then new writes. */
 async function expectChangesAfterCursor({ cursor, changes }: Sample, dure: Dure): Promise<void> {
   const accounts = dure.keyspace<{ balance: number }>('accounts')
   const alice = await accounts.get('alice')

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import type { Change, KeyValueStore } from '../../../src/entries/index.ts'
 
-/** Keys that go by themselves soon after the directory is opened: the moment decides whether a reader finds them. */
+/** Keys that expire soon after the directory is opened, so whether a reader finds them depends on timing. */
 export const PASSING = 'passing'
 
 /**

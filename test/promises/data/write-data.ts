@@ -1,6 +1,6 @@
 /**
- * Writes data by the code of a release, as a program of that time would have left it: a cluster that was killed, a backup of it,
- * and a directory of one process that was killed. `node bin/run.js test/promises/data/write-data.ts 8c670ad`
+ * Writes test data with the code of a release: a cluster that was killed, a backup of it, and the directory of an
+ * embedded store that was killed. `node bin/run.js test/promises/data/write-data.ts 8c670ad`
  */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -17,8 +17,8 @@ const release = openRelease(commit)
 const { open } = await release.load()
 
 /**
- * Addresses that no other program uses: nodes note them down, and look for one another there when the data is opened elsewhere.
- * They exist on Linux only.
+ * Addresses that no other program uses. Nodes store them, and dial them when the data is opened on another machine.
+ * They exist only on Linux.
  */
 const members = [1, 2, 3].map((node) => ({ node, address: `127.67.10.${node}:7001` }))
 
@@ -58,7 +58,7 @@ async function writeCluster(directory: string, backup: string): Promise<Sample> 
   const first = await open({ connect })
   await writeFirstHalf(first)
   await first.close()
-  // A node that came and went: its number is not given again.
+  // A node that was added and removed. Its id must not be reused.
   await ask('/v1/members', 'POST', { node_id: 4, peer_address: '127.67.10.4:7001' })
   await ask('/v1/members/4', 'DELETE')
   for (const node of cluster.nodes) await cluster.stop(node)
@@ -84,7 +84,7 @@ async function writeCluster(directory: string, backup: string): Promise<Sample> 
   }
 }
 
-/** In a process of its own, to be killed. */
+/** Runs in a separate process, so that it can be killed. */
 function writeEmbedded(directory: string): Sample {
   try {
     execFileSync(process.execPath, [import.meta.filename, commit!, directory], {

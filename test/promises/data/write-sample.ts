@@ -1,28 +1,28 @@
 import type { Cursor, Dure, KeyValueStore } from '../../../src/entries/index.ts'
 import { describeChange, describeRows, PASSING } from './describe-rows.ts'
 
-/** What a program wrote, and what it noted down as text. */
+/** What the program wrote, and the values that it saved as strings. */
 export interface Sample {
   /** Taken before the second half was written. */
   readonly cursor: string
-  /** What a watch from `cursor` shows first. */
+  /** The first changes that a watch from `cursor` delivers. */
   readonly changes: readonly string[]
   readonly rows: readonly string[]
-  /** A write that may be tried again, with the version that it was given. */
+  /** A write that can be retried, with the version that it received. */
   readonly once: { readonly idempotencyKey: string; readonly version: number }
   readonly lease: { readonly id: string; readonly token: number }
 }
 
 const HOUR_MS = 3_600_000
 
-/** What is in the tables when the cluster is stopped in between. */
+/** The data that is flushed to the tables when the cluster is stopped halfway. */
 export async function writeFirstHalf(dure: Dure): Promise<void> {
   const places = dure.keyspace('default')
   for (let i = 0; i < 40; i++) await places.put(`KR/${i % 30}`, { population: i * 1_000, name: '서울' })
   for (let i = 0; i < 5; i++) await places.delete(`KR/${i}`)
 }
 
-/** Ends with an entry that goes within a second; the process is to be killed before that. */
+/** The last write is an entry that expires within a second. The process must be killed before it does. */
 export async function writeSecondHalf(dure: Dure, lease: Sample['lease'] | undefined): Promise<Sample> {
   const { store } = dure
   const accounts = dure.keyspace<{ balance: number }>('accounts')

@@ -12,7 +12,7 @@ import { checkOut } from './check-out.ts'
 const [commit] = process.argv.slice(2)
 if (commit === undefined) throw new Error('say which commit: pack-release.ts 8c670ad')
 
-/** What tests load or run of it. */
+/** The parts of the release that tests load or run. */
 const entries = [
   'index.ts',
   'postgres.ts',

@@ -12,11 +12,11 @@ type Commit = (typeof releases)[number]
 export interface Release {
   /** Runs a node, as `src/server/main.ts` does: `ProcessCluster.start({ program })`. */
   readonly program: string
-  /** Its modules, as below `src/`. */
+  /** The release's modules, by their paths under `src/`. */
   readonly directory: string
-  /** What `import 'dure'` gave. Today's types describe it as far as it goes: it has no newer names. */
+  /** The exports of `dure` in that release. They are typed with today's types, but newer names are missing. */
   load(): Promise<typeof import('../../../src/entries/index.ts')>
-  /** What `import 'dure/engines/postgres'` gave, from `df238f8` on. */
+  /** The exports of `dure/engines/postgres`, in `df238f8` and later. */
   loadPostgres(): Promise<typeof import('../../../src/entries/postgres.ts')>
 }
 
@@ -36,7 +36,7 @@ const cache = join(import.meta.dirname, '../../../node_modules/.cache')
 export function openRelease(commit: Commit): Release {
   const packed = readFileSync(join(import.meta.dirname, `${commit}.br`))
   const digest = createHash('sha256').update(packed).digest('hex').slice(0, 12)
-  // Below node_modules it finds its packages.
+  // The release is placed below node_modules, so that it can resolve its dependencies.
   const directory = join(cache, `dure-${commit}-${digest}`)
   if (!existsSync(directory)) unpack(packed, directory)
   return {
@@ -47,7 +47,7 @@ export function openRelease(commit: Commit): Release {
   }
 }
 
-/** Several tests may do so at the same time: the directory appears under its name when it is complete. */
+/** Several tests may unpack concurrently, so the directory gets its final name only when it is complete. */
 function unpack(packed: Buffer, directory: string): void {
   mkdirSync(cache, { recursive: true })
   const unfinished = mkdtempSync(`${directory}-`)

@@ -1,8 +1,8 @@
-/** Runs a command line and answers with what it printed. */
+/** Runs a command line and returns its output. */
 export type Run = (args: readonly string[]) => Promise<{ readonly stdout: string }>
 
 /**
- * Every command with its arguments, its options and the values they take, as its help tells them.
+ * Lists every command with its arguments, options and option values, parsed from its help.
  *
  * ```ts
  * await readCommandLine(runInProcess) // ['dure put <key> <value>', 'dure put --ttl-ms <ms>', …]
@@ -15,7 +15,7 @@ export async function readCommandLine(run: Run, command: readonly string[] = [])
   const found = [usage.replace('Usage: ', '').replace(' [options]', '').replace(' [command]', '')]
   for (const section of sections) {
     const [title, ...lines] = unwrapped(section).split('\n')
-    // Those of the program itself are listed with it.
+    // Global options are listed only with the program itself.
     if (title === 'Global Options:') continue
     for (const line of lines) {
       const [, short, option, value = ''] = /^ {2}(?:(-\w), )?(--[\w-]+)( [<[]\S+)?/.exec(line) ?? []
@@ -30,7 +30,7 @@ export async function readCommandLine(run: Run, command: readonly string[] = [])
       if (isCommand && command.length === 0 && subcommand === 'node') found.push('dure node')
       else if (isCommand) found.push(...(await readCommandLine(run, [...command, subcommand])))
     }
-    // Names between commas, where there are too many for a line of their own.
+    // A comma-separated list of names, used when there are too many to give each its own line.
     if (title === 'Workloads:' && /^ +[\w-]+(, [\w-]+)+,?$/.test(lines[0] ?? '')) {
       const names = lines
         .filter((line) => !line.includes('dure '))
@@ -46,10 +46,12 @@ export async function readCommandLine(run: Run, command: readonly string[] = [])
 export const readNodeOptions = (usage: string): string[] =>
   [...usage.matchAll(/^ {2}(--[\w-]+)/gm)].map(([, option]) => `node ${option}`)
 
-/** Long descriptions go on in the next line, further to the right. */
+/** Long descriptions continue on the next line, with more indentation. */
 const unwrapped = (section: string): string => section.replace(/\n {6,}/g, ' ')
 
-/** Whether whatever fitted the arguments of `before` fits those of `now`: `get <key>` and `get <key> [version]`. */
+/**
+ * Whether all arguments that `before` accepted are accepted by `now`, as with `get <key>` and `get <key> [version]`.
+ */
 export function takesTheSame(before: string, now: string): boolean {
   const count = (usage: string) => ({
     required: usage.match(/<[^>]+>/g)?.length ?? 0,

@@ -1,9 +1,9 @@
 import type { ErrorCode } from '../../../src/foundation/errors.ts'
 
 /**
- * How the command line ends, by its own words and for each error: `fine 0`, `error invalid 64`.
+ * Lists the exit codes of the CLI, by name and for each error code: `fine 0`, `error invalid 64`.
  *
- * The codes of errors are taken from the names of the package.
+ * The error codes are taken from the package's exported names.
  */
 export function readExitCodes(
   exitCodes: Readonly<Record<string, number>>,

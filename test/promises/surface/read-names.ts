@@ -12,8 +12,8 @@ import {
 import { closeCompiler } from '../../tidy/read-project.ts'
 
 /**
- * Every name that a program can use: what the entries of the package export, and the methods, properties, options and choices
- * of it, however deep. `(1)` stands for the first argument, `()` for what is returned.
+ * Lists every name that a program can use: the exports of the package's entry points and, recursively, their methods,
+ * properties, options and literal values. `(1)` stands for the first argument, and `()` for the return value.
  *
  * ```ts
  * readNames(root, join(root, 'entries.json')) // ['dure: Dure', …, 'Keyspace.commit(1).operations.key', …, "Outcome 'failed'", …]
@@ -32,7 +32,7 @@ export function readNames(root: string, settings: string, named?: ReadonlySet<st
   }
 }
 
-/** Of package.json's `exports`: what users write, and the source file of it. */
+/** From the `exports` of package.json: each import specifier and its source file. */
 export function entriesOf(root: string): [specifier: string, file: string][] {
   const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
   return Object.entries<{ default?: string }>(exports).flatMap(([path, { default: built }]) =>
@@ -42,7 +42,7 @@ export function entriesOf(root: string): [specifier: string, file: string][] {
   )
 }
 
-/** Parts of exported classes that are theirs alone: a method that takes one is not for programs. */
+/** Internal types of exported classes. A method that takes one is not public API. */
 const internals = new Set(['ByteSlab', 'Incarnation', 'IsolationArrays', 'PreparedPart', 'SimulationEvent'])
 
 class Names {
@@ -52,7 +52,7 @@ class Names {
   readonly #names = new Set<string>()
   /** What a program can import, by the id of its symbol. */
   readonly #exported = new Map<number, string>()
-  /** Choices that have a name of their own, such as those of `Outcome`: they are listed there alone. */
+  /** Named unions, such as `Outcome`. Their members are listed only under that name. */
   readonly #namedChoices = new Set<string>()
 
   constructor(project: Project, sources: string) {
@@ -87,7 +87,7 @@ class Names {
     return [...this.#names].sort()
   }
 
-  /** The way to a type that cannot be imported is its name: it may be called otherwise tomorrow. */
+  /** A type that cannot be imported is named by the path that reaches it, because its own name may change. */
   #visit(type: Type, place: string, within: readonly number[]): void {
     const symbol = type.getAliasSymbol() ?? type.getSymbol()
     const isElsewhere = symbol !== undefined && this.#exported.has(symbol.id) && within.length > 0
@@ -101,7 +101,7 @@ class Names {
       return
     }
     if (!type.isObjectType()) return
-    // What a list or a promise is of; the members of our own types say it themselves.
+    // The type argument of an array or a promise. For Dure's own types, their members already show it.
     if (type.isTypeReference() && !(symbol !== undefined && this.#isOurs(symbol))) {
       for (const argument of this.#checker.getTypeArguments(type)) this.#visit(argument, place, inside)
     }
@@ -131,13 +131,13 @@ class Names {
       }))
   }
 
-  /** Not of the language or of a package. */
+  /** Whether it is declared by Dure, rather than by TypeScript or a dependency. */
   #isOurs(symbol: Named): boolean {
     return symbol.declarations.some(({ path }) => path.startsWith(this.#sources))
   }
 }
 
-/** The texts that a value may be, when it may be one of several. */
+/** The string literals of a union type. */
 const choicesOf = (type: Type): string[] =>
   (type.isUnionType() ? type.getTypes() : [type])
     .flatMap((part) => (part.isStringLiteralType() ? [part.value] : []))

@@ -9,8 +9,8 @@ import type {
 import { methods } from '../../../src/server/http/openapi/openapi.ts'
 
 /**
- * Every route with its parameters, the fields of its body, its answers and their fields. What a request must have is listed
- * twice, the second time with `needs`.
+ * Lists every route with its parameters, body fields, responses and response fields. Required parts of a request are
+ * listed a second time, with `needs`.
  *
  * ```ts
  * readRoutes(document) // ['POST /v1/leases', 'POST /v1/leases needs body.ttl_ms', 'POST /v1/leases 201 body.id', …]

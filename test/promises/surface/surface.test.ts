@@ -19,17 +19,17 @@ const gone = (before: readonly string[], today: readonly string[]): string[] => 
   return before.filter((line) => !present.has(line))
 }
 
-/** What a list says to people about its entries, which may be said better. */
+/** Human-readable descriptions of a list's entries, whose wording may change. */
 const isSentence = (name: string): boolean => /\.(about|description) '/.test(name)
 
 describe.for(releases)('release %s', (commit) => {
-  /** Written by `write-surface.ts`, and never changed: what is listed there keeps working. */
+  /** Written by `write-surface.ts` and never edited. Everything that it lists must keep working. */
   const released = (name: string): string[] =>
     readFileSync(join(import.meta.dirname, `testdata/${commit}/${name}.txt`), 'utf8')
       .trimEnd()
       .split('\n')
 
-  // The compiler is asked some thousand questions, one after another: a busy machine takes its time.
+  // This makes thousands of sequential compiler queries, which is slow on a busy machine.
   test('every name that it exported is there, with its methods, options and choices', {
     timeout: 600_000,
   }, () => {

@@ -1,6 +1,6 @@
 /**
- * Writes down what a release offers to programs, by the code of that release itself:
- * `node bin/run.js test/promises/surface/write-surface.ts 8c670ad`
+ * Records the public API of a release, using that release's own code: `node bin/run.js
+ * test/promises/surface/write-surface.ts 8c670ad`
  *
  * It needs the commit in the clone's history.
  */

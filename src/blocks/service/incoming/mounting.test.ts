@@ -33,7 +33,7 @@ function setUp() {
   return { dure, runs, handler, warnings: () => warn.mock.calls.map(([{ event }]) => event) }
 }
 
-/** Each mounts one instance of the middleware per element of `mounts`. */
+/** Each function mounts one instance of the middleware per element of `mounts`. */
 const frameworks: Readonly<
   Record<string, (dure: Dure, mounts: readonly Options[], handler: Handler) => Promise<RequestListener>>
 > = {

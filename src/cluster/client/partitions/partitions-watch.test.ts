@@ -19,7 +19,7 @@ const positionAt = (index: number, ordinal = 0): CursorPosition => ({
   ordinal,
 })
 
-/** What a node sends of one partition. */
+/** The changes that a node sends for one partition. */
 class Stream {
   readonly events: WatchEvents
   position = positionAt(10)

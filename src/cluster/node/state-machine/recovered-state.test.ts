@@ -31,9 +31,9 @@ const bounds: StateMachineBounds = {
 }
 
 const anyKey = fc.constantFrom('a', 'b', 'c', 'd', 'e', 'f')
-/** Stands for one of the leases that were granted last; see `named`. */
+/** A placeholder for one of the most recently granted leases; see `named`. */
 const anyLease = fc.nat({ max: 4 })
-/** Few, so that several things are due at once. */
+/** Only a few distinct values, so that several items expire at the same time. */
 const anyTtl = fc.constantFrom(100, 200, 400)
 const anyPut = fc.oneof(
   anyKey.map((key) => put(key, 'v')),
@@ -51,7 +51,7 @@ const anyComparisons = fc.array(
   { maxLength: 1 },
 )
 
-/** Log time passes in small steps, and now and then in one that ends much at once. */
+/** Log time advances in small steps, with occasional jumps that expire many items at once. */
 const anyStepMs = fc.oneof({ weight: 12, arbitrary: fc.constantFrom(0, 0, 20, 50) }, fc.constant(500))
 const anyCommand = fc.oneof(
   { weight: 6, arbitrary: fc.record({ operations: anyOperations }).map(commit) },
@@ -146,7 +146,7 @@ test('a node that flushes, crashes and applies the tail again has the results, r
     expect(seen.get(kind)).toBeGreaterThan(10)
 })
 
-/** The command with the ids of the leases that it stands for. */
+/** Replaces the command's lease placeholders with real lease ids. */
 function named(command: Command, leases: readonly number[]): Command {
   const idOf = (lease: number) => leaseId(leases[lease] ?? 999)
   if (command.kind === 'keep-leases') return { ...command, leases: command.leases.map(idOf) }
@@ -174,7 +174,7 @@ const observed = ({ machine, index }: Machine) => ({
 const withoutFeed = (rows: readonly [string, string][]) =>
   rows.filter(([key]) => !key.startsWith(`0${space.change}`))
 
-/** Every attached key is found by its lease or time, and nothing else is. */
+/** Checks that the lease and expiry indexes contain exactly the attached keys. */
 function checkIndexes(machine: Machine): void {
   const rows = machine.rows()
   const found = rows.filter(([key]) => /^0[56]/.test(key)).map(([key]) => key)

@@ -102,7 +102,7 @@ const anyConsistency = fc.constantFrom('strong' as const, 'eventual' as const, '
 const optionalBytes = fc.option(anyBytes, { nil: undefined })
 const anyPlace = fc.record({ history: anyNumber, index: anyIndex, ordinal: anyNumber })
 const anyChange = fc.record({ key: anyBytes, value: optionalBytes, entries: fc.nat({ max: 2 }) })
-/** In the order of the log, as a feed gives them. */
+/** Sorted in log order, as a change feed delivers them. */
 const anyBatch: fc.Arbitrary<ChangeBatch> = fc
   .tuple(fc.integer({ min: 1, max: 300 }), fc.array(anyChange, { maxLength: 6 }), fc.nat({ max: 200 }))
   .map(([first, drawn, later]) => {
@@ -417,7 +417,7 @@ describe('envelopes', () => {
 function expectProtocolErrorOrEnvelopes(message: Uint8Array): void {
   try {
     const envelopes = read(message)
-    // What can be read can be written and read again, to the same envelopes.
+    // Anything that decodes must round-trip to the same envelopes.
     if (envelopes.length > 0) expect(read(write(envelopes))).toEqual(envelopes)
   } catch (error) {
     if (!(error instanceof DureError)) throw error

@@ -104,7 +104,7 @@ describe('a damaged stream', () => {
           const stream = concatBytes(sent.map(framed))
           stream[where % stream.length]! ^= change
           const found = decode(chunksOf(stream, places))
-          // The damaged frame and all behind it are missing; those before it are whole.
+          // The damaged frame and all later ones are dropped. Earlier frames are intact.
           expect(found.payloads.length).toBeLessThan(sent.length)
           for (const [i, payload] of found.payloads.entries()) expect([...payload]).toEqual([...sent[i]!])
           if (found.error !== undefined) expect(found.error.code).toBe('protocol')

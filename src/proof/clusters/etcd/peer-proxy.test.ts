@@ -7,7 +7,7 @@ import { PeerProxy } from './peer-proxy.ts'
 
 const introduction = 'GET /raft HTTP/1.1\r\nX-Server-From: a1\r\n\r\n'
 
-/** One end of a connection, and what it heard. */
+/** One end of a connection, and the data that it received. */
 class End {
   readonly socket: Socket
   heard = ''

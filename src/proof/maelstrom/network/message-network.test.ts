@@ -10,7 +10,7 @@ interface Arrival {
   readonly atMs: number
 }
 
-/** Nodes n1 … n3, a client c1 and a service, and what arrives at them. */
+/** Nodes n1 … n3, a client c1 and a service, with the messages that each receives. */
 function arrange({ latencyMs = 0, distribution = 'constant' as LatencyDistribution } = {}) {
   const world = new Simulation({ seed: 1 })
   const arrived: Arrival[] = []

@@ -9,7 +9,7 @@ interface Sent {
   readonly body: Body
 }
 
-/** Two nodes, whose messages are carried when `carry` is called; either may start a new life. */
+/** Two nodes, whose messages are delivered when `carry` is called. Either node can be restarted. */
 class Pair {
   readonly heard: string[] = []
   readonly networks = new Map<string, MessageStreamNetwork>()

@@ -120,7 +120,7 @@ describe('a program', () => {
   })
 })
 
-/** Speaks the protocol until it is asked for the third time; then it does something else. */
+/** A node that follows the protocol until its third request, and then misbehaves. */
 const misbehaving =
   (misbehave: (write: (line: string) => void) => void): ThreadProgram =>
   (runtime, write) => {
@@ -208,7 +208,7 @@ describe('a program that breaks the protocol', () => {
 
 type LogMessage = readonly [offset: number, message: unknown]
 
-/** The logs of a right program, of which polls show what is left of them. */
+/** A correct log program, except that its poll results are filtered. */
 const polling =
   (shown: (key: string, messages: readonly LogMessage[]) => readonly LogMessage[]): ThreadProgram =>
   (runtime, write) =>
@@ -236,7 +236,7 @@ describe('a test', () => {
 
   it('counts messages and calls', async () => {
     const { messages, calls, messagesPerCall } = await stagedTest(proxy, { workload: linKv })
-    // Each call is asked and answered, and passed on and answered; init beside.
+    // Each call has a request and a response, and a forwarded request and response. The init messages are extra.
     expect(messages.clients.sent).toBe(2 * countOf(calls) + 2 * 5)
     expect(messages.servers.sent).toBe(2 * countOf(calls))
     expect(messagesPerCall!.servers).toBe(2)

@@ -15,7 +15,7 @@ let store: string
 beforeEach(() => {
   store = mkdtempSync(join(tmpdir(), 'dure-store-'))
 })
-// A directory that is empty goes with the last run that did not begin.
+// An empty parent directory is removed together with the last run that never started.
 afterEach(() => rmSync(store, { recursive: true, force: true }))
 
 const at = new Date('2026-11-20T16:55:00.123Z')

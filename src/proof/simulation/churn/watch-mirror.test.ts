@@ -17,7 +17,7 @@ test('a copy that went back to an older place does not go on from a newer one', 
   copy.apply(remove('x', 2))
   copy.reached(after(2))
 
-  // The next process begins at the start, and ends before it is shown the deletion again.
+  // The next process starts from the beginning, and exits before it receives the deletion again.
   expect(copy.goOnFrom(2)).toEqual(after(0))
   copy.apply(put('x', 1))
   copy.reached(after(1))

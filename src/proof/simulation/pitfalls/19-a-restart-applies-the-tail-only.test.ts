@@ -5,7 +5,7 @@ import { describeSeeds, testSeeds } from '../scenarios/test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Flushed by time alone, and the log is kept: what is applied again is decided by the table. */
+/** Only the timer triggers flushes, and the log is retained, so the table determines which entries are reapplied. */
 const storage = { flushBytesMax: 1 << 20, flushIntervalMs: 500, logKeepBytes: 1 << 20 }
 const ROUNDS = 20
 const WRITES_PER_ROUND = 10
@@ -20,7 +20,7 @@ test('a node that starts again goes on where its table is, though its log holds 
     const node = cluster.others(cluster.leader())[0]!
     const { appliedIndex, table } = cluster.group(node)
     const durable = table.durablePosition.index
-    // Two flush intervals hold some 40 of these.
+    // About 40 of these writes fit into two flush intervals.
     expect(durable).toBeGreaterThan(appliedIndex - 80)
     expect(cluster.raft(node).base.index, 'the log was not cut').toBe(0)
     cluster.restart(node)

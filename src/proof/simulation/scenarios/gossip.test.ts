@@ -4,12 +4,12 @@ import { type Liveness, Swim, type SwimEvent, TICK_MS } from '../../../protocols
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { testSeeds } from './test-seeds.ts'
 
-// SWIM is quick with a high probability only, so no seed is drawn at random.
+// SWIM's time bounds are only probabilistic, so the seeds are fixed.
 const seeds = testSeeds(process.env.DURE_SEED, [1], 0)
 const STEP_MS = 10
 const [one, two] = [nodeId(1), nodeId(2)]
 
-/** Cores of SWIM on a network that delays, reorders and loses messages. */
+/** SWIM protocol cores on a network that delays, reorders and loses messages. */
 class Swarm {
   readonly ids: readonly NodeId[]
   readonly cores = new Map<NodeId, Swim>()
@@ -57,7 +57,7 @@ class Swarm {
     }
   }
 
-  /** What some nodes think of some others. */
+  /** The states in which some nodes see some others. */
   opinions(about: readonly NodeId[], of = this.ids): (Liveness | undefined)[] {
     const all = of.flatMap((id) =>
       about.filter((other) => other !== id).map((other) => this.cores.get(id)!.view.get(other)?.liveness),
@@ -92,7 +92,8 @@ test.for(cases(5, 200))(
     const few = size * 0.4
     const [left, right] = [swarm.ids.slice(0, few), swarm.ids.slice(few)]
     swarm.isCut = (from, to) => from <= few !== to <= few
-    // Half of the early rumours go to the other side. A node that they miss waits for an exchange, and then for its suspicion.
+    // Half of the early gossip messages go to the other side. A node that misses them waits for a full state exchange,
+    // and then for its suspicion timeout.
     swarm.run(75)
     expect([swarm.opinions(left, right), swarm.opinions(right, left)]).toEqual([['dead'], ['dead']])
     expect([swarm.opinions(left, left), swarm.opinions(right, right)]).toEqual([['alive'], ['alive']])
@@ -123,7 +124,7 @@ test.for(seeds)('a node that pauses is suspected, and refutes it (seed %i)', (se
 test.for(seeds)('rumours do not bring a removed member back (seed %i)', (seed) => {
   const swarm = new Swarm(5, seed)
   swarm.stopped.add(one)
-  // The others hear of the removal late, and go on suspecting it.
+  // The others learn of the removal late, and keep suspecting the node.
   swarm.step(two, { type: 'members', members: swarm.ids.slice(1) })
   swarm.run(15)
   expect([...swarm.called.suspect]).toEqual([one])

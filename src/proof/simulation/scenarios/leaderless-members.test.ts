@@ -9,7 +9,7 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Keys that these nodes keep, of so many. */
+/** Among this many candidate keys, those that these nodes store. */
 function keysOf(nodes: readonly number[], count: number): string[] {
   const all = ring(Array.from({ length: count }, (_, i) => `${i + 1}`))
   const isKept = (key: string): boolean => {

@@ -108,7 +108,7 @@ test('a read finds what was acknowledged before, or says that it cannot', () => 
       cluster.until('it reaches enough copies', () => ask(cluster, node, read('user-7')).status === 'value')
       expect(get(cluster, node, 'user-7')).toBe(`without ${node}`)
       expect(get(cluster, reader, 'user-7')).toBe(`without ${node}`)
-      // Until their probes have timed out, the others may still take it to be away.
+      // Until their probes time out, the others may still consider the node unreachable.
       cluster.run(1_500)
     }
     cluster.cutOff(...cluster.others(first))
@@ -147,7 +147,7 @@ test('a node that missed many large values gets them all', () => {
     cluster.restart(away)
     cluster.until('it is back', () => cluster.isUp(away))
     const repair = { kind: 'keyspace', action: 'repair', name: 'features', key: '', changes: '' } as const
-    // Only once they have found each other again.
+    // This works only after the nodes have reconnected.
     for (let i = 0; i < 20 && keysOn(cluster, away) < keys.length; i++) {
       expect(ask(cluster, writer, repair)).toMatchObject({ status: 'json' })
       cluster.run(100)
@@ -168,7 +168,7 @@ test('that a key was deleted is forgotten by all nodes at once, when none of the
     cluster.cutOff(away)
     for (const key of keys) remove(cluster, first, key)
     cluster.run(10_000)
-    // The one that is away still has them, and would bring them back.
+    // The unreachable node still has the deleted values, and would resurrect them.
     expect(keysOn(cluster, first)).toBe(keys.length)
     cluster.reconnect(away)
     cluster.until('nothing is left', () => cluster.ids.every((node) => keysOn(cluster, node) === 0))

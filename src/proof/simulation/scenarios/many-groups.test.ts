@@ -11,14 +11,14 @@ const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
 const GROUPS = 64
-/** Gets a few values in the beginning, and nothing after. */
+/** The idle group, which receives a few values at the start and none later. */
 const IDLE = 62
-/** One of its followers is dead to it, though its node lives. */
+/** A group with one unreachable follower, whose node is still running. */
 const WITH_DEAD_FOLLOWER = 63
 const DEAD_AT = 3
 const IDLE_WRITES = 3
 const VALUE_BYTES = 1_000
-/** So little that all of it stays behind the table. */
+/** So little data that all of it stays within the log retained behind the table. */
 const IDLE_VALUE_BYTES = 100
 const KEYS = 8
 const EVERY_MS = 25
@@ -30,7 +30,9 @@ const storage = {
   flushIntervalMs: 500,
   logKeepBytes: 1 << 10,
 }
-/** What a group may need: what is kept behind the table, and what waits for its flush, each with its envelopes. */
+/**
+ * A group's maximum log size: the entries retained behind the table plus those awaiting a flush, including overhead.
+ */
 const LIVE_BYTES_MAX = GROUPS * (storage.logKeepBytes + storage.flushBytesMax)
 const LOG_BYTES_MAX = 2 * LIVE_BYTES_MAX + 8 * storage.segmentBytes
 
@@ -39,7 +41,7 @@ test('64 groups share one log: an idle group and a dead follower do not make it 
     cluster.messages.lose(
       (from, to, group) => group === WITH_DEAD_FOLLOWER && (from === DEAD_AT || (to as number) === DEAD_AT),
     )
-    // The system group is the one whose history is checked; here it has little to do.
+    // The history check covers the system group, which is mostly idle here.
     const writers = Array.from({ length: GROUPS - 1 }, (_, i) => startWriter(cluster, i + 1))
     cluster.until('the idle group has had its writes', () => writers[IDLE - 1]!.written === IDLE_WRITES)
 
@@ -52,7 +54,7 @@ test('64 groups share one log: an idle group and a dead follower do not make it 
       cluster.run(100)
       sample()
     }
-    // The idle group still needs its first entries, so without rewriting every segment would be there still.
+    // The idle group still needs its first entries, so no segment could be removed without rewriting.
     for (const id of cluster.ids) {
       expect(cluster.group(id, IDLE).raft.base.index).toBe(0)
       expect(cluster.group(id, IDLE).raft.lastIndex).toBeGreaterThan(IDLE_WRITES)
@@ -62,7 +64,7 @@ test('64 groups share one log: an idle group and a dead follower do not make it 
       0,
     )
 
-    // What was written again is read back like the rest.
+    // Rewritten entries are recovered like any others.
     for (const writer of writers) writer.stop()
     cluster.messages.lose(undefined)
     cluster.restartAll()

@@ -16,7 +16,7 @@ test('AddMembership: nodes that join learn everything, and then count', () => {
 
     // Until all nodes know that the joint configuration has ended, some may still require both majorities.
     cluster.agree({ on: 5 })
-    // Three of five are a majority now, also with both newcomers among them.
+    // Any three of the five are now a majority, even if they include both new members.
     const founders = cluster.others(...joined)
     cluster.cutOff(founders[0]!, founders[1]!)
     cluster.agree({ on: 3 })

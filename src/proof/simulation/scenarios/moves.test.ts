@@ -28,7 +28,7 @@ const names = [...'abcdefghijkl']
 const keyOf = (name: string): Uint8Array => utf8(`visits\0${name}`)
 const all = prefixRange(keyOf(''))
 
-/** Five nodes. Partition 1 lies on nodes 1, 2 and 3. */
+/** Five nodes. Partition 1 has replicas on nodes 1, 2 and 3. */
 async function filledCluster(seed: number, partitions = 1) {
   const watched = new PartitionMaps()
   const invariants = [watched, new ExactSuccessors(watched.maps), new JointMoves()]
@@ -169,7 +169,7 @@ test.for(seeds)(
 
 test.for(seeds)('the ids of a planned split are given to no other partition (seed %i)', async (seed) => {
   const { cluster, map, rest } = await filledCluster(seed, 2)
-  // Partition 1 loses its majority, so its split stays a plan.
+  // Partition 1 loses its majority, so its split is planned but cannot proceed.
   cluster.cutOff(...map().partitions[0]!.members.slice(0, 2))
   await byClient(cluster, async (store, runtime) => {
     await sleep(runtime, 3_000)

@@ -40,7 +40,7 @@ test.for(seeds)('partitions leave a node before it leaves the cluster (seed %i)'
   const leaving = cluster.ids.slice(0, 2)
   for (const node of leaving) cluster.changeMember('remove', node)
   const staying = cluster.ids.slice(2)
-  // Without them there is a majority of each partition, because they had left before.
+  // These nodes have already left, so every partition keeps its majority when they crash.
   for (const node of leaving) cluster.crash(node)
   const votersOf = (id: (typeof ids)[number]) =>
     staying.map((node) => cluster.node(node).group(id)?.raft).find((raft) => raft?.role === 'leader')
@@ -122,7 +122,7 @@ test.for(seeds)(
       expect(await read()).toEqual(['new', 'new', 'new'])
       const record = await there!.get(recordKey({ id: 'second' }))
       expect(decodeRecord(record.value!)).toEqual({ state: 'aborted' })
-      // An intent whose home never existed does not hold its key for ever.
+      // An intent whose home record never existed does not lock its key forever.
       const stray = { id: 'third', home: groupId(99), startedMs: 0, kind: 'put', value: utf8('') } as const
       await here!.put(intentKey(key), encodeIntent(stray))
       await store.put(key, utf8('newer'))
@@ -142,7 +142,7 @@ test.for(seeds)(
       const [here, there] = [group, home].map(
         (id) => new GroupStore(runtime, client.toGroup(id), remoteGuarantees),
       )
-      // Its client has decided it, and died.
+      // The client recorded the decision, and then crashed.
       const value = utf8('new')
       for (const name of names) {
         const intent = { id: 'first', home, startedMs: 0, kind: 'put', value } as const
@@ -253,7 +253,7 @@ test.for(seeds)(
     }
     const cluster = new ScenarioCluster(seed, { nodes: 3, storage: { ...bounds, flushIntervalMs: 600_000 } })
     const copiesOn = await withPartitions(cluster, 24)
-    // Together 16 times the bound of one group, which hardly a partition reaches alone.
+    // In total 16 times the limit of one group, which a single partition rarely reaches.
     const keys = Array.from({ length: 256 }, (_, i) => keyOf(`${i}`))
     await byClient(cluster, async (store) => {
       for (const key of keys) await store.put(key, new Uint8Array(4 << 10))

@@ -11,7 +11,7 @@ const LONG_MS = 600_000
 /** Each entry travels in a message of its own. */
 const oneByOne = { appendBytesMax: 1 }
 
-/** Whether it brings entries: any, or some of this term. */
+/** Whether the message carries entries: any, or entries of this term. */
 function hasEntries(message: Message, term?: Term): boolean {
   if (message.type !== 'append-request') return false
   return message.entries.some((entry) => term === undefined || entry.term === term)
@@ -96,15 +96,16 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
     cluster.run(10)
     const { lastIndex: index, term } = cluster.raft(first)
     cluster.until('the second holds it', () => cluster.raft(second!).termAt(index) === term)
-    // (b) One of the other three leads a later term, and keeps an entry of that term to itself.
+    // (b) One of the other three leads a later term, and appends an entry that it does not replicate.
     cluster.crash(first)
     cluster.cutOff(second!)
     messages.slowDown((_from, _to, message) => (hasEntries(message) ? LONG_MS : 0))
     const rival = cluster.leader()
     cluster.until('it is on its disk', () => cluster.raft(rival).durableIndex === index)
     cluster.crash(rival)
-    // (c) The first two are back. One of them leads and copies the old entry to a majority, but none of its own term.
-    // What a node without the old entry must refuse may pass, or the leader would not learn where to begin.
+    // (c) The first two restart. One of them leads, and replicates the old entry to a majority, but no entry of its own
+    // term. Appends that a node without the old entry must reject are let through, so that the leader learns where to
+    // start.
     messages.slowDown((_from, to, message) => {
       const has = cluster.isUp(nodeId(to)) && cluster.raft(nodeId(to)).termAt(index) === term
       return has && hasEntries(message, message.term) ? LONG_MS : 0
@@ -136,7 +137,7 @@ test('Figure8: whoever leads crashes, again and again, with entries on the way',
       for (const id of cluster.ids) {
         if (cluster.isUp(id) && cluster.raft(id).role === 'leader') cluster.propose(id)
       }
-      // Mostly so short that the entry gets nowhere, sometimes long enough for an election.
+      // Usually too short for the entry to be replicated, but sometimes long enough for an election.
       const isLong = random.next() < 0.3
       cluster.run(isLong ? random.between(0, 2 * cluster.electionTimeoutMs) : random.between(0, 3))
       const leader = cluster.presentLeader

@@ -7,7 +7,7 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Entries that a log may hold before it is cut, about: ten values with their rows. */
+/** The approximate number of entries that a log may hold before it is truncated: ten values with their rows. */
 const FLUSH_BYTES = 600
 const VALUE_BYTES = 40
 const LOG_BYTES_MAX = 8_192
@@ -59,7 +59,7 @@ function snapshots(options: { away: 'cut off' | 'crashed' } & Pick<ClusterShape,
     cluster.agree()
     for (let round = 0; round < 15; round++) {
       const leader = cluster.leader()
-      // Every third time the leader itself is the one who misses everything.
+      // In every third round, the leader is the node that misses all writes.
       const victim = round % 3 === 1 ? leader : cluster.others(leader)[0]!
       if (options.away === 'crashed') cluster.crash(victim)
       else cluster.cutOff(victim)

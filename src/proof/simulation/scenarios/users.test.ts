@@ -29,7 +29,7 @@ function addUser(cluster: ScenarioCluster, name: string, user: Partial<User> = {
   return { name, fingerprint: 'first' }
 }
 
-/** The node hears nothing more of the log that holds the users. Its requests still travel. */
+/** The node stops receiving the log that holds the users. Its requests are still delivered. */
 const leaveBehind = (cluster: ScenarioCluster, node: NodeId): void =>
   cluster.messages.lose((_from, to, group) => group === 0 && (to as number) === node)
 
@@ -100,7 +100,7 @@ test('a node without a copy of a partition passes the user on as well', async ()
     .others(cluster.leader())
     .find((id) => cluster.node(id).group(partition) === undefined)!
   const answer = () => ask(cluster, lagging, put(), billing, partition)
-  // The first answer may only say which node leads.
+  // The first response may be only a redirect to the leader.
   answer()
   expect(answer()).toMatchObject(committed)
 

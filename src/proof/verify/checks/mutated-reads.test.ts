@@ -22,14 +22,14 @@ interface Mutated {
   readonly check: (history: RecordedHistory) => CheckResult
   /** A sequential history of a correct object, in which the processes take turns. */
   readonly turns: (below: Below) => readonly Turn[]
-  /** Which answers are changed, and into what. */
+  /** Which responses are changed, and to what. */
   readonly f: string
   readonly mutate: (answer: HistoryValue, below: Below) => HistoryValue
 }
 
 const times = <One>(count: number, one: (at: number) => One): One[] =>
   Array.from({ length: count }, (_, at) => one(at))
-/** Writes of 1, 2 … by process 0, each read right after it by another. */
+/** Process 0 writes 1, 2 …, and another process reads each value right after it is written. */
 const registerTurns = (below: Below): Turn[] =>
   times(6, (at): Turn[] => [
     [0, 'write', at + 1],
@@ -114,7 +114,7 @@ const cases: Readonly<Record<string, Mutated>> = {
         [1, 'read', null, [...times(at + 1, (older) => older), ...times(at + 1, (older) => older + 10)]],
       ]).flat(),
     f: 'read',
-    // The one that was written last may be missing.
+    // The most recent write may be missing.
     mutate: (answer, below) => [
       ...(withoutOne((answer as HistoryValue[]).slice(0, -1), below) as HistoryValue[]),
       (answer as HistoryValue[]).at(-1)!,
@@ -134,7 +134,7 @@ const cases: Readonly<Record<string, Mutated>> = {
     check: (history) => checkFencedMutualExclusion(history),
     turns: () => times(6, (at): Turn => [at, 'acquire', null, at + 10]),
     f: 'acquire',
-    // A first grant has none before it to be compared with, but then the next is less.
+    // The first grant has no predecessor to compare with, but the next grant then has a smaller token.
     mutate: (answer, below) =>
       (answer as number) === 10 ? 11 + below(9) : 10 + below((answer as number) - 10),
   },

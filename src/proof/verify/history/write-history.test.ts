@@ -125,7 +125,7 @@ describe('a history written in the form of another tool', () => {
       const text = textOf(history, format)
       expect(isDeepStrictEqual(content(parseHistory(text)), content(history)), name).toBe(true)
       written.set(format, (written.get(format) ?? 0) + 1)
-      // But for blank lines it is the text itself, where the tool writes one line for each.
+      // If the tool writes one line per event, the output equals the input apart from blank lines.
       if (format === 'jepsen-log' || format === 'porcupine')
         expect(text).toBe(new TextDecoder().decode(bytes))
     }

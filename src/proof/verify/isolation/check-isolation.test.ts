@@ -41,7 +41,7 @@ describe('isolation of histories of others', () => {
   }
 })
 
-/** More: `DURE_ISOLATION_HISTORIES=100000`. */
+/** For a longer run, set `DURE_ISOLATION_HISTORIES=100000`. */
 const HISTORIES = Number(process.env.DURE_ISOLATION_HISTORIES ?? 2_000)
 
 describe('isolation of tiny histories', () => {

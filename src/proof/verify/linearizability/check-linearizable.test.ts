@@ -239,7 +239,7 @@ describe('the checker', () => {
 Until event 5 there is an order; it ends with:
   put a = 1 → version 1  then a = a value that nobody read (version 1)   (call 0, process 1)
   put a = 2 → version 2  then a = a value that nobody read (version 2)   (call 2, process 1)
-There is no place, in this or any other order, for:
+This operation cannot be linearized in any order:
   get a → 1 (version 1)   (call 4, process 2)
 The 2 that are drawn contradict each other, whichever of the rest happened; without any one of them there would be an order.
 
@@ -270,7 +270,7 @@ const tiny = (seed: number) => ({
   sameValueRate: 0.5,
 })
 
-/** One wrong answer, one shifted event or one changed outcome: still valid or not, the two checkers must agree. */
+/** Changes one response, event position or outcome. The two checkers must agree on whether the result is valid. */
 function disturb(operations: KeyValueHistory, random: () => number): KeyValueHistory {
   const below = (count: number): number => Math.floor(random() * count)
   const at = below(operations.length)
@@ -298,7 +298,7 @@ function disturb(operations: KeyValueHistory, random: () => number): KeyValueHis
   })
 }
 
-/** By definition: every choice of unknown operations, in every order that real time allows. */
+/** The brute-force definition: tries every subset of the unknown operations, in every order that real time allows. */
 function bruteForce(operations: KeyValueHistory): boolean {
   const relevant = operations.filter(
     ({ outcome, input }) => outcome === 'ok' || (outcome === 'unknown' && input.kind !== 'get'),
@@ -332,7 +332,7 @@ it('cannot tell anything of nothing, nor of what failed', () => {
   }
 })
 
-/** More: `DURE_LINEARIZABILITY_HISTORIES=100000`. */
+/** For a longer run, set `DURE_LINEARIZABILITY_HISTORIES=100000`. */
 const HISTORIES = Number(process.env.DURE_LINEARIZABILITY_HISTORIES ?? 3_000)
 
 describe('against every order there is', () => {

@@ -52,7 +52,7 @@ describe("a user's own model", () => {
         return content.sort().join() === output?.toSorted().join() ? state : refused
       },
     }
-    // All at once: 40,320 orders, but no more states than there are bags.
+    // All calls are concurrent: there are 40,320 orders, but only one state per multiset of operations.
     const open = ['a', 'b', 'a', 'b', 'a', 'b', 'a', 'b'].map((add, process) =>
       recorder.start(process, { add }),
     )

@@ -118,7 +118,7 @@ export function comesBefore(first: Transaction, second: Transaction, order: Orde
 export const without = <Item>(items: readonly Item[], item: Item): Item[] =>
   items.filter((each) => each !== item)
 
-/** Every order there is. */
+/** Every permutation. */
 export function permutations<Item>(items: readonly Item[]): Item[][] {
   let all: Item[][] = [[]]
   for (const item of items) {

@@ -18,11 +18,11 @@ import { readsSome } from './transaction-orders.ts'
 type Sees = 'snapshots' | 'transactions'
 
 /**
- * Whether some order of commits gives what was read, where each step sees at least what the step before it saw.
+ * Whether some order of commits explains the reads, where each step sees at least what the previous step saw.
  *
- * - `snapshots`: it sees what was committed at some moment. Monotonic snapshot reads (Adya 1999, section 4.4), though
- *   less is asked than there: nothing of what a step writes.
- * - `transactions`: it sees some of the earlier commits, and each of them wholly: monotonic atomic view (Bailis and
+ * - `snapshots`: a step sees everything that was committed at some moment. This is monotonic snapshot reads (Adya 1999,
+ *   section 4.4), but weaker than that definition, because it does not constrain a step's writes.
+ * - `transactions`: a step sees a subset of the earlier commits, each in full. This is monotonic atomic view (Bailis and
  *   others 2013, "Highly Available Transactions", section 5.1.2).
  */
 export function hasGrowingViews(
@@ -57,7 +57,7 @@ function readsGrowing(
     views.some(
       (view) =>
         seen.every((each) => view.includes(each)) &&
-        // The last is the state that its own writes come upon.
+        // The last one is the state to which the transaction's own writes are applied.
         readsSome(transaction, step, [viewOf(view, committed, states)], states[at]!) &&
         search(step + 1, view),
     )

@@ -16,10 +16,10 @@ import {
  */
 
 /**
- * Whether some order of all steps gives what was read and keeps, with `process`, to the order in which each client did
- * them: sequential consistency (Lamport 1979, "How to Make a Multiprocessor Computer"). With `realtime` a transaction
- * that was called after another returned takes all its steps later: linearizability (Herlihy and Wing 1990, section 2.2),
- * which holds of all keys together where it holds of each (section 3.1).
+ * Whether some order of all steps explains the reads. With `process`, the order must respect each client's program
+ * order: sequential consistency (Lamport 1979, "How to Make a Multiprocessor Computer"). With `realtime`, all steps of
+ * a transaction follow those of any transaction that returned before it was called: linearizability (Herlihy and Wing
+ * 1990, section 2.2), which holds for all keys together if it holds for each (section 3.1).
  */
 export function hasOperationOrder(
   transactions: readonly Transaction[],
@@ -33,10 +33,10 @@ export function hasOperationOrder(
 }
 
 /**
- * Whether for each client some order of its own steps and the writes of all others gives what it read, and keeps to the
- * order in which every client did them: pipelined random access memory (Lipton and Sandberg 1988, "PRAM: A Scalable
- * Shared Memory", section 2). What others read plays no part. Where `accepts` speaks of one order of each key's writes,
- * that is the order of all clients.
+ * Whether, for each client, some order of its own steps and all other clients' writes explains its reads and respects
+ * every client's program order: pipelined random access memory (Lipton and Sandberg 1988, "PRAM: A Scalable Shared
+ * Memory", section 2). Other clients' reads are ignored. If `accepts` constrains the order of each key's writes, all
+ * clients must share that order.
  */
 export function hasPipelinedOrders(transactions: readonly Transaction[], accepts?: Accepts): boolean {
   return someOutcome(transactions, (committed) => {

@@ -36,7 +36,7 @@ type Mutable = {
 
 interface Call {
   readonly operation: Mutable
-  /** How it ends for the client; `apply` may come later, or never. */
+  /** The outcome that the client sees. `apply` may run later, or never. */
   apply: (() => KeyValueOutput) | undefined
   answer: KeyValueOutput | undefined
   readonly endsUnknown: boolean

@@ -34,7 +34,7 @@ interface Client {
   answered: HistoryValue[]
   transaction: StoreTransaction | undefined
   isCommitting: boolean
-  /** Steps of the transaction that are still to be done: keys, and whether to write. */
+  /** The transaction's remaining steps: the key of each, and whether it is a write. */
   plan: { readonly key: number; readonly value: number | undefined }[]
 }
 

@@ -4,10 +4,10 @@ import type { Transaction } from '../transactions/transaction.ts'
 import { type Accepts, comesBefore, subsets, without } from './exhaustive-search.ts'
 
 /**
- * For tests: the guarantees of single sessions (Terry and others 1994, "Session Guarantees for Weakly Consistent
- * Replicated Data", section 3) by trying every order of the writes of each key. They speak of single reads and writes;
- * a session is what one client does, step by step. Whether a transaction aborted plays no part: what it wrote may have
- * been there. Nor need clients see the writes of others in one order.
+ * Checks the session guarantees (Terry and others 1994, "Session Guarantees for Weakly Consistent Replicated Data",
+ * section 3) by trying every order of each key's writes. The guarantees concern individual reads and writes, and a
+ * session is the sequence of one client's steps. Aborted transactions are included, because their writes may have been
+ * visible. Clients need not see other clients' writes in the same order.
  */
 
 export type SessionGuarantee =
@@ -33,13 +33,14 @@ interface Read extends StepRef {
 }
 
 /**
- * Whether for each client each key has some order of all writes of which each of its reads finds a beginning, or what its
- * transaction had read and its own writes behind that, and
+ * Whether, for each client and key, some order of all writes explains the client's reads and satisfies the guarantee.
+ * A read is explained if it returns a prefix of that order, or what its transaction read earlier followed by the
+ * transaction's own writes.
  *
- * - `read-your-writes`: what the client had written to the key is there,
- * - `monotonic-reads`: what the client had read of the key is there,
- * - `monotonic-writes`: the writes of every client stand in its order,
- * - `writes-follow-reads`: what any client writes to whatever key stands behind what it had read, in some order of all.
+ * - `read-your-writes`: a read includes the client's earlier writes to the key.
+ * - `monotonic-reads`: a read includes everything that the client read from the key earlier.
+ * - `monotonic-writes`: each client's writes appear in the order in which it made them.
+ * - `writes-follow-reads`: in some order of all writes, each client's write to any key follows the writes that it had read.
  */
 export function hasSessionOrder(
   transactions: readonly Transaction[],
@@ -69,7 +70,7 @@ export function hasSessionOrder(
   })
 }
 
-/** The orders of the writes of a key that the reads fit, and that give the guarantee. */
+/** The orders of a key's writes that explain the reads and satisfy the guarantee. */
 function ordersOf(
   key: string,
   done: readonly Transaction[],
@@ -93,7 +94,7 @@ function ordersOf(
       return
     }
     for (const next of left) {
-      // A list that does not go on like this cannot be read any more.
+      // Once the list diverges from this order, no later read can return it.
       const tells = ({ value, own }: Read): boolean =>
         Array.isArray(value) && own.length === 0 && value.length > order.length
       const isRead = reads.every(
@@ -120,7 +121,7 @@ function readsAt(key: string, done: readonly Transaction[]): Read[] {
   )
 }
 
-/** What was there when it was read; undefined where nothing fits. */
+/** The key's state at the time of the read, or undefined if no state explains the read. */
 function seenBy({ value, own }: Read, values: readonly HistoryValue[]): readonly HistoryValue[] | undefined {
   if (!Array.isArray(value)) {
     const place = values.findIndex((each) => equalValues(each, value))

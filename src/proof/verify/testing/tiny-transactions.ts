@@ -93,7 +93,7 @@ export function tinyTransactions(options: TinyTransactionsOptions): RecordedHist
   return recordedHistory(...events, invoke(99, { steps }), end(99, { steps }))
 }
 
-/** Two or three clients call them one by one, the calls of different clients overlapping at random. */
+/** Two or three clients each call their transactions sequentially. Calls of different clients overlap at random. */
 function scheduled(
   transactions: readonly SketchedTransaction[],
   random: () => number,

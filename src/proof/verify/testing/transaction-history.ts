@@ -11,7 +11,7 @@ export interface SketchedTransaction {
 
 type Unnumbered = Omit<HistoryEvent, 'index'>
 
-/** For tests: the call of a transaction, which does not know yet what it will read. */
+/** The invocation event of a transaction. Its reads have no results yet. */
 export const invoke = (process: number | string, { steps }: SketchedTransaction): Unnumbered => ({
   process,
   type: 'invoke',
@@ -19,7 +19,7 @@ export const invoke = (process: number | string, { steps }: SketchedTransaction)
   value: steps.map((step) => (step[0] === 'r' ? ['r', step[1]!, null] : step)),
 })
 
-/** For tests: the end of a transaction. */
+/** The completion event of a transaction. */
 export const end = (
   process: number | string,
   { steps, outcome = 'ok' }: SketchedTransaction,
@@ -30,7 +30,7 @@ export const end = (
   value: steps,
 })
 
-/** For tests: events in this order. */
+/** A history with these events, in this order. */
 export const recordedHistory = (...events: readonly Unnumbered[]): RecordedHistory => ({
   origin: 'jepsen',
   events: events.map((event, index) => ({ index, ...event })),

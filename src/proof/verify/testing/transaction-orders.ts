@@ -75,8 +75,8 @@ export function hasSnapshotOrder(
 }
 
 /**
- * Whether the transactions that write have a serial order, and each that only reads fits into some such order with the
- * same versions of all keys: update serializability.
+ * Update serializability: whether the writing transactions have a serial order, and each read-only transaction fits
+ * into some such order that has the same versions of all keys.
  */
 export function hasUpdateOrder(transactions: readonly Transaction[], accepts: Accepts = () => true): boolean {
   const all = possible(transactions)
@@ -185,7 +185,7 @@ function fits(committed: readonly Transaction[], model: VisibilityModel, accepts
   return search(0)
 }
 
-/** Whether each key that it read and then wrote was, at its commit, as it had read it last. */
+/** Whether each key that the transaction read and then wrote was unchanged between its last read and its commit. */
 function replacesWhatItRead({ operations, outcome }: Transaction, before: Keys): boolean {
   return (
     outcome !== 'ok' ||
@@ -230,7 +230,9 @@ function view(
   return keys
 }
 
-/** Whether a step reads what one of the states holds; of its own writes, what they come upon. */
+/**
+ * Whether a step reads a value of one of the states. For a read of its own writes, the underlying value is compared.
+ */
 export function readsSome(
   { operations, outcome }: Transaction,
   step: number,
@@ -248,8 +250,8 @@ export function readsSome(
 }
 
 /**
- * The keys after the transaction; undefined when it reads something else. It sees `before`, and its writes go onto
- * `installed` where it has not read the key before.
+ * The keys after the transaction, or undefined if its reads do not match. It reads from `before`. Writes to a key that
+ * it has not read yet are applied on top of `installed`.
  */
 function run({ operations, outcome }: Transaction, before: Keys, installed: Keys = before): Keys | undefined {
   const keys = new Map(before)
@@ -257,7 +259,7 @@ function run({ operations, outcome }: Transaction, before: Keys, installed: Keys
   for (const operation of operations) {
     const key = String(operation.key)
     if (operation.kind === 'read') {
-      // What it installed shows all that was there before: then it has seen that.
+      // The installed version contains all earlier elements, so the transaction has seen them.
       const ownFirst = readsOwnFirst({ operations }, key)
       const seesInstalled = lengthOf(before, key) === lengthOf(installed, key)
       if (outcome === 'ok' && ownFirst && !seesInstalled) return undefined

@@ -11,13 +11,15 @@ export type StoreIsolation =
   | 'read-committed'
 
 /**
- * What a store does wrong:
+ * The defects that a store can have:
  *
- * - `dirty-read`: reads find what open transactions wrote. `aborted-read`: what aborted is kept.
- * - `dirty-write`: writes take their place at once, whatever else is open.
- * - `lost-update`: writes that came in between are not looked for. `write-skew`: nor are those of what was only read.
- * - `fractured-read`: the writes of a commit show up one by one.
- * - `stale-read`: snapshots are of some time ago.
+ * - `dirty-read`: reads see the writes of open transactions.
+ * - `aborted-read`: the writes of aborted transactions are kept.
+ * - `dirty-write`: writes are applied immediately, regardless of other open transactions.
+ * - `lost-update`: a commit does not check for concurrent writes to the keys that it writes.
+ * - `write-skew`: a commit does not check for concurrent writes to the keys that it only read.
+ * - `fractured-read`: the writes of a commit become visible one at a time.
+ * - `stale-read`: snapshots are out of date.
  */
 export type StoreFault =
   | 'dirty-read'
@@ -31,7 +33,7 @@ export type StoreFault =
 interface Element {
   readonly value: HistoryValue
   readonly site: 0 | 1
-  /** Number of its commit at its site. */
+  /** The sequence number of the commit at its site. */
   readonly commit: number
 }
 
@@ -60,7 +62,7 @@ export class TransactionStore {
   begin(): StoreTransaction {
     const two = this.isolation === 'parallel-snapshot-isolation'
     const site = two && this.#random() < 0.5 ? 1 : 0
-    // What the other site did arrives now and then.
+    // The other site's commits are replicated at random moments.
     if (two && this.#random() < 0.1) this.#seen[site] = this.#commits[1 - site]!
     const transaction = new StoreTransaction(this, site, this.snapshot(site))
     this.#open.add(transaction)
@@ -103,7 +105,7 @@ export class TransactionStore {
     return [...this.#open].flatMap((each) => (each === but ? [] : each.writesOf(key)))
   }
 
-  /** False when another holds the key's lock. */
+  /** Returns false if another transaction holds the key's lock. */
   lock(key: number, transaction: StoreTransaction): boolean {
     const holder = this.#locks.get(key)
     if (holder === undefined) this.#locks.set(key, transaction)
@@ -123,7 +125,7 @@ export class StoreTransaction {
   readonly #reads = new Set<number>()
   readonly #writes: { readonly key: number; readonly value: HistoryValue }[] = []
   #written = 0
-  /** It ran into a lock, and will abort. */
+  /** The transaction hit a lock, and will abort. */
   #isRefused = false
 
   constructor(store: TransactionStore, site: 0 | 1, snapshot: [number, number]) {

@@ -23,10 +23,10 @@ import {
 
 interface Dependency {
   readonly from: Transaction
-  /** Which of its steps: the read of an `rw`, the last write else. */
+  /** The step that causes the dependency: the read for `rw`, otherwise the last write. */
   readonly fromStep: number
   readonly to: Transaction
-  /** The read of a `wr`, the last write else. */
+  /** The dependent step: the read for `wr`, otherwise the last write. */
   readonly toStep: number
   readonly kind: 'ww' | 'wr' | 'rw'
 }
@@ -34,13 +34,11 @@ interface Dependency {
 type Level = (dependencies: readonly Dependency[], committed: readonly Transaction[], order: Order) => boolean
 
 /**
- * PL-2+, consistent view: what is read is committed and not intermediate (G1a, G1b), no cycle is of `ww` and `wr` alone
- * (G1c) and none has exactly one `rw` (G-single; section 4.1). With an order that counts as a dependency: "strong
- * session".
- *
- * The same is PL-FCV, forward consistent view (section 4.3), of a history that does not say when transactions began: that
- * adds dependencies on what committed before the beginning, which can only make more cycles, and none are added where all
- * began before the first commit.
+ * PL-2+, consistent view: every read is of a committed, final version (G1a, G1b), no cycle consists only of `ww` and
+ * `wr` edges (G1c), and no cycle has exactly one `rw` edge (G-single; section 4.1). If an order counts as a dependency,
+ * this is the "strong session" variant. PL-FCV, forward consistent view (section 4.3), is equivalent for a history
+ * without start times. It adds dependencies on the transactions that committed before a start, which can only add
+ * cycles, and it adds none if all transactions started before the first commit.
  */
 export const consistentView: Level = (dependencies, committed, order) => {
   const steps = stepsOf(dependencies, committed, order)
@@ -50,9 +48,9 @@ export const consistentView: Level = (dependencies, committed, order) => {
 }
 
 /**
- * PL-2L, monotonic view: G1, and once a transaction saw an effect of another, none of its later reads misses one of it, nor
- * of what that depends on (G-monotonic, section 4.2: the transaction unfolded into its steps, which come one after the
- * other, is in a cycle with one `rw`, of its own).
+ * PL-2L, monotonic view: G1 is prohibited, and once a transaction has seen an effect of another, none of its later
+ * reads misses an effect of that transaction or of its dependencies. A violation is G-monotonic (section 4.2): the
+ * transaction, unfolded into its sequential steps, is in a cycle with exactly one `rw` edge, which is its own.
  */
 export const monotonicView: Level = (dependencies, committed, order) => {
   const steps = stepsOf(dependencies, committed, order)
@@ -100,7 +98,10 @@ export function hasVersionOrder(
   })
 }
 
-/** The dependencies by one key, installed in this order; undefined where something was read that was never installed. */
+/**
+ * The dependencies that one key causes under this version order. Undefined if a read saw a version that was never
+ * installed.
+ */
 function dependenciesAt(
   key: string,
   writers: readonly Transaction[],
@@ -154,7 +155,7 @@ function dependenciesAt(
   return dependencies
 }
 
-/** What comes before what, but by anti-dependencies. */
+/** Which transactions precede which, ignoring anti-dependencies. */
 const stepsOf = (
   dependencies: readonly Dependency[],
   committed: readonly Transaction[],
@@ -168,7 +169,7 @@ const stepsOf = (
   ),
 ]
 
-/** Whether steps lead from one node to another; from each to itself they do. */
+/** Whether there is a path from one node to another. Every node reaches itself. */
 function leads<Node>(steps: readonly (readonly [Node, Node])[], from: Node, to: Node): boolean {
   const reached = new Set([from])
   for (const node of reached) for (const [before, after] of steps) if (before === node) reached.add(after)
@@ -176,9 +177,9 @@ function leads<Node>(steps: readonly (readonly [Node, Node])[], from: Node, to: 
 }
 
 /**
- * PL-1, read uncommitted: no two transactions write over each other's writes (G0, section 3.1), so that in some order of
- * them each key was written by one after the other. Of a register nothing is asked but that what was read was written. A
- * list shows all that was written to it until some moment, in that order, and maybe what was undone.
+ * PL-1, read uncommitted: there is no write cycle (G0, section 3.1), so one order of the transactions agrees with the
+ * write order of every key. A read of a register only has to return a value that was written. A read of a list returns
+ * all writes up to some moment, in that order, possibly including writes that were rolled back.
  */
 export function hasWriteOrder(
   transactions: readonly Transaction[],
@@ -201,7 +202,7 @@ export function hasWriteOrder(
             if (kind !== 'read') return true
             const tried = transactions.flatMap((each) => writesOf(each).get(String(key)) ?? [])
             const steps = operations.slice(0, step).filter((each) => equalValues(each.key, key))
-            // What was written on top of what was read can be shown so, though others wrote in between.
+            // A transaction may see its own writes directly after what it read, even if others wrote in between.
             const own = steps[0]?.kind === 'read' ? steps.filter((each) => each.kind !== 'read') : []
             const showsOwn =
               Array.isArray(value) &&

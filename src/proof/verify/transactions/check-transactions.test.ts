@@ -246,7 +246,8 @@ describe('one anomaly each, of lists', () => {
   })
 
   test('G2-item-process and G2-item-realtime: two missed writes, closed by the order of a client, or of time', () => {
-    // The last reads x before the long one appends to it, which reads y before the first one appends to that.
+    // The last transaction reads x before the long one appends to x. The long one reads y before the first appends to
+    // y.
     const first = steps(['append', 'y', 1])
     const long = steps(['r', 'y', []], ['append', 'x', 1])
     const last = steps(['r', 'x', []])

@@ -44,7 +44,7 @@ const definitions: readonly Definition[] = [
   ['prefix', (all, accepts) => hasSnapshotOrder(all, false, 'none', accepts)],
 ]
 
-/** These try far more: every fifth history is enough, or every third where many are asked for. */
+/** These definitions are much slower, so they check only every fifth history, or every third in a long run. */
 const costly: readonly Definition[] = [
   ...(
     [
@@ -69,8 +69,8 @@ const costly: readonly Definition[] = [
 ]
 
 /**
- * The same, where some list can have been all that was read of a key and all is known to have committed or not: of reads
- * these ask little, so that what they show may have been undone.
+ * These are checked only if one list explains all reads of each key, and every transaction's outcome is known. They
+ * constrain reads only weakly, so a read may show writes that were rolled back.
  */
 const uncommitted: readonly Definition[] = [
   ['read-uncommitted', (all, accepts) => hasWriteOrder(all, 'none', accepts)],
@@ -198,14 +198,15 @@ describe.each(families)(
           isWhole &&
           !counts.has('incompatible-order') &&
           transactions.every(({ outcome }) => outcome !== 'unknown')
-        // Versions need not follow what was read here.
+        // With this option, a written version need not follow the version that was read.
         const acceptsUncommitted = isSearched ? undefined : accepts
         for (const [model, isAllowed] of uncommitted)
           hold(model, isAllowed(transactions, acceptsUncommitted), isOneList)
         for (const [model, isAllowed] of inPart) {
           if (models.violated.includes(model)) hold(model, isAllowed(transactions, accepts))
         }
-        // Asked for by name, more is looked for; and what stands for it has to be right where all is known.
+        // Requesting a model by name enables more checks. Its `valid` verdict must be right if the history is fully
+        // known.
         const [claimed, isClaimAllowed] = inPart[Math.floor(seed / costlyEvery) % inPart.length]!
         const { verdict } = checkTransactions(history, { workload, consistency: claimed, ...options })
         if (verdict === 'invalid' || (verdict === 'valid' && (isWhole || isSearched || isTold))) {

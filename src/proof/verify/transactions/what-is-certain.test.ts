@@ -206,7 +206,7 @@ test('forward consistent view says no more than consistent view of what has no r
 })
 
 describe('single objects', () => {
-  /** Calls and ends in this order; a transaction that never ends is open all the time. */
+  /** Invocations and completions in this order. A transaction without a completion stays open throughout. */
   const checkAll = (history: ReturnType<typeof recordedHistory>, ...models: readonly string[]) =>
     models.map(
       (consistency) =>
@@ -315,7 +315,7 @@ describe('single objects', () => {
   })
 
   test('causal consistency is not taken for PRAM', () => {
-    // The list shows what the first of its writers appended, but only the second was seen: no order of single steps has that.
+    // The list shows the first writer's element, but only the second writer was seen. No order of steps explains that.
     const first = steps(['append', 'y', 1], ['append', 'x', 1])
     const second = steps(['append', 'x', 2])
     const history = recordedHistory(

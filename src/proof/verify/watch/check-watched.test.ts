@@ -9,7 +9,7 @@ import { checkWatched } from './check-watched.ts'
 
 type Change = readonly [name: string, value: number, version: number]
 
-/** Writes one after the other, then what each watcher was shown by its watches. */
+/** Sequential writes, followed by the changes that each watcher received. */
 function check(
   writes: readonly { readonly change: Change; readonly type?: 'ok' | 'fail' | 'info' }[],
   watchers: Readonly<Record<string, readonly (readonly Change[] | 'compacted')[]>>,
@@ -194,7 +194,7 @@ function anyWatches(seed: number): HistoryEvent[] {
   return events
 }
 
-/** Whether in some order of all that was done each watcher was shown what came next, by trying every order. */
+/** Tries every order of the operations, to find one in which each watcher received consecutive changes. */
 function hasOrderOfChanges(events: readonly HistoryEvent[]): boolean {
   const operations = pairEvents({ origin: 'dure', events: [...events] })
   const writes = operations.filter(({ f, outcome }) => f !== 'watch' && outcome !== 'failed')

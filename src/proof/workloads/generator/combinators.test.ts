@@ -19,8 +19,8 @@ import type { CallEnd, Generator, Request } from './generator.ts'
 const named = (f: string): Generator => repeat(() => ({ f, value: null }))
 
 /**
- * Workers that take turns until all are done, one millisecond a turn; each call lasts `callMs`. Says what was called, by
- * whom and when.
+ * Runs workers round-robin until all are done, at one millisecond per round. Each call lasts `callMs`. Returns each
+ * call with its worker and time.
  */
 function play(
   generator: Generator,

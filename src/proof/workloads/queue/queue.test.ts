@@ -4,7 +4,7 @@ import { queue } from './queue.ts'
 
 type Call = readonly [f: 'enqueue' | 'dequeue' | 'drain', type: EventType, value: HistoryValue]
 
-/** As a thread judges a history that it has read: by a plan that made none of it. */
+/** Checks a history with a fresh plan, as a checker thread does after reading the history from a file. */
 function judged(...calls: readonly Call[]) {
   const events = calls.flatMap(([f, type, value], process): HistoryEvent[] => {
     const asked = f === 'enqueue' ? value : null

@@ -26,7 +26,7 @@ const found = (verdict: Verdict): CheckResult => ({
   spent: { steps: 0, memoryBytes: 0 },
 })
 
-/** Ten seconds of reads by two workers, each answered as long as the store is up at that time, on virtual time. */
+/** Ten virtual seconds of reads by two workers. A read succeeds if the store is up at that time. */
 async function run(
   isUp: (nowMs: number) => boolean,
   { plan = {}, ...hooks }: TestHooks & { readonly plan?: Partial<RunPlan> } = {},

@@ -4,7 +4,7 @@ import { callStatistics, faultSpans } from './run-statistics.ts'
 
 const MS = 1e6
 
-/** `process type f at`, one event each; of the nemesis with what it struck. */
+/** Each line is one event: `process type f at`. A nemesis event also names its target. */
 function history(...lines: readonly string[]): HistoryEvent[] {
   return lines.map((line, index) => {
     const [process, type, f, at, ...rest] = line.split(' ') as [string, HistoryEvent['type'], string, string]

@@ -56,7 +56,7 @@ export type Defect = (typeof defects)[number]
 
 /** The share of the eligible calls in which the defect occurs. */
 const DEFECT_RATE = 0.1
-/** The duration of an operation that should be atomic, and the age of a stale read. */
+/** How long a defective non-atomic operation takes, and how old a stale read is. */
 const MOMENT_MS = 30
 const ROWS_BEHIND = 10
 const WRITES_UNTIL_FORGOTTEN = 200

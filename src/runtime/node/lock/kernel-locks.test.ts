@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { kernelLocks } from './kernel-locks.ts'
 
-/** Which system calls lock the file `lock`, when the kernel answers `EINVAL` to those in `unknown`. */
+/** The system calls that lock the file `lock`, when the kernel returns `EINVAL` for those in `unknown`. */
 function callsFor(platform: NodeJS.Platform, unknown: readonly string[] = []): string[] {
   const calls: string[] = []
   const answer = (call: string): void => {

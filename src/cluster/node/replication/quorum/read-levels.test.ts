@@ -8,7 +8,7 @@ import { SimulatedTestCluster } from '../../../../proof/clusters/simulated/simul
 import { ring } from '../../../../protocols/placement/ring.ts'
 import { SIBLINGS_MAX } from '../../../../protocols/quorum/siblings.ts'
 
-/** One keyspace through node 1, which `cut` isolates, and through node 3. */
+/** Two clients of one keyspace: one connected to node 1, which `cut` isolates, and one connected to node 3. */
 async function twoServices(options?: LeaderlessOptions) {
   const cluster = new SimulatedTestCluster(3, 7)
   const [first, dure] = [await cluster.open({ node: 1 }), await cluster.open({ node: 3 })]

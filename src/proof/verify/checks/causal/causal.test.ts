@@ -124,7 +124,7 @@ describe('a causal register', () => {
   })
 })
 
-/** Writes of new values and reads of all; `show` may hide some. */
+/** Writes of new values, and reads of all values. `show` may hide some from a read. */
 function simulateWrites(
   seed: number,
   operations: number,
@@ -143,7 +143,7 @@ function simulateWrites(
   })
 }
 
-/** Each write that was seen against each that was acknowledged before it was called. */
+/** Compares each observed write with every write that was acknowledged before it was called. */
 function slowReverse(operations: readonly RecordedOperation[]): string {
   const writes = operations.filter(({ f }) => f === 'write')
   const reads = operations.filter(({ f, outcome }) => f === 'read' && outcome === 'ok')

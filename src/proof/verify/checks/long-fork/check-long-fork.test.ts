@@ -10,7 +10,7 @@ import { checkLongFork } from './check-long-fork.ts'
 const readOf = (keys: readonly number[], seen: (key: number) => boolean): HistoryValue =>
   keys.map((key) => ['r', key, seen(key) ? 1 : null])
 
-/** Writes of keys in groups of three, and reads of a group in any order; `sees` says what a process sees. */
+/** Writes keys in groups of three, and reads each group in random order. `sees` decides which writes a process sees. */
 function simulateForks(
   seed: number,
   sees: (written: readonly number[], key: number, process: number, tools: Tools) => boolean,

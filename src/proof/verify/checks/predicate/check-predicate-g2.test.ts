@@ -6,7 +6,7 @@ import { simulateClients } from '../testing/simulate-clients.ts'
 import { expectAgreement } from '../testing/tiny-histories.ts'
 import { checkPredicateG2 } from './check-predicate-g2.ts'
 
-/** Two inserts a key, of which `admits` says which succeed. */
+/** Two inserts per key. `admits` decides which of them succeed. */
 function simulateInserts(
   seed: number,
   operations: number,

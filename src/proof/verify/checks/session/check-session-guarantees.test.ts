@@ -49,7 +49,7 @@ interface Did {
   readonly version: number
 }
 
-/** The four definitions, word for word, of one session whose versions are known. */
+/** A literal implementation of the four definitions, for one session whose versions are known. */
 function keeps(guarantee: SessionGuarantee, session: readonly Did[]): boolean {
   return session.every((later, at) =>
     session.slice(0, at).every((earlier) => {

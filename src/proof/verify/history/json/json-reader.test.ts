@@ -22,10 +22,10 @@ function problemOf(text: string): string {
   throw new Error('nothing was wrong')
 }
 
-/** What JSON.parse gives, with Maps for objects. */
+/** The result of JSON.parse, with objects converted to Maps. */
 function withMaps(value: unknown): HistoryValue {
   if (Array.isArray(value)) return value.map(withMaps)
-  // Printed without an exponent it is an integer of more digits than a double holds.
+  // Printed without an exponent, it is an integer with more digits than a double can hold.
   if (typeof value === 'number' && /^-?\d{16,}$/.test(String(value)) && !Number.isSafeInteger(value))
     return BigInt(String(value))
   if (typeof value !== 'object' || value === null) return value as HistoryValue
@@ -37,7 +37,7 @@ describe('the reader of JSON', () => {
     fc.assert(
       fc.property(fc.json(), fc.nat(), (text, place) => {
         const value = JSON.parse(text)
-        // JSON.parse keeps the last of equal keys, and `__proto__` is no key of an object.
+        // JSON.parse keeps only the last of duplicate keys, and `__proto__` is not an ordinary object key.
         fc.pre(!text.includes('__proto__'))
         const expected = withMaps(value)
         expect(read(text)).toEqual(expected)

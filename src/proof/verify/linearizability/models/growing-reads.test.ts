@@ -10,7 +10,7 @@ import { set } from './set.ts'
 const WRITES = 2_000
 const READ_EVERY = 20
 
-/** One write after another, and now and then a read of all. */
+/** Sequential writes, with occasional reads of the whole value. */
 function growing<Input>(write: (element: number) => Input, read: Input): History<Input, readonly number[]> {
   const operations: Operation<Input, readonly number[]>[] = []
   const add = (input: Input, output: readonly number[] | undefined): void => {

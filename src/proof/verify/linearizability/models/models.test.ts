@@ -13,7 +13,7 @@ import type { Witness } from '../witness/witness.ts'
 // biome-ignore lint/suspicious/noExplicitAny: the tests run over models of all types.
 type Any = any
 
-/** More: `DURE_LINEARIZABILITY_HISTORIES=100000`. */
+/** For a longer run, set `DURE_LINEARIZABILITY_HISTORIES=100000`. */
 const HISTORIES_PER_OBJECT = Number(process.env.DURE_LINEARIZABILITY_HISTORIES ?? 1_000)
 
 const objects = Object.entries(simulatedObjects)
@@ -56,7 +56,7 @@ describe('each model against every order there is', () => {
   )
 })
 
-/** Without the witness, which takes longer. */
+/** Skips the witness, which is slow to compute. */
 function verdictOf(history: History<Any, Any>, model: Model<Any, Any, Any>): 'valid' | 'invalid' | undefined {
   const specification = specificationOf(model)
   for (const { operations, keys } of partsOf(history, specification)) {
@@ -89,7 +89,7 @@ function expectIrreducible(
   { conflict, blocked, isIrreducible, prefix }: Witness,
   seed: number,
 ): void {
-  // The order that is shown holds all that had returned, and each of it once.
+  // The reported order contains every operation that had returned, exactly once.
   const parts = partsOf(history, specificationOf(model))
   const part = parts.find(({ operations }) => operations.some(({ call }) => call === blocked.call))!
   const returned = part.operations.filter((each) => each.outcome === 'ok' && each.return! < blocked.return!)

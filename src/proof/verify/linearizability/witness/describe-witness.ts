@@ -239,7 +239,7 @@ function explain({ blocked, lastSteps, hidden, conflict, isDrawn, isIrreducible 
   }
   const { text, call, process } = blocked
   lines.push(
-    'There is no place, in this or any other order, for:',
+    'This operation cannot be linearized in any order:',
     `  ${text}   (call ${call}, process ${process})`,
   )
   lines.push(

@@ -23,7 +23,7 @@ export function historyOf(sketch: Sketch): IsolationHistory {
   return builder.build()
 }
 
-/** AWDIT's text of a sketch; the initial state is 0 there. */
+/** The sketch in AWDIT's text format, where the initial state is 0. */
 export function textOf(sketch: Sketch): string {
   const sessions = sketch.map((session) =>
     session

@@ -41,7 +41,7 @@ export function storeHistory(options: StoreHistoryOptions, sink: StoreHistorySin
   const below = (count: number): number => Math.floor(random() * count)
   const transactions = Math.max(1, Math.round(options.operations / operationsPerTransaction))
   const store = newStore(options, below)
-  // Operations as key and value in turn; a write's key is stored as -1 - key.
+  // Operations are stored as alternating keys and values. A write's key is stored as -1 - key.
   const bySession = Array.from({ length: sessions }, (): number[][] => [])
   let value = 1
   for (let at = 0; at < transactions; at++) {
@@ -83,7 +83,7 @@ function give(bySession: readonly (readonly number[])[][], sink: StoreHistorySin
 }
 
 interface Store {
-  /** What a transaction of the session sees from now on, as a number that the store understands. */
+  /** The snapshot for the session's next transaction, as a number that only this store interprets. */
   begin(session: number): number
   /** -1 for the initial state. */
   read(snapshot: number, key: number): number

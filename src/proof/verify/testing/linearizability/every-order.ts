@@ -38,7 +38,7 @@ export function hasOrder<State, Input, Output>(
   return search(operations, model.initial, -1)
 }
 
-/** The operations of a history as the checker takes them. */
+/** Converts a history to the operations that the checker accepts. */
 export const asTried = <Input, Output>(
   history: readonly Operation<Input, Output>[],
 ): TriedOperation<Input, Output>[] =>

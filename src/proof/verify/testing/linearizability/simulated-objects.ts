@@ -20,7 +20,7 @@ export interface SimulatedObject {
   readonly model: AnyLibraryModel
   readonly correct: AnySimulated
   readonly broken: Readonly<Record<string, AnySimulated>>
-  /** Only small histories of it can be decided. */
+  /** The checker can decide only small histories of this model. */
   readonly isHard?: boolean
 }
 

@@ -112,8 +112,8 @@ const definitions = {
   'parallel-snapshot-isolation': {
     title: 'parallel snapshot isolation',
     scope: 'transactions',
-    // With the acyclicity of writes and reads before one anti-dependency it is consistent view as well (Cerone, Gotsman
-    // and Yang 2015, "Transaction Chopping for Parallel Snapshot Isolation").
+    // PSI forbids cycles that consist of write and read dependencies plus one anti-dependency, so it implies consistent
+    // view (Cerone, Gotsman and Yang 2015, "Transaction Chopping for Parallel Snapshot Isolation").
     implies: ['causal-cerone', 'update-atomic', 'consistent-view'],
     aliases: ['PSI'],
   },
