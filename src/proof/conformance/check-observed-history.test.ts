@@ -36,6 +36,8 @@ describe('what the concurrent clients of a conformance case saw', () => {
   })
 
   it('is convicted when reads are late', async () => {
-    await expect(runOver((model) => new ReadsOneLate(model))).rejects.toThrow(/This operation cannot be linearized/)
+    await expect(runOver((model) => new ReadsOneLate(model))).rejects.toThrow(
+      /This operation cannot be linearized/,
+    )
   })
 })

@@ -2,13 +2,13 @@ import type { CheckResult } from '../verify/verdict/verdict.ts'
 import type { TestRecord } from '../workloads/run/test-record.ts'
 import type { ReportOperation } from './history/report-operation.ts'
 
-/** What every section of a report looks at. */
+/** The input of every section of a report. */
 export interface ReportSubject {
   readonly record: TestRecord
   /** The checker's full result, which has more than the record; undefined if it is not available. */
   readonly checked: CheckResult | undefined
   readonly operations: readonly ReportOperation[]
-  /** When the first event was; all times that a page shows count from here. */
+  /** The time of the first event. All times on the page are relative to it. */
   readonly startMs: number
   /** The operation that an event began or ended. */
   readonly operationOf: (event: number) => ReportOperation | undefined

@@ -1,6 +1,6 @@
 import { close, constants, open, write } from 'node:fs'
 
-/** The page cache writes in the same unit. Every disk accepts it without a read-modify-write. */
+/** The block size of the page cache. Every disk writes such a block without a read-modify-write. */
 const BLOCK_BYTES = 4_096
 const BLOCKS_BYTES_MAX = 1 << 20
 

@@ -13,7 +13,7 @@ const env = {
   NODE_COMPILE_CACHE: join(import.meta.dirname, '../../../node_modules/.cache/compiled'),
 }
 
-/** They take seconds, and on a machine where many others compute a minute. */
+/** The programs normally take seconds, but up to a minute on a busy machine. */
 const TIMEOUT_MS = 150_000
 
 /** Runs a program as its user would; `dure` is today's code. Fails when it ends with an error. */

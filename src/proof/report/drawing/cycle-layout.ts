@@ -8,7 +8,7 @@ export interface CycleLayout {
   readonly height: number
   /** The centers of the boxes. */
   readonly nodes: readonly Point[]
-  /** One for each node: to the next, the last one to the first. */
+  /** One arrow from each node to the next, and from the last to the first. */
   readonly edges: readonly { readonly path: string; readonly label: Point }[]
 }
 
@@ -17,15 +17,15 @@ export const BOX_HEIGHT = 56
 const MARGIN = 10
 /** The gap between the end of an arrow and its box. */
 const AIR = 5
-/** Between boxes: room for an arrow with its label. */
+/** The gap between boxes, which fits an arrow with its label. */
 const GAP_X = 124
 const GAP_Y = 68
 /** The curvature of arrows between two adjacent boxes. */
 const BULGE = 96
 
 /**
- * Boxes clockwise in two columns, the first one at the top left; two side by side, three with one on the left. Arrows
- * between boxes of a column are straight, so that labels have their place however long a cycle is.
+ * Lays out boxes clockwise in two columns, starting at the top left. Two boxes are side by side; of three, one is on
+ * the left. Arrows within a column are straight, so that their labels fit however long the cycle is.
  */
 export function layOutCycle(count: number): CycleLayout {
   const places = placesOf(count)
@@ -73,7 +73,7 @@ function edgeBetween(from: Point, to: Point, bulge: number): CycleLayout['edges'
   }
 }
 
-/** Where the way from the middle of a box to a point leaves the box. */
+/** The point at which a line from the center of a box to a target crosses the box's border. */
 function border(box: Point, towards: Point): Point {
   const [dx, dy] = [towards.x - box.x, towards.y - box.y]
   const share = Math.min(

@@ -6,14 +6,14 @@ import type { Transaction } from '../../verify/transactions/transaction.ts'
 import { type Html, html } from '../html/html.ts'
 import { BOX_HEIGHT, BOX_WIDTH, type CycleLayout, layOutCycle } from './cycle-layout.ts'
 
-/** What fits into a box. */
+/** The number of characters that fit into a box. */
 const STEPS_WIDTH = 30
 /** Longer cycles are described only in words. */
 export const CYCLE_EDGES_MAX = 10
 
 /**
- * Transactions each of which must come before the next, as boxes with an arrow from each to the one after it. Arrows have
- * the numbers of the sentences that explain them.
+ * Draws a dependency cycle, with a box for each transaction and an arrow to the one that must follow it. Each arrow has
+ * the number of the sentence that explains it.
  */
 export function drawCycle({ edges }: Cycle, transactions: readonly Transaction[]): Html {
   const layout = layOutCycle(edges.length)
@@ -33,7 +33,7 @@ function drawBox({ x, y }: { x: number; y: number }, transaction: Transaction, n
   return html`<a class="transaction" href="#op-${transaction.call}"><title>T${number}: ${describeSteps(transaction, 400)}</title><rect class="box" x="${x - BOX_WIDTH / 2}" y="${y - BOX_HEIGHT / 2}" width="${BOX_WIDTH}" height="${BOX_HEIGHT}" rx="6"/><text class="box-name" x="${x - BOX_WIDTH / 2 + 12}" y="${y - 7}">T${number}</text><text class="box-place" x="${x + BOX_WIDTH / 2 - 12}" y="${y - 7}">${describeLocation(transaction)}</text><text class="box-steps" x="${x - BOX_WIDTH / 2 + 12}" y="${y + 15}">${describeSteps(transaction, STEPS_WIDTH)}</text></a>`
 }
 
-/** What an arrow says of its two ends. */
+/** The meaning of a dependency, for the legend and the arrow's tooltip. */
 export function meaningOf(kind: DependencyKind): string {
   switch (kind) {
     case 'ww':

@@ -22,7 +22,7 @@ function drawBar({ operation, x, y, width, isOpen }: SpaceTime['bars'][number]):
   const { text, call, outcome, role } = operation
   const isBlocked = role === 'blocked'
   const middle = y + BAR_HEIGHT / 2
-  // What may take effect later has no right end.
+  // An operation that may still take effect has a bar that is open on the right.
   const shape = isOpen
     ? html`<path class="bar" d="M${x + width} ${y}H${x + 4}a4 4 0 0 0-4 4V${y + BAR_HEIGHT - 4}a4 4 0 0 0 4 4H${x + width}"/>`
     : html`<rect class="bar" x="${x}" y="${y}" width="${width}" height="${BAR_HEIGHT}" rx="4"/>`

@@ -3,7 +3,7 @@ export interface DrawnOperation {
   readonly process: string
   readonly text: string
   readonly call: number
-  /** Undefined for what never ended, or may take effect later: the bar stays open. */
+  /** Undefined if the operation never completed, or may take effect later. Its bar is then open-ended. */
   readonly end: number | undefined
   readonly outcome: 'ok' | 'failed' | 'unknown'
   /** `blocked` cannot be ordered. `context` is valid and shows what preceded the conflict. */
@@ -30,7 +30,7 @@ export const TOP = 10
 const FOOT = 26
 /** The character width of the bars' monospace font. */
 export const CHARACTER_WIDTH = 6.9
-/** Between events that follow each other: room for their numbers. */
+/** The minimum distance between consecutive events, which fits their numbers. */
 const GAP_MIN = 26
 const DIGIT_WIDTH = 7
 const BAR_PADDING = 20

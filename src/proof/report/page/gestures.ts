@@ -9,7 +9,10 @@ export interface ChartActions {
   onHover?(row: number, event: PointerEvent | undefined): void
 }
 
-/** Drag to zoom in, with a finger to move; double-click for the whole run; the wheel with Ctrl zooms, sideways moves. */
+/**
+ * Mouse dragging zooms in, and touch dragging pans. A double-click shows the whole run. The wheel zooms with Ctrl, and
+ * pans when scrolled sideways.
+ */
 export function listenToChart(surface: Surface, view: View, actions: ChartActions): void {
   const { canvas } = surface
   let start: { readonly x: number; readonly time: number } | undefined
@@ -77,7 +80,7 @@ function listenToWheel(surface: Surface, view: View): void {
   )
 }
 
-/** The strip of the whole run: drag the frame, or draw another. */
+/** Gestures on the overview strip: drag the frame to pan, or drag elsewhere to select a new range. */
 export function listenToOverview(surface: Surface, view: View): void {
   const { canvas } = surface
   let grip: { readonly kind: 'move' | 'draw'; readonly time: number } | undefined

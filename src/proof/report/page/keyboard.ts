@@ -47,7 +47,7 @@ function laneOf({ lanes, columns }: Run, row: number): number {
   return lanes.laneOf[columns.process[row]!]!
 }
 
-/** The next one in the row, or the first that is shown where none is selected. */
+/** The next operation in the row, or the first visible one if none is selected. */
 function neighbour(run: Run, view: View, step: number): number {
   if (view.selected < 0) return nearest(run, run.lanes.rows[0], view.range.from)
   const rows = run.lanes.rows[laneOf(run, view.selected)]!
@@ -60,7 +60,7 @@ function inLane(run: Run, view: View, step: number): number {
   return nearest(run, lane, run.columns.from[view.selected]!)
 }
 
-/** The first of a row that is open at a time or comes after it, else the last. */
+/** The row's first operation that is in flight at this time or starts later; otherwise its last operation. */
 function nearest({ columns }: Run, rows: Int32Array | undefined, time: number): number {
   if (rows === undefined) return -1
   return rows.find((row) => columns.to[row]! >= time) ?? rows.at(-1) ?? -1

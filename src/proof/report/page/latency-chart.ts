@@ -12,7 +12,7 @@ const PANEL_GAP = 10
 const BIN_PIXELS = 14
 /** Fewer calls give no meaningful p99. */
 const CALLS_IN_BIN = 12
-/** Fewer points make no line. */
+/** The minimum number of points for drawing a line. */
 const BINS_MIN = 6
 /** The size of a point. */
 const CELL = 2
@@ -118,7 +118,7 @@ export class LatencyChart {
     context.globalAlpha = 1
   }
 
-  /** Calls of a function that began in what is shown. */
+  /** The calls of a function that started in the visible time range. */
   #shown(f: number): Int32Array {
     const { from } = this.#run.columns
     const { range } = this.#view
@@ -151,7 +151,7 @@ export class LatencyChart {
         const [x, y] = [surface.xOf(line.at[bin]!), this.#yOf(value, top, height)]
         if (isDown) context.lineTo(x, y)
         else context.moveTo(x, y)
-        // A bin alone is a short stroke.
+        // An isolated bin is drawn as a short stroke.
         if (!isDown && Number.isNaN(values[bin + 1] ?? Number.NaN)) context.lineTo(x + 3, y)
         isDown = true
       }

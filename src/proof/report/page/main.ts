@@ -120,7 +120,7 @@ function followHash(run: Run, view: View, behavior: ScrollBehavior = 'auto'): vo
   box('timeline')!.querySelector('canvas')!.focus({ preventScroll: true })
 }
 
-/** With the other operations of its anomaly where they are not too far. */
+/** Also shows the other operations of its anomaly, if they are close enough in time. */
 function showAround({ columns, packed }: Run, view: View, row: number): void {
   const call = columns.call[row]!
   const others = packed.anomalies.find(({ calls }) => calls.includes(call))?.calls ?? [call]

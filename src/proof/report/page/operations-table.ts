@@ -6,7 +6,7 @@ import type { View } from './view.ts'
 
 const PAGE = 50
 
-/** All operations, a page at a time: what does not match the filter is left out. */
+/** A paginated table of the operations that match the filter. */
 export class OperationsTable {
   readonly #run: Run
   readonly #view: View

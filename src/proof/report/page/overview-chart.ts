@@ -7,7 +7,7 @@ import type { View } from './view.ts'
 const HEIGHT = 48
 const BIN_PIXELS = 3
 
-/** The whole run in a strip: how much was done, faults, anomalies, and a frame around what the charts show. */
+/** An overview strip of the whole run: throughput, faults, anomalies, and a frame around the visible time range. */
 export class OverviewChart {
   readonly surface: Surface
   readonly #run: Run
@@ -68,7 +68,7 @@ export class OverviewChart {
     return rateBins(this.#run.columns, whole, width)
   }
 
-  /** Where anomalies are. */
+  /** Marks the times of anomalies. */
   #marks(context: CanvasRenderingContext2D): void {
     const { columns } = this.#run
     context.fillStyle = palette().wrong

@@ -11,7 +11,7 @@ const AXIS = 24
 const TOP = 10
 const BIN_PIXELS = 6
 
-/** Completed calls per second, in bars: those that were acknowledged below, unknown ones on top. */
+/** Completed calls per second as stacked bars, with acknowledged calls at the bottom and unknown ones on top. */
 export class RateChart {
   readonly surface: Surface
   readonly #run: Run

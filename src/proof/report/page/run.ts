@@ -7,7 +7,7 @@ export interface Run {
   readonly packed: PackedHistory
   readonly columns: OperationColumns
   readonly lanes: Lanes
-  /** By function. */
+  /** Indexed by function. */
   readonly rowsOf: readonly Int32Array[]
   readonly whole: TimeRange
 }

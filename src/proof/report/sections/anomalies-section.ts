@@ -137,7 +137,7 @@ function conflictInWords(
   ]
 }
 
-/** Where few are drawn there is room to say more of each. */
+/** The fewer operations are drawn, the longer their labels can be. */
 const charactersFor = (count: number): number => (count === 1 ? 110 : count <= 3 ? 60 : 36)
 
 function drawnOperation(operation: ReportOperation, charactersMax: number): DrawnOperation {

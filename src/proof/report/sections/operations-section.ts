@@ -1,6 +1,6 @@
 import { type Html, html } from '../html/html.ts'
 
-/** Where the page's script lists operations. */
+/** The filter form and the empty table that the page's script fills with operations. */
 export function operationsSection(functions: readonly string[], anomalies: number): Html {
   return html`<section id="operations" aria-labelledby="operations-title" class="scripted">
 <div class="head"><h2 id="operations-title">All operations</h2><output id="found" aria-live="polite"></output></div>

@@ -1,6 +1,6 @@
 import { type Html, html } from '../html/html.ts'
 
-/** Where the page's script draws: operations, latency and rate on one axis of time. */
+/** The canvases on which the page's script draws operations, latency and rate along one time axis. */
 export function timeSection(hasTimes: boolean): Html {
   return html`<section id="time" aria-labelledby="time-title" class="scripted">
 <div class="head"><h2 id="time-title">Operations over time</h2>

@@ -5,7 +5,7 @@ import { type Html, html } from '../html/html.ts'
 import { linkEvents } from '../html/link-events.ts'
 import type { ReportSubject } from '../report-subject.ts'
 
-/** The verdict and why, before anything else; then what was tested, in a line of facts. */
+/** The page header: the verdict and its reason, followed by a line of facts about the run. */
 export function verdictSection({ record, operations, operationOf }: ReportSubject): Html {
   const { setup, results } = record
   const { verdict, summary, durationMs, calls, faultSpans, isInterrupted } = results

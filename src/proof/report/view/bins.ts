@@ -5,14 +5,14 @@ export interface RateBins {
   /** By bin and outcome: `counts[3 * bin + outcome]`. */
   readonly counts: Uint32Array
   readonly size: number
-  /** Where the first one begins. */
+  /** The start time of the first bin. */
   readonly start: number
   readonly width: number
   /** The highest call count of any bin. */
   readonly most: number
 }
 
-/** How many operations ended when, by outcome. */
+/** Counts completed operations by time bin and outcome. */
 export function rateBins(
   operations: { readonly size: number; readonly to: Float64Array; readonly outcome: Uint8Array },
   range: TimeRange,
@@ -74,7 +74,7 @@ export function quantileLine(
   return { at, median, p99 }
 }
 
-/** The least value that so large a share of the others does not exceed. */
+/** The quantile: the smallest value that at least this fraction of the values do not exceed. */
 function quantile(sorted: Float64Array, share: number): number {
   return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)]!
 }

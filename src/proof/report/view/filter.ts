@@ -9,10 +9,10 @@ export interface OperationFilter {
   readonly outcome?: number
   /** Part of a key's text. */
   readonly key?: string
-  /** Part of a value, an answer or an error. */
+  /** A substring of a value, a response or an error. */
   readonly text?: string
   readonly isAnomalous?: boolean
-  /** Open at some moment of this time. */
+  /** Matches operations that were in flight at some moment in this time range. */
   readonly from?: number
   readonly to?: number
 }

@@ -1,10 +1,10 @@
-/** Which process comes in which row of a timeline. */
+/** The assignment of processes to the rows (lanes) of a timeline. */
 export interface Lanes {
-  /** By process. */
+  /** The lane of each process. */
   readonly laneOf: Int32Array
-  /** Rows of operations by lane, in the order of time. */
+  /** For each lane, the row indexes of its operations in time order. */
   readonly rows: readonly Int32Array[]
-  /** Processes by lane, in the order in which they come in. */
+  /** For each lane, its processes in order of appearance. */
   readonly processes: readonly (readonly number[])[]
 }
 

@@ -6,13 +6,13 @@
 export interface PackedHistory {
   readonly functions: readonly string[]
   readonly processes: readonly string[]
-  /** Keys, values and answers, as a person reads them. */
+  /** Keys, values and responses, formatted for display. */
   readonly texts: readonly string[]
   /** Strings were truncated to this length, to keep the page small. */
   readonly charactersMax: number
   readonly hasTimes: boolean
   readonly call: readonly number[]
-  /** From the call to the end, in events; 0 where nothing ended it. */
+  /** The number of events from the call to its completion; 0 if it never completed. */
   readonly events: readonly number[]
   readonly time: readonly number[]
   readonly duration: readonly number[]
@@ -42,7 +42,7 @@ export interface PackedFault {
 
 export interface PackedAnomaly {
   readonly name: string
-  /** Calls of its operations. */
+  /** The call events of the anomaly's operations. */
   readonly calls: readonly number[]
 }
 
@@ -51,11 +51,11 @@ export const FAILED = 1
 export const UNKNOWN = 2
 export const outcomeNames = ['ok', 'failed', 'unknown'] as const
 
-/** The same in typed arrays, for going over a hundred thousand operations while the mouse moves. */
+/** The history in typed arrays, so that a hundred thousand operations can be scanned on every mouse move. */
 export interface OperationColumns {
   readonly size: number
   readonly call: Int32Array
-  /** Event that ended it; -1 where nothing did. */
+  /** The completion event; -1 if the operation never completed. */
   readonly end: Int32Array
   /** Microseconds. */
   readonly from: Float64Array
@@ -67,7 +67,7 @@ export interface OperationColumns {
   readonly value: Int32Array
   readonly answer: Int32Array
   readonly error: Int32Array
-  /** 1 where it takes part in an anomaly. */
+  /** 1 if the operation is part of an anomaly. */
   readonly isAnomalous: Uint8Array
 }
 
@@ -93,7 +93,7 @@ export function unpackColumns(packed: PackedHistory): OperationColumns {
   }
 }
 
-/** Differences of neighbours, from 0. */
+/** Delta-encodes the values, starting from 0. */
 export function differences(values: readonly number[]): number[] {
   return values.map((value, i) => value - (i === 0 ? 0 : values[i - 1]!))
 }
