@@ -41,6 +41,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
     async () => (await import('./migrate/migrate-command.ts')).addMigrateCommand,
     async () => (await import('./backup/backup-command.ts')).addBackupCommand,
     async () => (await import('./backup/restore-command.ts')).addRestoreCommand,
+    async () => (await import('./copy/copy-command.ts')).addCopyCommand,
   ],
   'Cluster:': [
     async () => (await import('./cluster/up-command.ts')).addUpCommand,

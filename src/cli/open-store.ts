@@ -43,16 +43,20 @@ async function openEtcd(
   options: GlobalOptions,
 ): Promise<KeyValueStore> {
   refuseNode(options, 'etcd')
-  const { [USERNAME]: username, [PASSWORD]: password } = env
-  if ((username === undefined) !== (password === undefined)) {
-    const [given, missing] = username === undefined ? [PASSWORD, USERNAME] : [USERNAME, PASSWORD]
-    throw new DureError('invalid', `${given} is set and ${missing} is not: etcd needs both, or neither`)
-  }
+  const login = etcdLogin(env)
   const { etcd } = await import('../engines/etcd/etcd.ts')
-  return etcd({
-    endpoints,
-    ...(username !== undefined && password !== undefined && { username, password }),
-  }).open()
+  return etcd({ endpoints, ...login }).open()
+}
+
+export function etcdLogin(env: NodeJS.ProcessEnv): {
+  readonly username?: string
+  readonly password?: string
+} {
+  const { [USERNAME]: username, [PASSWORD]: password } = env
+  if (username !== undefined && password !== undefined) return { username, password }
+  if (username === undefined && password === undefined) return {}
+  const [given, missing] = username === undefined ? [PASSWORD, USERNAME] : [USERNAME, PASSWORD]
+  throw new DureError('invalid', `${given} is set and ${missing} is not: etcd needs both, or neither`)
 }
 
 function refuseNode({ node }: GlobalOptions, what: string): void {

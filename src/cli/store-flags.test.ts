@@ -48,7 +48,7 @@ test('every global flag that names a store is checked', () => {
 })
 
 test.each([
-  ['restore --postgres postgres://db', 'refused: restore creates the directory'],
+  ['restore --postgres postgres://db', 'refused: restore writes only to'],
   ['backup --kafka db:1', 'refused'],
   ['recover --etcd db:1', 'refused'],
   ['kill --connect db:1', 'refused'],

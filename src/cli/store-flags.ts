@@ -153,7 +153,12 @@ export const rules: Readonly<Record<string, RuleOf>> = {
   restore: {
     uses: ['base-port'],
     harmless: ['directory'],
-    does: 'creates the directory of a new cluster and writes to no other store',
+    does: 'writes only to the store that --into names',
+  },
+  copy: {
+    uses: ['base-port', 'certificates'],
+    harmless: [],
+    does: 'works on the stores that --from and --to name',
   },
   test: {
     uses: ['certificates'],

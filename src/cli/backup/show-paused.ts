@@ -11,9 +11,13 @@ export interface Resumable {
   readonly resume: string
 }
 
-/** Lists what the restore has paused in the directory `into`. */
-export function resumables({ links, outbox, twoPhase }: Paused, into: string): Resumable[] {
-  const cluster = readClusterFile(into)
+/** Lists what the restore has paused in the store that `flag` and `into` select. */
+export function resumables(
+  { links, outbox, twoPhase }: Paused,
+  into: string,
+  flag = '--directory',
+): Resumable[] {
+  const cluster = links.length > 0 ? readClusterFile(into) : undefined
   const peers = cluster === undefined ? 'HOST:PORT' : addressesOf(cluster).map(({ peer }) => peer)
   const found = links.map(
     ({ keyspace, own, other, addresses }): Resumable => ({
@@ -23,20 +27,24 @@ export function resumables({ links, outbox, twoPhase }: Paused, into: string): R
     }),
   )
   if (outbox) {
-    const resume = `dure outbox resume --directory ${into}`
+    const resume = `dure outbox resume ${flag} ${into}`
     found.push({ kind: 'outbox', what: 'the outbox relay to Kafka', resume })
   }
   if (twoPhase) {
-    const resume = `dure database pending NAME=URL … --finish --restored --directory ${into}`
+    const resume = `dure database pending NAME=URL … --finish --restored ${flag} ${into}`
     found.push({ kind: 'two-phase', what: "recovery of the original's two-phase transactions", resume })
   }
   return found
 }
 
-export function showPaused(context: CommandContext, paused: readonly Resumable[]): void {
+export function showPaused(
+  context: CommandContext,
+  paused: readonly Resumable[],
+  heading = 'The copy is isolated from production. Resume these only if it replaces the original:',
+): void {
   if (paused.length === 0) return
   const { stderr } = context.styles
-  say(context, `\nThe copy is isolated from production. Resume these only if it replaces the original:\n`)
+  say(context, `\n${heading}\n`)
   for (const { what, resume } of paused) {
     say(context, `${stderr('warn', 'paused')}    ${printable(what)}`)
     say(context, `          ${stderr('quiet', printable(resume))}`)

@@ -41,7 +41,7 @@ test('dure up and dure node refuse the directory of a single process, and say ho
   await useInOneProcess()
   const before = readdirSync(directory)
   const { stderr } = await runInProcess(['up', '--directory', directory])
-  expect(stderr).toContain(`dure backup data.dure --directory ${directory}, then dure restore`)
+  expect(stderr).toContain(`dure copy --from ${directory} --to NEW`)
   await expect(startNode()).rejects.toThrow('holds the data of a single process')
   expect(readdirSync(directory)).toEqual(before)
 })

@@ -10,6 +10,7 @@ import {
   isUserError,
 } from '../../sql/dialects/postgres/server-errors.ts'
 import type { Call } from '../core/call.ts'
+import { UNFINISHED_FORMAT, unfinishedCopy } from './copy/unfinished-copy.ts'
 import { DURABILITY_COLUMNS, durabilityOf } from './durability.ts'
 import type { EngineOptions } from './options.ts'
 import { explainPrivileges, migrate, type RunSql } from './schema/migration.ts'
@@ -165,6 +166,8 @@ export class Connections {
     const [state] = await run(text).catch((error: unknown) => {
       throw explainPrivileges(error, this.schemaName)
     })
+    if (state?.format === UNFINISHED_FORMAT)
+      throw new DureError('data-directory', unfinishedCopy(`the schema ${schema}`))
     if (state?.format !== FORMAT) {
       const message = `the schema ${schema} has format ${String(state?.format)}, and this release supports ${FORMAT}: upgrade Dure`
       throw new DureError('data-directory', message)

@@ -26,6 +26,9 @@ export interface Paused {
   readonly twoPhase: boolean
 }
 
+/** A copy replaces its source. A restore may be a drill, during which the original keeps running. */
+export type Purpose = 'copy' | 'restore'
+
 /** The sequences of events that wait in the outbox. */
 const OUTBOX_SEQUENCES = '+topic\0+'
 /** Registrations name the original's running instances, which would receive the calls of the copy. */
@@ -38,6 +41,9 @@ const outboxPauseRow = userRowKey(outboxPauseKey)
 /**
  * Rewrites the rows of a backup so that the restored cluster cannot affect what the original works with: linked clusters, Kafka, prepared
  * transactions and service instances. The order of the rows is preserved.
+ *
+ * A copy takes over the outbox and the prepared transactions. Its links are paused too, because the other clusters know only the
+ * addresses of the source.
  */
 export class Isolation {
   /** Larger than every version in the backup, and smaller than every version that the restored cluster assigns. */
@@ -45,8 +51,10 @@ export class Isolation {
   readonly #links: PausedLink[] = []
   #hasOutbox = false
   #hasTwoPhase = false
+  readonly #purpose: Purpose
 
-  constructor(restoredIndex: number) {
+  constructor(restoredIndex: number, purpose: Purpose = 'restore') {
+    this.#purpose = purpose
     this.#version = versionFromNumber(restoredIndex)
   }
 
@@ -83,13 +91,15 @@ export class Isolation {
     const keyAt = inSpace === space.leaseKey || inSpace === space.expiry ? INDEXED_KEY_AT : 1
     if (row.key[keyAt] !== PLUS) return row
     const key = text(row.key.subarray(keyAt))
-    if (inSpace === space.sequence) this.#hasOutbox ||= key.startsWith(OUTBOX_SEQUENCES)
+    if (inSpace === space.sequence && this.#purpose === 'restore')
+      this.#hasOutbox ||= key.startsWith(OUTBOX_SEQUENCES)
     if (inSpace !== space.user && keyAt === 1) return row
     if (DROPPED.some((prefix) => key.startsWith(prefix))) return undefined
     if (inSpace !== space.user) return row
+    if (key.startsWith(LINKS)) return this.#pausedLink(row)
+    if (this.#purpose === 'copy') return row
     // The pause of an earlier restore is written again in its place.
     if (compareBytes(row.key, outboxPauseRow) === 0) return undefined
-    if (key.startsWith(LINKS)) return this.#pausedLink(row)
     this.#hasTwoPhase ||= key.startsWith(TWO_PHASE_NAME)
     return key === TWO_PHASE_NAME ? inheritedName(row) : row
   }

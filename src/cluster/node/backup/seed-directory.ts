@@ -10,7 +10,8 @@ import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
 import type { Row, SnapshotReceiver, TablePosition, TableStore } from '../../storage/table/table.ts'
 import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
-import { Isolation, type Paused } from './isolation.ts'
+import { rowAttachment, space, systemRowKey } from '../state-machine/row.ts'
+import { Isolation, type Paused, type Purpose } from './isolation.ts'
 import { QUORUM_REPLICAS_GROUP } from './recovery/recover.ts'
 import { restoredRows } from './restored-rows.ts'
 import {
@@ -116,15 +117,22 @@ export async function seedLog(
   await called((done) => log.close(() => done(undefined)))
 }
 
+interface SeedOptions {
+  readonly purpose?: Purpose
+  /** Builds the index of the rows with a TTL, for rows that come from another engine. */
+  readonly lacksExpiryIndex?: boolean
+}
+
 /** Fills new tables with the rows that a restore keeps, and closes them. The tables are durable unless it throws. */
 export async function seedTables(
   openTables: NodeOptions['openTables'],
   target: RestoreTarget,
   chunks: AsyncIterable<readonly Row[]>,
+  { purpose, lacksExpiryIndex }: SeedOptions = {},
 ): Promise<Paused> {
   const { header, nodes, node } = target
   const places = restoredPositions(header, nodes, node)
-  const isolation = new Isolation(places.get(SYSTEM)!.index)
+  const isolation = new Isolation(places.get(SYSTEM)!.index, purpose)
   const tables = await new Promise<TableStore>((resolve, reject) =>
     openTables((error, tables) => (tables === undefined ? reject(error) : resolve(tables))),
   )
@@ -149,6 +157,8 @@ export async function seedTables(
       }
       const taken = restoredRows(group === SYSTEM ? withNewPlacements(own, target) : own, nodes)
       if (taken.length > 0) await receive(to.receiver, to.count++, taken)
+      const expiries = lacksExpiryIndex ? taken.flatMap(expiryIndexRows) : []
+      if (expiries.length > 0) await called((done) => to.receiver.change(expiries, done))
     }
     for (const [group, { receiver, count }] of receivers) {
       if (count === 0) await receive(receiver, 0, [])
@@ -160,6 +170,14 @@ export async function seedTables(
   } finally {
     await called((done) => tables.close(() => done(undefined)))
   }
+}
+
+function expiryIndexRows({ key, value }: Row): Row[] {
+  const attachment = key[0] === space.user ? rowAttachment(value) : undefined
+  if (attachment?.kind !== 'expiry') return []
+  return [
+    { key: systemRowKey(space.expiry, attachment.expiresAtMs, key.subarray(1)), value: new Uint8Array(0) },
+  ]
 }
 
 const receive = (receiver: SnapshotReceiver, number: number, rows: readonly Row[]): Promise<void> =>

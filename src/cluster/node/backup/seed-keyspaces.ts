@@ -53,20 +53,25 @@ export function stableMembers({ header, nodes }: RestoreTarget): RowChange {
   return { key: userRowKey(stableMembersKey), value: header.keyspaces?.quorum.length ? value : undefined }
 }
 
+/** Whether the node is a replica of this key of a quorum keyspace. */
+export function keepsReplica({ header, nodes, node }: RestoreTarget, key: Uint8Array): boolean {
+  const end = key.indexOf(0)
+  const name = text(key.subarray(0, end))
+  const copies = header.keyspaces?.quorum.find((found) => found.name === name)?.copies ?? nodes.length
+  return copies >= nodes.length || replicasOf(text(key.subarray(end + 1)), nodes, copies).includes(node)
+}
+
 /** Turns the rows of quorum keyspaces into the table rows of one node: its replicas, their indexes, and the checksums for anti-entropy. */
 export class ReplicaSeeder {
   readonly #target: RestoreTarget
-  readonly #copies: ReadonlyMap<string, number>
   #current: { readonly prefix: Uint8Array; readonly name: string; readonly sums: SlotChecksums } | undefined
 
   constructor(target: RestoreTarget) {
     this.#target = target
-    this.#copies = new Map(target.header.keyspaces?.quorum.map(({ name, copies }) => [name, copies]))
   }
 
   /** `rows` in key order, so that the checksums of only one keyspace are in memory. */
   add(rows: readonly Row[]): RowChange[] {
-    const { nodes, node } = this.#target
     const changes: RowChange[] = []
     for (const row of rows.map(storedRow)) {
       const prefix = row.key.subarray(0, row.key.indexOf(0))
@@ -74,12 +79,9 @@ export class ReplicaSeeder {
         changes.push(...this.end())
         this.#current = { prefix, name: text(prefix), sums: new SlotChecksums() }
       }
-      const { name, sums } = this.#current
-      const copies = this.#copies.get(name) ?? nodes.length
-      const isKept =
-        copies >= nodes.length ||
-        replicasOf(text(row.key.subarray(prefix.length + 1)), nodes, copies).includes(node)
-      if (isKept) changes.push(...replicaChanges(row.key, undefined, copyOf(row), () => sums))
+      const { sums } = this.#current
+      if (keepsReplica(this.#target, row.key))
+        changes.push(...replicaChanges(row.key, undefined, copyOf(row), () => sums))
     }
     return changes
   }

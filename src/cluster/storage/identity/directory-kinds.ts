@@ -10,10 +10,10 @@ export const holdsLocalCluster = (names: readonly string[]): boolean =>
   names.includes('cluster.json') && names.some((name) => /^node-\d+$/.test(name))
 
 export const migrateDataAdvice = (directory: string): string =>
-  `To move its data into a cluster, stop that process and run: dure backup data.dure --directory ${directory}, then dure restore data.dure --into NEW, then dure up --directory NEW`
+  `To move its data into a cluster, stop that process and run: dure copy --from ${directory} --to NEW, then dure up --directory NEW`
 
 export const CLUSTER_DIRECTORY =
-  'this data directory holds a cluster of dure up (cluster.json): connect to that cluster, or use another directory. To move its data into a single process, run dure backup data.dure --directory DIRECTORY while it is up, then dure restore data.dure --into NEW --embedded'
+  'this data directory holds a cluster of dure up (cluster.json): connect to that cluster, or use another directory. To move its data into a single process, run dure copy --from DIRECTORY --to NEW --embedded while it is up'
 
 export const bothKinds = (directory: string): string =>
   `${directory} holds two separate stores, that of a single process (identity, log, tables) and a cluster of dure up (cluster.json, node-*): stop the cluster, and move cluster.json and node-* to a directory of their own`

@@ -5,4 +5,4 @@
 export const UNFINISHED_RESTORE = 'unfinished-restore'
 
 export const unfinishedRestore = (directory: string): string =>
-  `a restore into ${directory} did not finish: remove that directory and restore again`
+  `a restore into ${directory} did not finish: remove that directory and restore again. If it was dure copy, run that command again`

@@ -41,6 +41,18 @@ export class MessageWriter {
     return this.#tag(field, VARINT)
   }
 
+  /** A signed 64-bit integer. */
+  long(field: number, value: bigint): this {
+    const groups: number[] = []
+    let rest = BigInt.asUintN(64, value)
+    for (; rest >= 0x80n; rest >>= 7n) groups.push(Number(rest & 0x7fn) + 0x80)
+    groups.push(Number(rest))
+    this.#reserve(groups.length)
+    this.#start -= groups.length
+    this.#buffer.set(groups, this.#start)
+    return this.#tag(field, VARINT)
+  }
+
   /** A nested message: what `write` writes. */
   message(field: number, write: (writer: this) => void): this {
     const end = this.#buffer.length - this.#start

@@ -1,0 +1,227 @@
+import {
+  closeSync,
+  constants,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { cp } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import type { Paused, Purpose } from '../../cluster/node/backup/isolation.ts'
+import {
+  type RestoredPositions,
+  restoredPositions,
+  seedLog,
+  seedTables,
+  tablesKey,
+} from '../../cluster/node/backup/seed-directory.ts'
+import type { RestoreTarget } from '../../cluster/node/backup/seed-keyspaces.ts'
+import { embeddedClusterId } from '../../cluster/node/host/open-directory.ts'
+import { UNFINISHED_RESTORE, unfinishedRestore } from '../../cluster/storage/identity/unfinished-restore.ts'
+import type { BackupHeader } from '../../cluster/storage/snapshot/backup-format.ts'
+import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
+import type { Row, TablePosition } from '../../cluster/storage/table/table.ts'
+import { tcpFraming } from '../../cluster/wire/frame/tcp-framing.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { groupId, type NodeId, nodeId } from '../../foundation/ids.ts'
+import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
+import { newClusterId, writeClusterFile } from '../cluster/cluster-file.ts'
+import { layoutOf } from '../cluster/layout.ts'
+
+/** `embedded` for a directory that `open({ directory })` opens; otherwise a cluster for `dure up --directory`. */
+export type StoreShape = 'embedded' | { readonly nodes: number; readonly basePort: number | undefined }
+
+export interface CreateOptions {
+  /** Must be empty or not exist. */
+  readonly into: string
+  readonly shape: StoreShape
+  readonly purpose: Purpose
+  readonly header: BackupHeader
+  /** The rows of the backup. Called once for each distinct set of tables. */
+  readonly chunks: (node: RestoreTarget) => AsyncIterable<readonly Row[]>
+  readonly lacksExpiryIndex?: boolean
+  readonly signal: AbortSignal
+  /** A file to keep in `unfinished-restore`. */
+  readonly note?: { readonly name: string; readonly text: string }
+  /** Checks the closed tables of a node. */
+  readonly verify?: (node: RestoreTarget, tables: string, abort: (error: Error) => void) => Promise<void>
+  /** The last step before the directory can be opened. */
+  readonly beforeFinish?: () => Promise<void>
+  /** Called if the disk fails or fills up. The partial output has been removed, and the process must exit. */
+  readonly onDiskFailure: (error: Error) => void
+}
+
+export interface CreatedStore {
+  readonly clusterId: string
+  readonly position: TablePosition
+  readonly paused: Paused
+}
+
+/**
+ * Creates the data directory of a new cluster from the rows of a backup. The new cluster has its own id, so it rejects
+ * the nodes, clients and cursors of the original.
+ *
+ * 1. `unfinished-restore` is created in the directory. No node starts on the directory while it exists.
+ * 2. The log, identity and tables of each node are created inside it.
+ * 3. The nodes' directories are moved into place, `cluster.json` is written, and `unfinished-restore` is removed.
+ *
+ * Errors: `disk`, `aborted`, and those of the callbacks. An error leaves nothing behind. After a crash, every later
+ * start is refused with a message that names the unfinished restore.
+ */
+export async function createStore(options: CreateOptions): Promise<CreatedStore> {
+  const { into } = options
+  // The caller's check may have been long ago, and an error below removes everything in the directory.
+  requireEmpty(into, options.purpose)
+  const isNew = !existsSync(into)
+  // An error on the table's thread has no caller to reject, so clean up and let the process exit.
+  const abort = (error: Error): void => {
+    cleanUp(into, isNew)
+    options.onDiskFailure(error)
+  }
+  try {
+    return await create(options, abort)
+  } catch (error) {
+    cleanUp(into, isNew)
+    throw error
+  }
+}
+
+async function create(options: CreateOptions, abort: (error: Error) => void): Promise<CreatedStore> {
+  const { into, shape, header, signal, note } = options
+  const clusterId = shape === 'embedded' ? embeddedClusterId(newClusterId()) : newClusterId()
+  const ids = Array.from({ length: shape === 'embedded' ? 1 : shape.nodes }, (_, i) => nodeId(i + 1))
+  const staging = makeStaging(into)
+  if (note !== undefined) writeFileSync(join(staging, note.name), note.text, { flush: true })
+  /** For each set of groups, the directory in which its tables were first created. */
+  const made = new Map<string, string>()
+  let paused: Paused | undefined
+  for (const id of ids) {
+    signal.throwIfAborted()
+    const directory = join(staging, `node-${id}`, 'tables')
+    await makeNode(dirname(directory), { clusterId, id, places: restoredPositions(header, ids, id) })
+    const target = { header, clusterId, nodes: ids, node: id }
+    const same = made.get(tablesKey(target))
+    // Tables do not record their node, so nodes with the same groups can share a copy.
+    if (same !== undefined) await copyTables(same, directory)
+    else
+      paused = await seedTables(
+        (done) => openLmdbTables({ directory, abort }, done),
+        target,
+        options.chunks(target),
+        options,
+      )
+    made.set(tablesKey(target), directory)
+    await options.verify?.(target, directory, abort)
+  }
+  await options.beforeFinish?.()
+  if (shape === 'embedded') {
+    for (const name of ['log', 'tables', 'identity']) move(join(staging, 'node-1', name), into)
+  } else {
+    for (const id of ids) move(join(staging, `node-${id}`), into)
+    syncName(into)
+    writeClusterFile(into, {
+      format: 1,
+      clusterId,
+      ...layoutOf(shape.nodes, shape.basePort),
+      initialized: ids,
+    })
+  }
+  finish(staging, into)
+  return { clusterId, position: restoredPositions(header, ids, ids[0]!).get(groupId(0))!, paused: paused! }
+}
+
+async function makeNode(
+  directory: string,
+  { clusterId, id, places }: { clusterId: string; id: NodeId; places: RestoredPositions },
+): Promise<void> {
+  const network = { framing: tcpFraming, clusterId, nodeId: id }
+  const runtime = await createNodeRuntime({ directory, network })
+  try {
+    await seedLog(runtime, { clusterId, nodeId: id, places })
+  } finally {
+    await runtime.close()
+  }
+}
+
+async function copyTables(from: string, to: string): Promise<void> {
+  // Uses copy-on-write where the file system supports it. LMDB's lock file is specific to the processes that have it
+  // open.
+  await cp(from, to, {
+    recursive: true,
+    mode: constants.COPYFILE_FICLONE,
+    filter: (path) => basename(path) !== 'lock.mdb',
+  })
+  for (const name of readdirSync(to)) syncName(join(to, name))
+  syncName(to)
+  syncName(dirname(to))
+}
+
+/** Errors: `invalid` if the directory is not empty, `data-directory` if an earlier restore did not finish. */
+export function requireEmpty(into: string, purpose: Purpose): void {
+  let names: string[]
+  try {
+    names = readdirSync(into)
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException
+    if (code === 'ENOENT') return
+    const found = code === 'ENOTDIR' ? 'is a file' : `cannot be read (${message})`
+    throw new DureError('invalid', `${into} ${found}: name a directory that is empty or does not exist`, {
+      cause,
+    })
+  }
+  if (names.includes(UNFINISHED_RESTORE)) throw new DureError('data-directory', unfinishedRestore(into))
+  if (names.length === 0) return
+  const some = names.slice(0, 3).join(', ') + (names.length > 3 ? ', …' : '')
+  throw new DureError(
+    'invalid',
+    `${into} is not empty (${some}): a ${purpose} creates a new cluster and never overwrites one; name a directory that is empty or does not exist`,
+  )
+}
+
+function makeStaging(into: string): string {
+  const staging = join(into, UNFINISHED_RESTORE)
+  try {
+    mkdirSync(staging, { recursive: true })
+  } catch (cause) {
+    const advice = 'choose a writable directory'
+    throw new DureError('disk', `${into} cannot be written (${(cause as Error).message}): ${advice}`, {
+      cause,
+    })
+  }
+  syncName(into)
+  syncName(dirname(into))
+  return staging
+}
+
+function move(path: string, into: string): void {
+  renameSync(path, join(into, basename(path)))
+}
+
+function finish(staging: string, into: string): void {
+  syncName(into)
+  rmSync(staging, { recursive: true })
+  syncName(into)
+}
+
+/** Safe to delete everything: the directory was empty when the restore started. */
+export function cleanUp(into: string, isNew: boolean): void {
+  if (isNew) return rmSync(into, { recursive: true, force: true })
+  for (const name of readdirSync(into)) rmSync(join(into, name), { recursive: true, force: true })
+}
+
+/** Calls fsync on a file or a directory. */
+function syncName(path: string): void {
+  // Windows cannot fsync a directory.
+  if (process.platform === 'win32') return
+  const descriptor = openSync(path, 'r')
+  try {
+    fsyncSync(descriptor)
+  } finally {
+    closeSync(descriptor)
+  }
+}

@@ -1,0 +1,52 @@
+import type { Command } from 'commander'
+import { DureError } from '../../foundation/errors.ts'
+import type { CommandContext } from '../command-context.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { wholeNumber } from '../parse/arguments.ts'
+import { parseAddress } from './addresses.ts'
+import { type TargetOptions, targetOf, withTargetOptions } from './target-options.ts'
+
+interface CopyCommandOptions extends GlobalOptions, TargetOptions {
+  readonly from?: string
+  readonly to?: string
+  readonly fromSchema?: string
+  readonly fromPrefix?: string
+  readonly waitMs: number
+  readonly allowConnected?: boolean
+}
+
+export function addCopyCommand(program: Command, context: CommandContext): void {
+  const command = withExamples(program.command('copy'), [
+    ['dure copy --from ./data --to postgres://app@127.0.0.1/shop', 'from one process to PostgreSQL'],
+    ['dure copy --from postgres://app@127.0.0.1/shop --to ./new', 'then: dure up --directory ./new'],
+    ['dure copy --from http://10.0.0.5:8080 --to ./data --embedded', 'from a cluster to one process'],
+    ['dure copy --from etcd://10.0.0.5:2379 --to ./new --nodes 3', 'from etcd to a cluster'],
+  ])
+    .description('move a whole store to a directory, a new cluster or PostgreSQL')
+    .option('--from <store>', 'a directory, postgres://…, http://host:port,… or etcd://host:port,…')
+    .option('--to <store>', 'an empty directory, or postgres://…')
+  withTargetOptions(command)
+    .option('--from-schema <name>', 'schema of a PostgreSQL source (default: dure)')
+    .option('--from-prefix <prefix>', 'keyPrefix of an etcd source')
+    .option(
+      '--wait-ms <ms>',
+      'how long to wait for the leases of stopped programs to expire',
+      wholeNumber(0, 3_600_000),
+      20_000,
+    )
+    .option('--allow-connected', 'copy although programs are connected; a write still fails the copy')
+    .action(() => copy(context, command.optsWithGlobals()))
+}
+
+async function copy(context: CommandContext, options: CopyCommandOptions): Promise<void> {
+  if (options.from === undefined || options.to === undefined) {
+    const example = 'dure copy --from ./data --to postgres://app@127.0.0.1/shop'
+    throw new DureError('invalid', `copy needs both --from and --to, for example: ${example}`)
+  }
+  const from = parseAddress('--from', options.from)
+  const target = targetOf('--to', options.to, options)
+  // Imported lazily, because it loads the storage engines.
+  const { runCopy } = await import('./run-transfer.ts')
+  await runCopy(context, from, target, options)
+}

@@ -1,0 +1,93 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DureError } from '../../foundation/errors.ts'
+import type { Sink, Transferred } from './sink.ts'
+import type { Snapshot, Source } from './sources.ts'
+import { Survey } from './survey.ts'
+
+/** The time between two snapshots that are compared, and between two checks for running programs. */
+const QUIET_MS = 500
+
+export interface CopyOptions {
+  /** The source, for messages. */
+  readonly name: string
+  /** How long to wait for the leases of stopped programs to expire. */
+  readonly waitMs: number
+  readonly allowConnected: boolean
+  readonly signal: AbortSignal
+  readonly onWaiting: (activity: string) => void
+  readonly onProgress: (step: string, rows: number, total?: number) => void
+}
+
+/**
+ * Copies a store that is not being written.
+ *
+ * 1. Waits until no program is connected to the source.
+ * 2. Surveys a snapshot, and lets the sink refuse what it cannot hold.
+ * 3. Compares that snapshot with a later one, which is then written to the sink and read back.
+ * 4. Compares it with a last snapshot. Only then can the target be opened.
+ *
+ * Errors: `comparison-failed` if the source is in use; those of the source and the sink.
+ */
+export async function copyStore(source: Source, sink: Sink, options: CopyOptions): Promise<Transferred> {
+  const { name, signal, onProgress } = options
+  const surveyOf = (snapshot: Snapshot, step: string): Promise<Survey> =>
+    Survey.of(snapshot.chunks(), (rows) => {
+      signal.throwIfAborted()
+      onProgress(step, rows)
+    })
+  let snapshot = await idleSnapshot(source, options)
+  let survey = await surveyOf(snapshot, 'reading')
+  sink.check(survey)
+
+  const requireUnchanged = async (when: string): Promise<void> => {
+    if (source.isLocked) return
+    const earlier = snapshot
+    snapshot = await idleSnapshot(source, options)
+    // Leaderless keyspaces have no counter, and an idle cluster's counter moves too.
+    if (snapshot.isConverted && snapshot.header.index === earlier.header.index) return
+    const later = await surveyOf(snapshot, 'checking the source')
+    const written = later.writtenSince(survey)
+    if (written.length > 0) {
+      const where = written
+        .slice(0, 5)
+        .map((keyspace) => JSON.stringify(keyspace))
+        .join(', ')
+      const advice = 'stop every program that uses it, and run the command again. Nothing was copied'
+      throw new DureError('comparison-failed', `${name} ${when} (in ${where}): ${advice}`)
+    }
+    survey = later
+  }
+  if (!source.isLocked) await pause(signal)
+  await requireUnchanged('is still being written')
+
+  const { leftBehind } = snapshot
+  const total = survey.rows
+  const transferred = await sink.fill({
+    ...{ purpose: 'copy', snapshot, survey, signal },
+    onProgress: (step, rows) => onProgress(step, rows, total),
+    beforeFinish: () => requireUnchanged('was written during the copy'),
+  })
+  return { ...transferred, leftBehind: [...transferred.leftBehind, ...leftBehind] }
+}
+
+/** An idle worker writes nothing now, but would later run the same jobs as the workers of the target. */
+async function idleSnapshot(source: Source, options: CopyOptions): Promise<Snapshot> {
+  const deadlineMs = performance.now() + options.waitMs
+  for (let isFirst = true; ; isFirst = false) {
+    const snapshot = await source.snapshot()
+    if (snapshot.activity.length === 0 || options.allowConnected) return snapshot
+    const activity = snapshot.activity.join('; ')
+    if (performance.now() >= deadlineMs) {
+      const advice =
+        'stop every program that uses it, and run the command again. If they only read, add --allow-connected. Nothing was copied'
+      throw new DureError('comparison-failed', `${options.name} is still in use (${activity}): ${advice}`)
+    }
+    if (isFirst) options.onWaiting(activity)
+    await pause(options.signal)
+  }
+}
+
+async function pause(signal: AbortSignal): Promise<void> {
+  await sleep(QUIET_MS)
+  signal.throwIfAborted()
+}

@@ -1,0 +1,170 @@
+import { PASSPHRASE, readBackup, verifyBackup } from '../../cluster/node/backup/file/read-backup.ts'
+import { contentsJson, warnOfMissing } from '../backup/show-contents.ts'
+import { resumables, showPaused } from '../backup/show-paused.ts'
+import { type CommandContext, say, writeJson } from '../command-context.ts'
+import { exitCodeOf } from '../exit-code.ts'
+import type { GlobalOptions } from '../options.ts'
+import { formatBytes, formatCount, formatDuration } from '../output/format.ts'
+import { Progress } from '../output/progress.ts'
+import type { StoreAddress } from './addresses.ts'
+import { copyStore } from './copy-store.ts'
+import { openDirectoryTarget } from './directory-target.ts'
+import { openPostgresTarget } from './postgres-target.ts'
+import type { Sink, Transferred } from './sink.ts'
+import { openSource, type SourceOptions } from './sources.ts'
+import { Survey } from './survey.ts'
+import { nextStep, type PostgresTarget, type Target } from './target-options.ts'
+
+interface RunOptions extends GlobalOptions, Pick<SourceOptions, 'fromSchema' | 'fromPrefix'> {
+  readonly waitMs: number
+  readonly allowConnected?: boolean
+}
+
+export async function runCopy(
+  context: CommandContext,
+  from: StoreAddress,
+  target: Target,
+  options: RunOptions,
+): Promise<void> {
+  const { env, interrupted: signal } = context.shell
+  const report = new Report(context, target, options)
+  const transferred = await report.filling(async (sink) => {
+    const onProgress = (sizeBytes: number): void => report.show(() => `reading   ${formatBytes(sizeBytes)}`)
+    const source = await openSource(from, { ...options, env, signal, onProgress })
+    try {
+      return await copyStore(source, sink, {
+        name: from.name,
+        waitMs: options.waitMs,
+        allowConnected: options.allowConnected === true,
+        signal,
+        onProgress: report.progress,
+        onWaiting: (activity) =>
+          report.line(
+            'warn',
+            'waiting',
+            `up to ${formatDuration(options.waitMs)} for the source to become idle (${activity})`,
+          ),
+      })
+    } finally {
+      await source.close()
+    }
+  })
+  const advice = 'The source still has all its data. Do not use both stores: each would run the same jobs.'
+  await report.summary('copied', from.name, transferred, { advice })
+}
+
+/** A restore is the second half of a copy, from a source that cannot change. */
+export async function runPostgresRestore(
+  context: CommandContext,
+  file: string,
+  target: PostgresTarget,
+  options: GlobalOptions,
+): Promise<void> {
+  const { env, interrupted: signal } = context.shell
+  const report = new Report(context, target, options)
+  const { header, contents } = await verifyBackup(file, signal, env[PASSPHRASE])
+  const chunks = () => readBackup(file, signal, env[PASSPHRASE])
+  const transferred = await report.filling(async (sink) => {
+    const survey = await Survey.of(chunks(), (rows) => report.progress('reading', rows))
+    sink.check(survey)
+    return sink.fill({
+      ...{ purpose: 'restore', survey, signal },
+      snapshot: { header, chunks, isConverted: false, activity: [], leftBehind: [] },
+      onProgress: (step, rows) => report.progress(step, rows, survey.rows),
+      beforeFinish: async () => {},
+    })
+  })
+  if (!options.json) warnOfMissing(context, contents)
+  await report.summary('restored', file, transferred, { json: contentsJson(contents) })
+}
+
+/** The output of one copy or restore. With `--json`, it is only the summary. */
+class Report {
+  readonly #context: CommandContext
+  readonly #target: Target
+  readonly #isJson: boolean
+  readonly #progress: Progress
+  readonly #beganMs = performance.now()
+
+  constructor(context: CommandContext, target: Target, { json }: GlobalOptions) {
+    this.#context = context
+    this.#target = target
+    this.#isJson = json === true
+    this.#progress = new Progress(context.shell.stderr)
+  }
+
+  /** Opens the target for `run`, and closes it. */
+  async filling(run: (sink: Sink) => Promise<Transferred>): Promise<Transferred> {
+    const target = this.#target
+    const onDiskFailure = (error: Error): void => {
+      say(
+        this.#context,
+        `${this.#context.styles.stderr('bad', 'error')}  ${error.message}; nothing was left in ${target.name}`,
+      )
+      process.exit(exitCodeOf(error))
+    }
+    const sink =
+      target.kind === 'postgres'
+        ? await openPostgresTarget(target)
+        : openDirectoryTarget(target, onDiskFailure)
+    try {
+      return await run(sink)
+    } catch (error) {
+      this.#progress.abandon()
+      throw error
+    } finally {
+      await sink.close()
+    }
+  }
+
+  readonly progress = (step: string, rows: number, total = 0): void =>
+    this.show(
+      () => `${step.padEnd(9)} ${formatCount(rows)}${total >= rows ? ` of ${formatCount(total)}` : ''} rows`,
+    )
+
+  show(line: () => string): void {
+    if (!this.#isJson) this.#progress.update(line)
+  }
+
+  line(tone: 'good' | 'warn' | 'quiet', label: string, text: string): void {
+    if (!this.#isJson) this.#progress.finish(`${this.#context.styles.stderr(tone, label.padEnd(9))} ${text}`)
+  }
+
+  async summary(
+    verb: 'copied' | 'restored',
+    from: string,
+    { verified, resumedRows, counter, leftBehind, ...rest }: Transferred,
+    { advice, json }: { readonly advice?: string; readonly json?: object },
+  ): Promise<void> {
+    const [context, target] = [this.#context, this.#target]
+    const { rows, sizeBytes, sha256 } = verified
+    const tookMs = performance.now() - this.#beganMs
+    const paused = resumables(
+      rest.paused,
+      target.name,
+      target.kind === 'postgres' ? '--postgres' : '--directory',
+    )
+    const next = nextStep(target)
+    if (this.#isJson) {
+      return writeJson(context, {
+        ...{ from, to: target.name, rows, row_bytes: sizeBytes, sha256, resumed_rows: resumedRows },
+        ...{
+          versions_above: counter,
+          left_behind: leftBehind,
+          paused,
+          next,
+          ...json,
+          took_ms: Math.round(tookMs),
+        },
+      })
+    }
+    if (resumedRows > 0)
+      this.line('good', 'resumed', `after the ${formatCount(resumedRows)} rows of an interrupted attempt`)
+    this.line('good', 'verified', `${formatCount(rows)} rows, ${formatBytes(sizeBytes)}, SHA-256 ${sha256}`)
+    for (const what of leftBehind) this.line('warn', 'omitted', what)
+    this.line('good', verb, `${from} to ${target.name}, in ${formatDuration(tookMs)}`)
+    this.line('quiet', 'next', next)
+    if (advice !== undefined) say(context, `\n${advice}`)
+    showPaused(context, paused, verb === 'copied' ? 'Stop the source, and then resume these:' : undefined)
+  }
+}

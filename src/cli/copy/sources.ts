@@ -1,0 +1,208 @@
+import { existsSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { writeBackupOf } from '../../cluster/node/backup/file/backup-store.ts'
+import { readBackup } from '../../cluster/node/backup/file/read-backup.ts'
+import { headerOfRecords, rowsOfRecords } from '../../cluster/node/backup/portable-rows.ts'
+import { openDirectory } from '../../cluster/node/host/open-directory.ts'
+import { space } from '../../cluster/node/state-machine/row.ts'
+import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
+import type { BackupHeader } from '../../cluster/storage/snapshot/backup-format.ts'
+import type { Row } from '../../cluster/storage/table/table.ts'
+import { EtcdSource } from '../../engines/etcd/etcd-source.ts'
+import { openPostgresSource } from '../../engines/postgres/copy/postgres-source.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { RecordSource } from '../../ports/key-value/store-records.ts'
+import { DiskError } from '../../runtime/disk.ts'
+import { clientCertificatesIn } from '../../runtime/node/tls.ts'
+import type { BackupNode } from '../backup/backup-sources.ts'
+import { createNodeFetch } from '../backup/node-fetch.ts'
+import { takeBackup } from '../backup/take-backup.ts'
+import { readClusterFile } from '../cluster/cluster-file.ts'
+import { requireOneStore } from '../cluster/directory-use.ts'
+import { addressesOf } from '../cluster/layout.ts'
+import { etcdLogin } from '../open-store.ts'
+import type { StoreAddress } from './addresses.ts'
+
+/** A store at one moment, as the rows of a backup. */
+export interface Snapshot {
+  readonly header: BackupHeader
+  /** Whether the rows come from another engine, and so lack the expiry index. */
+  readonly isConverted: boolean
+  /** Describes the signs of running programs. */
+  readonly activity: readonly string[]
+  /** Describes what the store holds besides these rows. */
+  readonly leftBehind: readonly string[]
+  /** Every call yields the same rows. */
+  chunks(): AsyncIterable<readonly Row[]>
+}
+
+export interface Source {
+  /** Whether this process has locked the store, so that no other can write to it. */
+  readonly isLocked: boolean
+  /** Ends the previous snapshot. */
+  snapshot(): Promise<Snapshot>
+  close(): Promise<void>
+}
+
+export interface SourceOptions {
+  readonly fromSchema?: string
+  readonly fromPrefix?: string
+  readonly certificates?: string
+  readonly timeoutMs: number
+  readonly env: NodeJS.ProcessEnv
+  readonly signal: AbortSignal
+  /** Reports the download of a backup. */
+  readonly onProgress: (sizeBytes: number) => void
+}
+
+export async function openSource(address: StoreAddress, options: SourceOptions): Promise<Source> {
+  const { fromSchema, fromPrefix, certificates, timeoutMs, env } = options
+  if (fromSchema !== undefined && address.kind !== 'postgres')
+    throw new DureError('invalid', '--from-schema applies only to a PostgreSQL source: omit it')
+  if (fromPrefix !== undefined && address.kind !== 'etcd')
+    throw new DureError('invalid', '--from-prefix applies only to an etcd source: omit it')
+  if ((certificates !== undefined) !== (address.kind === 'cluster' && address.isSecure))
+    throw new DureError('invalid', '--certificates and --from https://… go together: use both, or neither')
+  switch (address.kind) {
+    case 'postgres':
+      return converted(await openPostgresSource({ url: address.url, schema: fromSchema ?? 'dure' }))
+    case 'etcd': {
+      const endpoints = address.hosts.map((host) => (address.isSecure ? `https://${host}` : host))
+      return converted(
+        new EtcdSource({ endpoints, keyPrefix: fromPrefix ?? '', ...etcdLogin(env) }, timeoutMs),
+      )
+    }
+    case 'cluster':
+      return clusterSource(
+        address.hosts.map((http) => ({ name: http, http })),
+        'name the HTTP ports of running nodes',
+        options,
+      )
+    case 'directory':
+      return sourceIn(address.path, options)
+  }
+}
+
+function converted(source: RecordSource): Source {
+  return {
+    isLocked: false,
+    async snapshot() {
+      const snapshot = await source.snapshot()
+      const { activity, leftBehind } = snapshot
+      const header = headerOfRecords(snapshot, Date.now())
+      return { header, isConverted: true, activity, leftBehind, chunks: () => rowsOfRecords(snapshot) }
+    },
+    close: () => source.close(),
+  }
+}
+
+function sourceIn(directory: string, options: SourceOptions): Source | Promise<Source> {
+  const cluster = existsSync(directory) ? readClusterFile(directory) : undefined
+  requireOneStore(directory)
+  if (existsSync(join(directory, IDENTITY_NAME))) return directorySource(directory, options)
+  if (cluster === undefined) {
+    const advice =
+      'name the directory of open({ directory }) or of dure up; for a backup file, use dure restore'
+    throw new DureError('invalid', `there is no store in ${directory}: ${advice}`)
+  }
+  const nodes = addressesOf(cluster).map(({ node, http }) => ({ name: `node ${node}`, http }))
+  const advice = `the cluster must be running: dure up --directory ${directory}`
+  return clusterSource(nodes, advice, options, cluster.clusterId)
+}
+
+async function directorySource(directory: string, options: SourceOptions): Promise<Source> {
+  const store = await openDirectory(directory).catch((error: unknown) => {
+    const cause = error instanceof DureError ? error.cause : error
+    if (!(cause instanceof DiskError) || cause.reason !== 'locked') throw error
+    const message = `another process is using ${directory}: stop it, and run the command again`
+    throw new DureError('data-directory', message, { cause })
+  })
+  const file = new TemporaryBackup(options.signal)
+  return {
+    isLocked: true,
+    async snapshot() {
+      const { header } = await writeBackupOf(store, { ...options, path: file.path, force: true })
+      return file.snapshot(header, [])
+    },
+    async close() {
+      file.remove()
+      await store.close()
+    },
+  }
+}
+
+function clusterSource(
+  nodes: readonly BackupNode[],
+  advice: string,
+  options: SourceOptions,
+  clusterId?: string,
+): Source {
+  const { certificates, env, signal } = options
+  const ask = createNodeFetch(
+    certificates === undefined ? undefined : clientCertificatesIn(certificates),
+    env.DURE_USER_TOKEN,
+  )
+  const file = new TemporaryBackup(signal)
+  return {
+    isLocked: false,
+    async snapshot() {
+      // The final error has the reason of each node.
+      const onNext = (): void => {}
+      const { header } = await takeBackup({
+        ...options,
+        nodes,
+        ask,
+        path: file.path,
+        force: true,
+        onNext,
+      }).catch((cause: unknown) => {
+        if (!(cause instanceof DureError) || cause.code !== 'unavailable') throw cause
+        throw new DureError('unavailable', `the source cannot be read (${cause.message}): ${advice}`, {
+          cause,
+        })
+      })
+      if (clusterId !== undefined && header.clusterId !== clusterId) {
+        const found = `the ports of cluster ${clusterId} are served by cluster ${header.clusterId}`
+        throw new DureError('wrong-cluster', `${found}; ${advice}`)
+      }
+      const leases = await file.countLeases()
+      return file.snapshot(header, leases > 0 ? [`live leases: ${leases}`] : [])
+    },
+    close: async () => file.remove(),
+  }
+}
+
+/** A snapshot is read several times, and a node limits how long it keeps one open. So it is saved to a file first. */
+class TemporaryBackup {
+  readonly #directory = mkdtempSync(join(tmpdir(), 'dure-copy-'))
+  readonly #signal: AbortSignal
+  readonly path = join(this.#directory, 'source.dure')
+
+  constructor(signal: AbortSignal) {
+    this.#signal = signal
+  }
+
+  snapshot(header: BackupHeader, activity: readonly string[]): Snapshot {
+    return {
+      header,
+      isConverted: false,
+      activity,
+      leftBehind: [],
+      chunks: () => readBackup(this.path, this.#signal),
+    }
+  }
+
+  async countLeases(): Promise<number> {
+    let count = 0
+    for await (const rows of readBackup(this.path, this.#signal)) {
+      count += rows.filter(({ key }) => key[0] === space.lease).length
+      if ((rows.at(-1)?.key[0] ?? 0) > space.lease) break
+    }
+    return count
+  }
+
+  remove(): void {
+    rmSync(this.#directory, { recursive: true, force: true })
+  }
+}

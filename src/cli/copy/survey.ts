@@ -1,0 +1,104 @@
+import { createHash } from 'node:crypto'
+import { belongsToLease, internalSpaceOf } from '../../cluster/node/backup/portable-rows.ts'
+import { rowAttachment, rowContent, rowVersion, space } from '../../cluster/node/state-machine/row.ts'
+import { rowOfGroup } from '../../cluster/storage/snapshot/partition-rows.ts'
+import type { Row } from '../../cluster/storage/table/table.ts'
+import { text } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { keyspaceOfSettings } from '../../ports/key-value/keyspace-settings.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+import { Checksum } from './checksum.ts'
+
+/** Rows about the nodes of a cluster and its links. Nodes write them by themselves, and a new cluster rewrites some. */
+const NODE_SPACES: ReadonlySet<string | undefined> = new Set([
+  ...['+copies', '+partitions', '+primary', '+pause', '+sealed', '+transaction', '+audit'],
+  ...['+link', '+link-state', '+linked'],
+])
+
+/** Further keyspaces share one checksum. */
+const KEYSPACES_MAX = 1_000
+
+/** Whether a table row is data of the application, which every copy must preserve byte for byte. */
+export const isApplicationRow = (row: Row): boolean =>
+  (row.key[0] === space.user || row.key[0] === space.sequence) &&
+  !belongsToLease(row) &&
+  !NODE_SPACES.has(internalSpaceOf(row.key))
+
+/** What one pass over a snapshot finds out before anything is written. */
+export class Survey {
+  /** By keyspace: the checksum of the rows without a TTL, which change only when a program writes. */
+  readonly #permanent = new Map<string, Checksum>()
+  /** By group: the row with a TTL that has the highest version. */
+  readonly #newestExpiring = new Map<number, { readonly version: number; readonly keyspace: string }>()
+  /** The number of rows of the first group in each internal space. */
+  readonly spaces = new Map<string, number>()
+  /** The split, leaderless and primary keyspaces. */
+  readonly distributedKeyspaces: string[] = []
+  rows = 0
+  idempotencyRecords = 0
+
+  static async of(
+    chunks: AsyncIterable<readonly Row[]>,
+    onProgress: (rows: number) => void,
+  ): Promise<Survey> {
+    const survey = new Survey()
+    for await (const rows of chunks) {
+      for (const row of rows) survey.#add(row)
+      onProgress(survey.rows)
+    }
+    return survey
+  }
+
+  get fingerprint(): string {
+    const hash = createHash('sha256')
+    for (const { sha256 } of this.#permanent.values()) hash.update(sha256)
+    return hash.digest('hex')
+  }
+
+  /** The keyspaces with writes. Expiry is not a write. Neither is the deletion of a row with a TTL, which looks the same. */
+  writtenSince(earlier: Survey): string[] {
+    const names = [...this.#permanent.keys(), ...earlier.#permanent.keys()].filter(
+      (name) => this.#permanent.get(name)?.sha256 !== earlier.#permanent.get(name)?.sha256,
+    )
+    for (const [group, { version, keyspace }] of this.#newestExpiring)
+      if (version > (earlier.#newestExpiring.get(group)?.version ?? 0)) names.push(keyspace)
+    return [...new Set(names)]
+  }
+
+  #add(found: Row): void {
+    const { group, row } = rowOfGroup(found)
+    if (row.key[0] === space.idempotency) this.idempotencyRecords++
+    if (group === 0 && row.key[0] === space.user) this.#inspect(row)
+    if (!isApplicationRow(row)) return
+    this.rows++
+    const keyspace = text(row.key.subarray(1, Math.max(1, row.key.indexOf(0))))
+    if (row.key[0] === space.user && rowAttachment(row.value) !== undefined) {
+      const version = rowVersion(row.value)
+      if (version > (this.#newestExpiring.get(group)?.version ?? 0))
+        this.#newestExpiring.set(group, { version, keyspace })
+      return
+    }
+    const name = this.#permanent.has(keyspace) || this.#permanent.size < KEYSPACES_MAX ? keyspace : '…'
+    if (!this.#permanent.has(name)) this.#permanent.set(name, new Checksum())
+    this.#permanent.get(name)!.add(found.key, row.value)
+  }
+
+  #inspect({ key, value }: Row): void {
+    const name = internalSpaceOf(key)
+    if (name === undefined) return requireWithinLimits(key.subarray(1), rowContent(value))
+    this.spaces.set(name, (this.spaces.get(name) ?? 0) + 1)
+    const keyspace = keyspaceOfSettings(key.subarray(1))
+    if (keyspace !== undefined) this.distributedKeyspaces.push(keyspace)
+  }
+}
+
+/** Other programs can write larger rows to etcd. */
+function requireWithinLimits(key: Uint8Array, value: Uint8Array): void {
+  if (key.length > 0 && key.length <= limits.keyBytesMax && value.length <= limits.valueBytesMax) return
+  const found = `the key ${JSON.stringify(text(key.subarray(0, 60)))} has ${key.length} bytes and a value of ${value.length}`
+  const allowed = `the limits are ${limits.keyBytesMax} and ${limits.valueBytesMax}`
+  throw new DureError(
+    'unsupported',
+    `${found}, but ${allowed}: delete it, or select Dure's keys with --from-prefix`,
+  )
+}

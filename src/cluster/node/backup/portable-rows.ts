@@ -1,0 +1,83 @@
+import { concatBytes, text } from '../../../foundation/bytes.ts'
+import { logIndex, nodeId, term } from '../../../foundation/ids.ts'
+import { DURE_VERSION } from '../../../foundation/version.ts'
+import type { RecordSnapshot, StoreRecord } from '../../../ports/key-value/store-records.ts'
+import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
+import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
+import type { Row } from '../../storage/table/table.ts'
+import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
+import {
+  numberAt,
+  putNumber,
+  rowAttachment,
+  space,
+  storedRow,
+  userRowKey,
+  userRowValue,
+  viewOf,
+} from '../state-machine/row.ts'
+
+// Converts between the rows of a backup and the records that other engines read and write.
+
+const PLUS = 0x2b
+const SPACE_BYTES_MAX = 32
+
+/** The first part of the name of an internal row or sequence, such as `+queue`. Undefined for any other table key. */
+export function internalSpaceOf(key: Uint8Array): string | undefined {
+  if ((key[0] !== space.user && key[0] !== space.sequence) || key[1] !== PLUS) return undefined
+  const head = key.subarray(1, SPACE_BYTES_MAX)
+  const end = head.indexOf(0)
+  return text(end === -1 ? head : head.subarray(0, end))
+}
+
+/** Whether a backup row is a lease, is attached to one, or tracks one. */
+export function belongsToLease(found: Row): boolean {
+  const { key, value } = rowOfGroup(found).row
+  if (key[0] !== space.user) return key[0] === space.lease || key[0] === space.leaseKey
+  const name = internalSpaceOf(key)
+  return rowAttachment(value)?.kind === 'lease' || name === '+shared' || name === '+sharing'
+}
+
+/** The record of a row of the first group. Undefined for a row that only the state machine needs. */
+export function recordOf(row: Row, logTimeMs: number): StoreRecord | undefined {
+  if (row.key[0] === space.sequence)
+    return { kind: 'sequence', key: row.key.subarray(1), last: numberAt(row.value, 0) }
+  if (row.key[0] !== space.user || belongsToLease(row)) return undefined
+  const attachment = rowAttachment(row.value)
+  const ttlMs = attachment?.kind === 'expiry' ? Math.max(1, attachment.expiresAtMs - logTimeMs) : undefined
+  return { kind: 'row', ...storedRow(row), ttlMs }
+}
+
+/** The header of a backup of another engine's store. Its log time is 0, so the TTL of a row is its expiry time. */
+export function headerOfRecords({ counter }: RecordSnapshot, createdAtMs: number): BackupHeader {
+  return {
+    clusterId: '',
+    nodeId: nodeId(1),
+    index: logIndex(counter),
+    term: term(1),
+    membership: { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
+    logTimeMs: 0,
+    version: DURE_VERSION,
+    createdAtMs,
+  }
+}
+
+/** The rows of that backup, in key order. They lack the expiry index, which has another order: see `seedTables`. */
+export async function* rowsOfRecords(snapshot: RecordSnapshot): AsyncGenerator<Row[]> {
+  // The rows may rely on any feature of this release, so the cluster must not start with an older protocol.
+  const protocol = new Uint8Array(2)
+  viewOf(protocol).setUint16(0, PROTOCOL_VERSION_MAX)
+  yield [{ key: Uint8Array.of(space.protocol), value: protocol }]
+  for await (const records of snapshot.records()) yield records.map(rowOf)
+}
+
+function rowOf(record: StoreRecord): Row {
+  if (record.kind === 'sequence') {
+    const value = new Uint8Array(8)
+    putNumber(value, 0, record.last)
+    return { key: concatBytes([Uint8Array.of(space.sequence), record.key]), value }
+  }
+  const { key, value, version, ttlMs } = record
+  const attachment = ttlMs === undefined ? undefined : ({ kind: 'expiry', expiresAtMs: ttlMs } as const)
+  return { key: userRowKey(key), value: userRowValue(version, value, attachment) }
+}

@@ -1,0 +1,163 @@
+import { prefixEnd, text, utf8 } from '../../foundation/bytes.ts'
+import { FieldReader } from '../../foundation/field-reader.ts'
+import {
+  INDEX_KEYSPACE,
+  IndexKeys,
+  indexedKeyspaceOf,
+  isSyncedKey,
+} from '../../ports/key-value/change-marks.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import {
+  idempotencyRecordsLeft,
+  type RecordSnapshot,
+  type RecordSource,
+  type StoreRecord,
+} from '../../ports/key-value/store-records.ts'
+import { versionFromNumber } from '../../ports/key-value/version.ts'
+import { Call } from '../core/call.ts'
+import { Connections } from './connection/connections.ts'
+import { EtcdStore } from './etcd-store.ts'
+import { type EtcdRange, Keys } from './keys.ts'
+import type { EtcdOptions } from './options.ts'
+import { Rpc } from './rpc.ts'
+import { decodeKeyValue, decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
+import { MessageWriter } from './wire/message-writer.ts'
+
+const PAGE_ROWS_MAX = 1_000
+const PAGE_BYTES = 4 << 20
+const NOTHING = new Uint8Array(0)
+
+interface LeasedPair extends KeyValue {
+  /** 0 for none. */
+  readonly lease: bigint
+}
+
+/**
+ * Reads a store at one revision. etcd implements both TTLs and the leases of processes as leases. Only the latter have a
+ * key under `\0dure/lease/`.
+ */
+export class EtcdSource implements RecordSource {
+  readonly #keys: Keys
+  readonly #rpc: Rpc
+  readonly #store: KeyValueStore
+  readonly #timeoutMs: number
+
+  constructor(options: EtcdOptions, timeoutMs: number) {
+    this.#keys = new Keys(options.keyPrefix ?? '')
+    this.#rpc = new Rpc(new Connections(options, this.#keys))
+    this.#store = new EtcdStore(options)
+    this.#timeoutMs = timeoutMs
+  }
+
+  async snapshot(): Promise<RecordSnapshot> {
+    await this.#syncChangeMarks()
+    const keys = this.#keys
+    const { revision } = decodeRange(
+      await this.#request('KV/Range', encodeRange({ key: keys.history })),
+    ).header
+    /** The time left on each lease. It is 0 for those whose rows are dropped. */
+    const ttlsMs = new Map<bigint, number>()
+    for await (const pairs of this.#pages(under(keys.lease('')), revision))
+      for (const { lease } of pairs) ttlsMs.set(lease, 0)
+    let responses = 0
+    for await (const pairs of this.#pages(under(keys.idempotencyRecord('')), revision))
+      responses += pairs.length
+    return {
+      counter: revision,
+      activity: ttlsMs.size > 0 ? [`live leases: ${ttlsMs.size}`] : [],
+      leftBehind: idempotencyRecordsLeft(responses),
+      records: () => this.#records(revision, ttlsMs),
+    }
+  }
+
+  async close(): Promise<void> {
+    this.#rpc.connections.close()
+    await this.#store.close()
+  }
+
+  /** Other engines mark a write that bypasses the secondary indexes at once, and would never look for an unmarked one. */
+  async #syncChangeMarks(): Promise<void> {
+    const options = { timeoutMs: this.#timeoutMs }
+    const all = prefixRange(utf8(`${INDEX_KEYSPACE}\0`))
+    for (let from: Uint8Array | undefined = all.from; from !== undefined; ) {
+      const rows: AsyncIterable<{ readonly key: Uint8Array }> = this.#store.range(
+        { ...all, from },
+        { ...options, limit: 1 },
+      )
+      from = undefined
+      for await (const { key } of rows) {
+        const name = indexedKeyspaceOf(key)
+        if (name !== undefined) await this.#store.syncChangeMarks?.(text(name), options)
+        from = prefixEnd(name === undefined ? key : new IndexKeys(name).prefix)
+      }
+    }
+  }
+
+  async *#records(revision: number, ttlsMs: Map<bigint, number>): AsyncGenerator<StoreRecord[]> {
+    const keys = this.#keys
+    const sequences = keys.sequence(NOTHING)
+    for await (const pairs of this.#pages(under(sequences), revision)) {
+      yield pairs.map(({ key, value }) => ({
+        kind: 'sequence',
+        key: key.subarray(sequences.length),
+        last: Number(text(value)),
+      }))
+    }
+    for (const range of keys.withoutReserved(keys.toEtcdRange(NOTHING, undefined)!)) {
+      for await (const pairs of this.#pages(range, revision)) {
+        const rows: StoreRecord[] = []
+        for (const { key, value, modRevision, lease } of pairs) {
+          if (lease !== 0n && !ttlsMs.has(lease)) ttlsMs.set(lease, await this.#timeToLiveMs(lease))
+          const ttlMs = ttlsMs.get(lease)
+          if (ttlMs === 0 || isSyncedKey(keys.toUserKey(key))) continue
+          rows.push({
+            kind: 'row',
+            key: keys.toUserKey(key),
+            value,
+            version: versionFromNumber(modRevision),
+            ttlMs,
+          })
+        }
+        yield rows
+      }
+    }
+  }
+
+  async *#pages({ from, end }: EtcdRange, revision: number): AsyncGenerator<LeasedPair[]> {
+    for (let [key, limit] = [from, 16]; ; ) {
+      const response = await this.#request('KV/Range', encodeRange({ key, rangeEnd: end, limit, revision }))
+      const pairs: LeasedPair[] = []
+      // `RangeResponse { kvs = 2 }`, `KeyValue { lease = 6 }`.
+      for (const reader = new FieldReader(response); reader.next(); )
+        if (reader.field === 2)
+          pairs.push({ ...decodeKeyValue(reader.bytes), lease: longIn(reader.bytes, 6) })
+      yield pairs
+      if (pairs.length < limit) return
+      key = Buffer.concat([pairs.at(-1)!.key, Uint8Array.of(0)])
+      limit = Math.max(
+        1,
+        Math.min(PAGE_ROWS_MAX, limit * 4, Math.floor((PAGE_BYTES * limit) / response.length)),
+      )
+    }
+  }
+
+  /** `LeaseTimeToLiveRequest { ID = 1 }`. The response has `TTL = 3`: whole seconds, rounded down, or -1 once it has ended. */
+  async #timeToLiveMs(lease: bigint): Promise<number> {
+    const request = new MessageWriter(0).long(1, lease).finish()
+    return (Number(longIn(await this.#request('Lease/LeaseTimeToLive', request), 3)) + 1) * 1_000
+  }
+
+  #request(method: string, message: Buffer): Promise<Uint8Array> {
+    const call = new Call(this.#timeoutMs, 'no etcd member responded')
+    return this.#rpc.request(call, `/etcdserverpb.${method}`, message)
+  }
+}
+
+const under = (prefix: Uint8Array): EtcdRange => ({ from: prefix, end: prefixEnd(prefix)! })
+
+function longIn(message: Uint8Array, field: number): bigint {
+  for (const reader = new FieldReader(message); reader.next(); )
+    if (reader.field === field) return reader.long
+  return 0n
+}

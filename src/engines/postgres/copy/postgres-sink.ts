@@ -1,0 +1,194 @@
+import { setTimeout as sleep } from 'node:timers/promises'
+import { compareBytes } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type { StoreRecord } from '../../../ports/key-value/store-records.ts'
+import { lockKeySql } from '../schema/lock-function.ts'
+import { migrate } from '../schema/migration.ts'
+import { FORMAT } from '../schema/schema-sql.ts'
+import { CopySession, type SchemaAddress, serverError } from './copy-session.ts'
+import { UNFINISHED_FORMAT } from './unfinished-copy.ts'
+
+/** A client that has just closed keeps its rank as the expirer for up to 3 seconds. */
+const DISCONNECT_MS = 4_000
+const POLL_MS = 100
+
+/**
+ * Fills an empty schema with records, in the order of `RecordSnapshot.records`. It inserts into the tables directly, so
+ * rows keep their versions, and the change feed stays empty.
+ *
+ * From `begin` to `finish`, `state.format` keeps programs from opening the schema, and `state.history` holds the
+ * fingerprint of the data. Each batch commits by itself, so the largest key shows where an interrupted copy continues.
+ */
+export class PostgresSink {
+  readonly #session: CopySession
+  readonly #schemaName: string
+  /** Rows without a TTL up to this key are there already. */
+  #resumeAfter: Uint8Array | undefined
+  #commitsAtBegin = 0
+
+  private constructor(session: CopySession, schemaName: string) {
+    this.#session = session
+    this.#schemaName = schemaName
+  }
+
+  /** Writes nothing. Errors: `invalid` if the schema has data, or another copy is filling it. */
+  static async open(address: SchemaAddress): Promise<PostgresSink> {
+    const session = await CopySession.open(address)
+    const sink = new PostgresSink(session, address.schema)
+    try {
+      const lock = `select pg_try_advisory_lock(${lockKeySql(`'copy ${address.schema}'`)})::int`
+      if ((await session.number(lock)) === 0)
+        throw new DureError(
+          'invalid',
+          `another copy or restore is writing to ${session.name}: wait for it to end`,
+        )
+      if (await session.hasTable('state')) await sink.#requireEmpty()
+      return sink
+    } catch (error) {
+      await session.close()
+      throw error
+    }
+  }
+
+  /** Returns the number of rows kept from an interrupted copy of the same data. Those of other data are removed. */
+  async begin(fingerprint: string): Promise<number> {
+    const session = this.#session
+    const { schema } = session
+    await migrate(session.run, this.#schemaName).catch((cause: unknown) => {
+      throw serverError(session.name, cause)
+    })
+    await this.#locked(async () => {
+      await this.#requireEmpty()
+      const [state] = await session.query(`select history, commits from ${schema}.state`)
+      this.#commitsAtBegin = Number(state!.commits)
+      // Rows with a TTL are written again, because some may have expired in the source since.
+      await this.#remove(state!.history === fingerprint ? 'due is not null' : 'true')
+      await session.query(`update ${schema}.state set format = ${UNFINISHED_FORMAT}, history = $1`, [
+        fingerprint,
+      ])
+    })
+    const [last] = await session.query(`select key from ${schema}.entry order by key desc limit 1`)
+    this.#resumeAfter = last?.key as Uint8Array | undefined
+    return session.count('entry')
+  }
+
+  async write(records: readonly StoreRecord[]): Promise<void> {
+    const session = this.#session
+    const after = this.#resumeAfter
+    const sequences = records.filter((record) => record.kind === 'sequence')
+    const rows = records
+      .filter((record) => record.kind === 'row')
+      .filter(({ key, ttlMs }) => after === undefined || ttlMs !== undefined || compareBytes(key, after) > 0)
+    if (sequences.length > 0) {
+      await session.query(
+        `insert into ${session.schema}.sequence (key, last) select * from unnest($1::bytea[], $2::bigint[])`,
+        [sequences.map(({ key }) => bufferOf(key)), sequences.map(({ last }) => last)],
+      )
+    }
+    if (rows.length === 0) return
+    await session.query(
+      `insert into ${session.schema}.entry (key, value, version, due)
+        select key, value, version, now() + ttl_ms * interval '1 millisecond'
+        from unnest($1::bytea[], $2::bytea[], $3::bigint[], $4::float8[]) as copied (key, value, version, ttl_ms)`,
+      [
+        rows.map(({ key }) => bufferOf(key)),
+        rows.map(({ value }) => bufferOf(value)),
+        rows.map(({ version }) => version),
+        rows.map(({ ttlMs }) => ttlMs ?? null),
+      ],
+    )
+  }
+
+  /** Reads back everything, including the rows whose TTL has passed meanwhile. */
+  records(): AsyncIterable<readonly StoreRecord[]> {
+    return this.#session.records('true')
+  }
+
+  /** Lets programs open the schema. Its versions and fencing tokens continue above `counter`. */
+  async finish(counter: number): Promise<void> {
+    const session = this.#session
+    const { schema } = session
+    await session.query(`analyze ${schema}.entry`)
+    await this.#locked(async () => {
+      if ((await session.number(`select commits from ${schema}.state`)) !== this.#commitsAtBegin) {
+        const advice = 'stop the programs that use it, drop the schema, and run the command again'
+        throw new DureError(
+          'comparison-failed',
+          `a program wrote to ${session.name} while it was being filled: ${advice}`,
+        )
+      }
+      await session.query(
+        `select setval('${schema}.lease_id_seq', greatest($1, nextval('${schema}.lease_id_seq')))`,
+        [counter],
+      )
+      await session.query(
+        `update ${schema}.state set commits = greatest(commits, $1), compacted = greatest(commits, $1)`,
+        [counter],
+      )
+      await this.#unmark()
+    })
+  }
+
+  /** Leaves an empty store. */
+  discard(): Promise<void> {
+    return this.#locked(async () => {
+      await this.#remove('true')
+      await this.#unmark()
+    })
+  }
+
+  close(): Promise<void> {
+    return this.#session.close()
+  }
+
+  async #unmark(): Promise<void> {
+    const { schema } = this.#session
+    await this.#session.query(
+      `update ${schema}.state set format = ${FORMAT}, history = gen_random_uuid()::text`,
+    )
+  }
+
+  async #remove(condition: string): Promise<void> {
+    const { schema } = this.#session
+    await this.#session.query(
+      `delete from ${schema}.entry where ${condition}; delete from ${schema}.sequence`,
+    )
+  }
+
+  async #requireEmpty(): Promise<void> {
+    const session = this.#session
+    const { schema, name } = session
+    const format = await session.number(`select format from ${schema}.state`)
+    if (format === UNFINISHED_FORMAT) return
+    const rows =
+      (await session.count('entry')) + (await session.count('sequence')) + (await session.count('staged'))
+    if (rows > 0 || format !== FORMAT) {
+      const advice = 'name an empty database, or a new schema with --to-schema'
+      throw new DureError(
+        'invalid',
+        `${name} is not empty (rows: ${rows}), and is never overwritten: ${advice}`,
+      )
+    }
+    const deadlineMs = performance.now() + DISCONNECT_MS
+    while ((await session.count('expirer', 'due > clock_timestamp()')) > 0) {
+      if (performance.now() > deadlineMs)
+        throw new DureError(
+          'invalid',
+          `a program is connected to ${name}: stop it, and run the command again`,
+        )
+      await sleep(POLL_MS)
+    }
+  }
+
+  /** A failure leaves the transaction to be rolled back by `close`. */
+  async #locked(run: () => Promise<void>): Promise<void> {
+    const lockKey = lockKeySql(`'${this.#schemaName}'`)
+    await this.#session.query(
+      `begin isolation level read committed; select pg_advisory_xact_lock(${lockKey})`,
+    )
+    await run()
+    await this.#session.query('commit')
+  }
+}
+
+const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
