@@ -37,7 +37,7 @@ export async function* readFile(
     const flag = Object.entries(TABLE_FLAGS).find(
       ([option]) => source[option as keyof TableOptions] !== undefined,
     )
-    if (flag === undefined) return yield* readRecords(all, name)
+    if (flag === undefined || startOf(beginning) === '') return yield* readRecords(all, name)
     const advice = `omit ${flag[1]}, or add --format csv`
     throw new DureError('invalid', `${flag[1]} applies to CSV, but ${name} is read as JSON: ${advice}`)
   }

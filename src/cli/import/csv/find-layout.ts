@@ -41,10 +41,15 @@ export async function findLayout(beginning: Uint8Array, source: TableSource): Pr
     readings.push(await read(beginning, separator, firstLine, source))
   if (readings.some(({ rows, error }) => rows.length === 0 && error === undefined)) return undefined
 
-  const found = readings.flatMap((reading) => {
-    const row = reading.rows.find((row) => (headerLine ?? row.line) === row.line && isHeader(row, source))
-    return row === undefined ? [] : [{ ...reading, row }]
-  })
+  const headers = (matchCase: boolean) =>
+    readings.flatMap((reading) => {
+      const row = reading.rows.find(
+        (row) => (headerLine ?? row.line) === row.line && isHeader(row, source, matchCase),
+      )
+      return row === undefined ? [] : [{ ...reading, row }]
+    })
+  const exact = headers(true)
+  const found = exact.length > 0 ? exact : headers(false)
   const split = found.filter(({ row }) => row.cells.length > 1)
   if (split.length > 1) {
     const names = split.map(({ separator }) => JSON.stringify(separator)).join(' or ')
@@ -66,9 +71,12 @@ export async function findLayout(beginning: Uint8Array, source: TableSource): Pr
       titleRows: 0,
     }
   // A title such as "name,Sales report" can contain the key's field too.
-  const wider = rows.find(
-    (other) => other.line > row.line && isHeader(other, source) && width(other) > width(row),
-  )
+  const wider = readings
+    .flatMap((reading) => reading.rows)
+    .find(
+      (other) =>
+        other.line > row.line && isHeader(other, source, exact.length > 0) && width(other) > width(row),
+    )
   if (headerLine === undefined && wider !== undefined) {
     const problem = `the header of ${name} is ambiguous, line ${row.line} or line ${wider.line}`
     throw new DureError('invalid', `${problem}: name it with --header-line`)
@@ -98,10 +106,19 @@ async function read(
 }
 
 /** With `--columns`, the names cannot be compared, so a row matches if it has as many cells. */
-function isHeader({ cells }: Row, { columns, keyFields }: TableSource): boolean {
+function isHeader({ cells }: Row, { columns, keyFields }: TableSource, matchCase: boolean): boolean {
   if (columns !== undefined) return cells.length === columns.length && keyFields !== undefined
   const names = cells.map((cell) => columnName(unquoted(cell)))
-  return keyFields?.every((field) => names.includes(columnName(field))) === true
+  return keyFields?.every((field) => columnsNamed(names, field, matchCase).length > 0) === true
+}
+
+/** The positions of the columns that a flag names. Case matters only if a column matches exactly, or with `matchCase`. */
+export function columnsNamed(names: readonly string[], given: string, matchCase = false): number[] {
+  const wanted = columnName(given)
+  const isExact = matchCase || names.includes(wanted)
+  return names.flatMap((name, at) =>
+    (isExact ? name === wanted : name.toLowerCase() === wanted.toLowerCase()) ? [at] : [],
+  )
 }
 
 /** A header cell without padding, and with composed accents, as a keyboard types them. */
@@ -140,6 +157,6 @@ function noHeader(
   const wanted = keyFields.map((field) => JSON.stringify(field)).join(' and ')
   return new DureError(
     'invalid',
-    `${name} is read as a table, but has no header with ${wanted} (${found}): use the exact column names in --key, name the separator with --separator, or add --columns if there is no header`,
+    `${name} is read as a table, but has no header with ${wanted} (${found}): use its column names in --key, name the separator with --separator, or add --columns if there is no header`,
   )
 }

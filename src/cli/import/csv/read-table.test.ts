@@ -46,6 +46,12 @@ test('duplicate and empty headers get distinct names, with a warning', async () 
   expect(stderr).toContain('column 1 has no name')
 })
 
+test('flags match a column in another case, and a total gets a warning', async () => {
+  const { values, stderr } = await imported('ID,Price\n1,2\nTotal,2', '--types price=number')
+  expect(values[0]).toBe('{"ID":"1","Price":2}')
+  expect(stderr).toContain('line 3 looks like a total')
+})
+
 test('requested types keep every digit', async () => {
   const text = 'id;n;b;j\n9007199254740993;-1.234,50;TRUE;"[1, 2.0]"\n1;;no;'
   const { values } = await imported(text, '--types id=number,n=number,b=boolean,j=json --decimal comma')
@@ -56,7 +62,9 @@ test('requested types keep every digit', async () => {
 })
 
 test.for<readonly [string | Uint8Array, string, string?]>([
-  ['ID,name\n1,a', 'no header with "id" (line 1 has "ID", "name")'],
+  ['nr,name\n1,a', 'no header with "id" (line 1 has "nr", "name")'],
+  ['id\nid;a\n1;2', 'ambiguous, line 1 or line 2'],
+  ['ID,Id\n1,2', '--key is ambiguous'],
   ['id,a;id\n1,2;3', 'ambiguous, "," or ";": name it with --separator'],
   ['id,Report\nid,a,b\n1,2,3', 'ambiguous, line 1 or line 2: name it with --header-line'],
   ['id,id\n1,2', '--key is ambiguous'],

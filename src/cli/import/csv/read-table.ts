@@ -2,7 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { peek } from '../peek.ts'
 import type { FileRecord } from '../read-records.ts'
 import { cellJson } from './cell-types.ts'
-import { columnName, findLayout, type Layout } from './find-layout.ts'
+import { columnName, columnsNamed, findLayout, type Layout } from './find-layout.ts'
 import { type Row, readRows } from './read-rows.ts'
 import type { CellType, TableSource } from './table-options.ts'
 
@@ -11,6 +11,8 @@ interface Column {
   readonly type: CellType
   /** The header cell is empty. Such a column is often only a trailing separator, so its empty cells are left out. */
   readonly isUnnamed: boolean
+  /** The fields of `--key` that name this column, as they are spelled there. */
+  readonly keyFields: readonly string[]
 }
 
 /** The header must be within this many bytes. */
@@ -37,6 +39,8 @@ export async function* readTable(
   const columns = columnsOf(header, source)
   const unnamed = new Set(columns.filter(({ isUnnamed }) => isUnnamed))
   const repeats = { count: 0, firstLine: 0 }
+  const cellSource = { ...source, separator: layout.separator }
+  let last: Row | undefined
   let number = 0
   for await (const row of readRows(all, name, layout)) {
     if (row.line <= headerLine) continue
@@ -51,40 +55,55 @@ export async function* readTable(
       warn(`column ${at + 1} has no name in the header, so it is imported as "${column.name}"`)
       unnamed.delete(column)
     }
-    yield toRecord(row, ++number, columns, { ...source, separator: layout.separator })
+    last = row
+    yield toRecord(row, ++number, columns, cellSource)
   }
+  if (
+    last !== undefined &&
+    /^(grand )?(totals?|sum):?$/i.test(last.cells.find((cell) => cell !== '')!.trim())
+  )
+    warn(`line ${last.line} looks like a total, and was imported as a record: if it is one, delete its key`)
   if (repeats.count > 0)
     warn(`skipped rows that repeat the header: ${repeats.count}, from line ${repeats.firstLine}`)
 }
 
-/** Gives every column a distinct name, and checks the columns that the flags name. */
+/** Gives every column a distinct name, and finds the columns that the flags name. */
 function columnsOf(
   header: readonly string[],
   { name: file, keyFields = [], types, warn }: TableSource,
 ): Column[] {
-  const names = header.map(columnName)
-  const typeOf = new Map([...(types ?? [])].map(([name, type]) => [columnName(name), type]))
-  const taken = new Set(names)
-  const columns = names.map((written, at): Column => {
-    const first = names.indexOf(written)
-    const isUnnamed = written === ''
-    if (!isUnnamed && first === at) return { name: written, type: typeOf.get(written) ?? 'string', isUnnamed }
-    const duplicate = `columns ${first + 1} and ${at + 1} of ${file} are both named "${written}"`
-    if (!isUnnamed && keyFields.includes(written)) {
-      const advice = 'rename one in the file, or give new names with --columns and --header-line'
-      throw new DureError('invalid', `${duplicate}, so --key is ambiguous: ${advice}`)
-    }
-    let suffix = isUnnamed ? at + 1 : 2
-    while (taken.has(`${written || 'column'}_${suffix}`)) suffix++
-    const name = `${written || 'column'}_${suffix}`
-    taken.add(name)
-    if (!isUnnamed) warn(`${duplicate}, so column ${at + 1} is imported as "${name}"`)
-    return { name, type: typeOf.get(name) ?? 'string', isUnnamed }
+  const written = header.map(columnName)
+  const taken = new Set(written)
+  const names = written.map((name, at) => {
+    const first = written.indexOf(name)
+    if (name !== '' && first === at) return name
+    let suffix = name === '' ? at + 1 : 2
+    while (taken.has(`${name || 'column'}_${suffix}`)) suffix++
+    const distinct = `${name || 'column'}_${suffix}`
+    taken.add(distinct)
+    if (name !== '')
+      warn(
+        `columns ${first + 1} and ${at + 1} are both named "${name}", so column ${at + 1} is imported as "${distinct}"`,
+      )
+    return distinct
   })
-  const unknown = [...typeOf.keys()].find((name) => !taken.has(name))
-  if (unknown === undefined) return columns
-  const found = columns.map(({ name }) => JSON.stringify(name)).join(', ')
-  throw new DureError('invalid', `--types names the column "${unknown}", but ${file} has ${found}`)
+  const positionOf = (flag: string, given: string, among: readonly string[]): number => {
+    const [first, second] = columnsNamed(among, given)
+    if (first !== undefined && second === undefined) return first
+    const problem =
+      first === undefined
+        ? `${flag} names the column "${given}", but ${file} has ${among.map((name) => JSON.stringify(name)).join(', ')}`
+        : `${flag} is ambiguous, because columns ${first + 1} and ${second! + 1} of ${file} both match "${given}": rename one in the file, or give new names with --columns and --header-line`
+    throw new DureError('invalid', problem)
+  }
+  const keyPositions = keyFields.map((field) => positionOf('--key', field, written))
+  const typeAt = new Map([...(types ?? [])].map(([name, type]) => [positionOf('--types', name, names), type]))
+  return names.map((name, at) => ({
+    name,
+    type: typeAt.get(at) ?? 'string',
+    isUnnamed: written[at] === '',
+    keyFields: keyFields.filter((_, index) => keyPositions[index] === at),
+  }))
 }
 
 function checkWidth(
@@ -112,10 +131,10 @@ function toRecord(
   // The key is built from the text of the cells, whatever their type. A column may be named `__proto__`.
   const record: Record<string, string> = Object.create(null)
   const members: string[] = []
-  for (const [at, { name, type, isUnnamed }] of columns.entries()) {
+  for (const [at, { name, type, isUnnamed, keyFields }] of columns.entries()) {
     const cell = cells[at] ?? ''
     if (isUnnamed && cell === '') continue
-    record[name] = cell
+    for (const field of keyFields) record[field] = cell
     try {
       members.push(`${JSON.stringify(name)}:${cellJson(cell, type, source)}`)
     } catch (cause) {
