@@ -4,6 +4,7 @@ import { checkHealth, type Health } from '../blocks/core/health.ts'
 import { Monitor } from '../blocks/core/monitor.ts'
 import { type Candidate, type ElectOptions, elect } from '../blocks/election/elect.ts'
 import { EventStore, type EventStoreOptions } from '../blocks/event-store/event-store.ts'
+import { clearKeyspace, deleteKeyspace } from '../blocks/keyspace/admin.ts'
 import {
   createKeyspace,
   type LeaderlessOptions,
@@ -134,10 +135,7 @@ export class Dure implements AsyncDisposable {
 
   /**
    * Creates a keyspace with its own replication or partitioning. Open it with `keyspace`, like any other. Calling it again with the same
-   * options does nothing.
-   *
-   * - Leaderless: it stays available on every side of a network partition, if its options allow that.
-   * - With `split`: it has several partitions, each with its own leader and log, so that all nodes share the load.
+   * options does nothing. A leaderless keyspace can stay available during a network partition; `split` shares the load among the nodes.
    *
    * ```ts
    * await dure.createKeyspace('likes', { type: 'counter' })
@@ -145,8 +143,7 @@ export class Dure implements AsyncDisposable {
    * await dure.createKeyspace('visits', { split: 'ring', partitions: 8 })
    * ```
    *
-   * Errors: `invalid` when the keyspace already has keys or was created with other options; `unsupported` when the engine has no such
-   * keyspaces.
+   * Errors: `invalid` when the keyspace already has keys or was created with other options; `unsupported` outside Dure's engine.
    */
   async createKeyspace(
     name: string,
@@ -156,10 +153,17 @@ export class Dure implements AsyncDisposable {
     await createKeyspace(this.#context, name, settingsFrom(options), call)
   }
 
-  /**
-   * Splits a partition in two while it stays in use. Pass `{ at: '2026-04' }` for a keyspace that is split by range, or `{ partition: 3 }` for
-   * one on a hash ring.
-   */
+  /** Deletes all keys of a keyspace of any kind, and keeps its settings and indexes. It is not atomic. */
+  clearKeyspace(name: string, call?: CallOptions): Promise<void> {
+    return clearKeyspace(this.#context, name, call)
+  }
+
+  /** Deletes a keyspace with its keys, settings and indexes. Returns false if it had none of them. */
+  deleteKeyspace(name: string, call?: CallOptions): Promise<boolean> {
+    return deleteKeyspace(this.#context, name, call)
+  }
+
+  /** Splits a partition in two while it stays in use. Pass `{ at: '2026-04' }` for a range, or `{ partition: 3 }` for a hash ring. */
   splitKeyspace(name: string, cut: KeyspaceCut, call?: CallOptions): Promise<KeyspaceSplit> {
     return splitAndWait(this.#context, name, cut, call)
   }

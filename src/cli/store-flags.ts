@@ -103,7 +103,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     anyStore,
     `put, get, delete, list, query, watch, import, export, lock, lock list, elect, election list, audit, chaos, link list,
     user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
-    keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost,
+    keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost, keyspace clear, keyspace delete,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
     schedule pause, schedule resume, schedule run-now, limiter list, limiter reset,
     queue activity, queue clear, queue remove, job list, job show, job cancel, job retry,

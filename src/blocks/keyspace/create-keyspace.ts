@@ -3,6 +3,7 @@ import { checkNames, type Misplaced, type Names } from '../../foundation/check-n
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { decodeRemoval, describeRemoval, removalKey } from '../../ports/key-value/keyspace-removal.ts'
 import {
   checkSettings,
   decodeSettings,
@@ -200,6 +201,7 @@ export async function createKeyspace(
   if (store.guarantees[copy === 'consensus' ? 'partitions' : 'leaderless'] !== true)
     throw unsupportedError(copy)
   const value = settings.copy === 'consensus' ? encodeSplit(settings) : encodeSettings(settings)
+  await refuseDuringRemoval(store, name, options)
   if (!(await existsWithSettings(store, name, value, options)))
     await writeSettings(store, name, value, options)
   const isServed = { consensus: hasPartitions, quorum: isLeaderless, primary: hasPrimary }[copy]
@@ -231,6 +233,13 @@ export async function underReplicationOf(
   return underReplication(name, settings, await store.replicas(name, options))
 }
 
+async function refuseDuringRemoval(store: KeyValueStore, name: string, options: CallOptions): Promise<void> {
+  const { value } = await store.get(removalKey(name), options)
+  const record = value && decodeRemoval(value)
+  if (record !== undefined)
+    throw new DureError('unavailable', describeRemoval(name, record), { retryable: true })
+}
+
 /** Returns whether the keyspace exists with these settings. Throws `invalid` if it exists with others. */
 async function existsWithSettings(
   store: KeyValueStore,
@@ -242,7 +251,7 @@ async function existsWithSettings(
   if (found.exists && !equalBytes(found.value, value)) {
     throw new DureError(
       'invalid',
-      `the keyspace ${name} was created with other settings: choose another name`,
+      `the keyspace ${name} was created with other settings: choose another name, or delete it first`,
     )
   }
   return found.exists

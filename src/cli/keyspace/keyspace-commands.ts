@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { Monitor } from '../../blocks/core/monitor.ts'
+import { pendingRemovals } from '../../blocks/keyspace/admin.ts'
 import {
   createdKeyspaces,
   createKeyspace,
@@ -11,6 +12,7 @@ import {
 } from '../../blocks/keyspace/create-keyspace.ts'
 import { splitKeyspace } from '../../cluster/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { describeRemoval } from '../../ports/key-value/keyspace-removal.ts'
 import type { WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import { PARTITIONS_MAX } from '../../ports/key-value/split-settings.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
@@ -25,6 +27,7 @@ import { describeGuarantee, describeSettings } from './describe-settings.ts'
 import { repair, showDistribution, showPlacement } from './inspect-keyspace.ts'
 import { addMoveCommands } from './move-commands.ts'
 import { withMovingCluster } from './moving-cluster.ts'
+import { addRemoveCommands } from './remove-commands.ts'
 import { showLost } from './show-lost.ts'
 
 export function addKeyspaceCommands(program: Command, context: CommandContext): void {
@@ -40,7 +43,8 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
     ['dure keyspace list', 'show settings and guarantees'],
     ['dure keyspace where features user-7', 'show the replicas of a key'],
     ['dure keyspace repair features', 'run anti-entropy now'],
-  ]).description('create, shard and repair keyspaces')
+    ['dure keyspace delete features', 'delete its keys and settings, after confirmation'],
+  ]).description('create, shard, repair and delete keyspaces')
   keyspace
     .command('create <name>')
     .description(
@@ -126,6 +130,7 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
     )
     .action((name, own, command) => splitFurther(context, name, own, command.optsWithGlobals()))
   addMoveCommands(keyspace, context)
+  addRemoveCommands(keyspace, context)
   keyspace
     .command('where <name> [key]')
     .description('show the replicas of a key, or the replication lag of a primary-backup keyspace')
@@ -269,8 +274,13 @@ function refuse(found: string, advice: string): never {
 
 async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
+  const removals: { readonly name: string; readonly removal: string }[] = []
   const found = await withStore(context, options, 'keyspace list', async (store) => {
     const made = await createdKeyspaces(store, { timeoutMs, consistency: 'eventual' })
+    for (const [name, record] of await pendingRemovals(store, { timeoutMs, consistency: 'eventual' })) {
+      if (options.json) removals.push({ name, removal: record.action })
+      else sayWarning(context, describeRemoval(name, record))
+    }
     return Promise.all(
       [...made].map(async ([name, settings]) => ({
         name,
@@ -281,7 +291,14 @@ async function list(context: CommandContext, options: GlobalOptions): Promise<vo
   })
   if (options.json) {
     for (const { name, settings, weakened } of found)
-      await writeJson(context, { name, ...settings, ...weakenedFields(weakened) })
+      await writeJson(context, {
+        name,
+        ...settings,
+        ...weakenedFields(weakened),
+        ...removals.find((each) => each.name === name),
+      })
+    for (const each of removals)
+      if (!found.some(({ name }) => name === each.name)) await writeJson(context, each)
     return
   }
   if (found.length === 0)

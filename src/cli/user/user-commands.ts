@@ -113,7 +113,7 @@ const ROLES = [
   ['viewer', 'sees metrics, traces and the page of a node, with locks, queues and dead letters'],
   ['tracer', 'sends traces'],
   ['operator:members', 'adds, promotes and removes members'],
-  ['operator:keyspaces', 'repairs keyspaces'],
+  ['operator:keyspaces', 'repairs keyspaces, and deletes those that it may write'],
   ['operator:faults', 'causes faults, on nodes that allow them'],
   ['operator:backup', 'takes backups, which hold all data'],
   ['operator', 'all from viewer to operator:backup'],

@@ -22,6 +22,7 @@ import type {
   WriteOptions,
   Written,
 } from '../../ports/key-value/key-value-store.ts'
+import type { KeyspaceRemovalRequest, KeyspaceRemovalStatus } from '../../ports/key-value/keyspace-removal.ts'
 import type { Lease, LeaseOptions } from '../../ports/key-value/lease.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
 import { validateClaim, validateRange } from '../../ports/key-value/validation.ts'
@@ -50,6 +51,7 @@ import {
 } from './partitions/range-parts.ts'
 import { ReroutingWatch } from './partitions/rerouting-watch.ts'
 import { scanSnapshot } from './partitions/snapshot-scan.ts'
+import { requestRemoval } from './request-removal.ts'
 
 /**
  * Implements the key-value port on a cluster by routing each key to its Raft group. Most keys belong to the
@@ -122,6 +124,10 @@ export class ClientStore implements KeyValueStore {
 
   replicas(keyspace: string, options?: CallOptions): Promise<number> {
     return this.#first.replicas(keyspace, options)
+  }
+
+  removeKeyspace(request: KeyspaceRemovalRequest, options: CallOptions = {}): Promise<KeyspaceRemovalStatus> {
+    return requestRemoval(this.#runtime, this.#client, this.#first, request, options)
   }
 
   delete(key: Uint8Array, options?: WriteOptions): Promise<Deleted> {
@@ -235,7 +241,10 @@ export class ClientStore implements KeyValueStore {
     }
     return new PartitionsWatch(
       {
-        partitions: () => partitionsOfRange(this.#maps.all.get(name)!, range),
+        partitions: () => {
+          const map = this.#maps.all.get(name)
+          return map === undefined ? [] : partitionsOfRange(map, range)
+        },
         learn: () => this.#maps.grewSince(this.#maps.revision, {}),
         open: (group, position) =>
           this.#store(group).watch(range, { ...(position && { from: position }), ...(signal && { signal }) }),

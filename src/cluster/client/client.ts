@@ -9,6 +9,11 @@ import type {
   Transaction,
   Written,
 } from '../../ports/key-value/key-value-store.ts'
+import {
+  type KeyspaceRemovalRequest,
+  type KeyspaceRemovalStatus,
+  REMOVAL_NAME,
+} from '../../ports/key-value/keyspace-removal.ts'
 import { decodeSettings, settingsKey } from '../../ports/key-value/keyspace-settings.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { keyOfIntent } from '../../protocols/partitions/intent.ts'
@@ -214,6 +219,28 @@ export class Client {
         const voters = members.filter(({ role }) => role === 'voter').length
         call.succeed(keyspaces?.find(({ name }) => name === keyspace)?.replicas ?? voters)
       },
+    )
+  }
+
+  removeKeyspace(
+    request: KeyspaceRemovalRequest,
+    timeoutMs: number,
+    done: Done<KeyspaceRemovalStatus>,
+  ): void {
+    const { keyspace: key, action, version = 0 } = request
+    const call = new Call(this.#dependencies, timeoutMs, done)
+    call.send(
+      () => ({
+        kind: 'keyspace',
+        action: 'repair',
+        name: REMOVAL_NAME,
+        key,
+        changes: `${action} ${version}`,
+      }),
+      (response) =>
+        response.status === 'json'
+          ? call.succeed(JSON.parse(response.json) as KeyspaceRemovalStatus)
+          : call.fail(unexpected(response)),
     )
   }
 

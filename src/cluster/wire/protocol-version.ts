@@ -13,7 +13,7 @@
  * | 8 | reads and writes in a session, causal reads, per-call quorum sizes, contexts of siblings; gossip; keyspaces split by a directory |
  * | 9 | forwarded requests name their user; leases in partitions, snapshot scans across partitions, coalesced heartbeats for quiescent partitions |
  * | 10 | claims; range requests that truncate values or need no further page |
- * | 11 | change marks for keyspaces with secondary indexes |
+ * | 11 | change marks for keyspaces with secondary indexes; deleting keyspaces that were created with settings |
  *
  * A cluster uses one version at a time, and nodes log only the commands of that version: a command that one
  * node applies and another does not know would make their tables diverge. A log entry raises the version once
@@ -36,3 +36,5 @@ export const SHARED_LEASES_VERSION = 9
 export const CLAIMS_VERSION = 10
 /** The first version whose state machine marks foreign writes to keyspaces with secondary indexes. */
 export const CHANGE_TRACKING_VERSION = 11
+/** The first version in which keyspaces that were created with settings can be deleted. */
+export const KEYSPACE_REMOVAL_VERSION = 11

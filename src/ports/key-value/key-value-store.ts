@@ -3,6 +3,7 @@ import type { ClaimRequest, ClaimResult } from './claim.ts'
 import type { Comparison } from './comparison.ts'
 import type { Cursor } from './cursor.ts'
 import type { Guarantees } from './guarantees.ts'
+import type { KeyspaceRemovalRequest, KeyspaceRemovalStatus } from './keyspace-removal.ts'
 import type { Lease, LeaseOptions } from './lease.ts'
 import type { ReadSession } from './read-session.ts'
 import type { Version } from './version.ts'
@@ -92,6 +93,12 @@ export interface KeyValueStore extends AsyncDisposable {
    * node. In a small cluster this is less than the keyspace's `copies`. Only Dure clusters implement this method.
    */
   replicas?(keyspace: string, options?: CallOptions): Promise<number>
+
+  /**
+   * Asks the nodes to start removing the data of a keyspace that was created with settings. Applications call
+   * `dure.deleteKeyspace` and `dure.clearKeyspace`, which also wait for the end. Only Dure clusters implement this method.
+   */
+  removeKeyspace?(request: KeyspaceRemovalRequest, options?: CallOptions): Promise<KeyspaceRemovalStatus>
 
   /**
    * Scans the rows with `from` <= key < `to` in ascending or descending key order. Pages are fetched as the caller

@@ -59,7 +59,7 @@ export async function runOperationsSeed(seed: number, options: OperationsOptions
 }
 
 /** Resolves with the error that ended the run, if there is one. */
-async function playToEnd(world: Simulation, play: () => Promise<void>): Promise<Error | undefined> {
+export async function playToEnd(world: Simulation, play: () => Promise<void>): Promise<Error | undefined> {
   let end: { readonly error?: Error } | undefined
   world.after(0, () =>
     play().then(

@@ -1,9 +1,11 @@
 import { type BlockRuntime, sleep } from '../../blocks/core/block-context.ts'
 import { type EmbeddedNode, openNode } from '../../cluster/node/host/node.ts'
 import type { NodeOptions } from '../../cluster/node/host/node-options.ts'
+import { userRowKey, userSpaceEnd } from '../../cluster/node/state-machine/row.ts'
 import { DurableTables } from '../../cluster/storage/table/memory/durable-tables.ts'
 import { MemoryTableStore } from '../../cluster/storage/table/memory/memory-table-store.ts'
 import { noTableFaults } from '../../cluster/storage/table/memory/table-faults.ts'
+import { text } from '../../foundation/bytes.ts'
 import { type NodeId, nodeId } from '../../foundation/ids.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { SimulatedProcess } from '../../runtime/simulated/simulated-process.ts'
@@ -92,6 +94,14 @@ export class SimulatedNodes {
 
   async stopAll(how: 'close' | 'kill'): Promise<void> {
     await Promise.all(this.members.map((id) => this.stop(id, how)))
+  }
+
+  /** The user keys in the durable tables of all members. */
+  storedKeys(): string[] {
+    const [from, to] = [userRowKey(new Uint8Array(0)), userSpaceEnd]
+    return this.members
+      .flatMap((id) => this.#machine(id).tables.all)
+      .flatMap(({ rows }) => [...rows.scan(from, to, false)].map(({ key }) => text(key.subarray(1))))
   }
 
   wipe(id: number): void {

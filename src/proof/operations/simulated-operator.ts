@@ -99,6 +99,16 @@ export class SimulatedOperator implements OperatedCluster {
     return this.#nodes.stop(node, 'kill')
   }
 
+  /** Starts a node again that was killed. */
+  start(node: number): Promise<void> {
+    return this.#nodes.start(nodeId(node))
+  }
+
+  /** The keys that match the pattern in the durable tables of all members. */
+  storedKeys(pattern: RegExp): string[] {
+    return this.#nodes.storedKeys().filter((key) => pattern.test(key))
+  }
+
   async replace(dead: number, node: number): Promise<Named> {
     await this.add(node)
     return this.remove(dead)

@@ -20,18 +20,19 @@ export interface PartitioningOptions extends SplitRule {
 /**
  * Creates the map of a new keyspace. Each partition goes to the nodes with the fewest partitions, and the one among
  * them that leads the fewest is its preferred leader. `maps` are all existing maps. One node computes this and stores
- * the result.
+ * the result. IDs up to `reservedIds` are skipped.
  */
 export function placePartitions(
   wish: PartitioningOptions,
   nodes: readonly NodeId[],
   maps: Iterable<PartitionMap>,
   drained: readonly NodeId[] = [],
+  reservedIds = 0,
 ): PartitionMap {
   assert(nodes.length > 0, 'there is a node to keep partitions')
   const before = [...maps].flatMap((map) => applyPlannedSplits(map).partitions)
   const load = new Load(eligibleNodes(nodes, drained), before)
-  let lastId = before.reduce((last, { id }) => Math.max(last, id), 0)
+  let lastId = before.reduce((last, { id }) => Math.max(last, id), reservedIds)
   const partitions = startKeysOf(wish).map((from): Partition => {
     const members = load.byLeadership(load.lightest(REPLICATION_FACTOR, []), drained)
     load.add(members)

@@ -10,6 +10,7 @@ import {
   partitionsKey,
 } from '../../../ports/key-value/split-settings.ts'
 import { balancingKey } from '../../../protocols/partitions/balance.ts'
+import { decodeReservedIds, reservedIdsKey } from '../../../protocols/partitions/deleted-partitions.ts'
 import { decodeDrained, drainedKey } from '../../../protocols/partitions/drained-nodes.ts'
 import { decodeMap, encodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 
@@ -40,6 +41,7 @@ export async function readLayout(store: KeyValueStore, options: CallOptions = {}
   let lastId = 0
   for await (const row of store.range(all, options)) {
     rows.push(row)
+    if (equalBytes(row.key, reservedIdsKey)) lastId = Math.max(lastId, decodeReservedIds(row.value))
     const [keyspace, map] = [keyspaceOfPartitionMap(row.key), decodeMap(row.value)]
     if (keyspace === undefined || map === undefined) continue
     const wanted = applyPlannedSplits(map)

@@ -41,6 +41,9 @@ interface Waiting {
   readonly reject: (error: unknown) => void
 }
 
+const keyspaceDeleted = (): DureError =>
+  new DureError('compacted', 'the watched keyspace was deleted: read the keys again, then watch from now')
+
 const DONE: IteratorResult<Change, undefined> = { done: true, value: undefined }
 
 /**
@@ -129,7 +132,9 @@ export class PartitionsWatch implements Watch {
     } catch (error) {
       // A partition reports `unsupported` once it has been split and all its changes have been delivered.
       const isSplit = error instanceof DureError && error.code === 'unsupported'
-      if (!isSplit || !(await this.#succeed(part))) this.#finish(error)
+      if (isSplit && (await this.#succeed(part))) return
+      const isDeleted = isSplit && !this.#dependencies.partitions().some(({ id }) => id === part.group)
+      this.#finish(isDeleted ? keyspaceDeleted() : error)
     }
   }
 

@@ -99,12 +99,25 @@ const aboutPartitions = (action: 'resolve' | 'snapshot', asked: object, name = '
   changes: JSON.stringify(asked),
 })
 
+const removal = (changes: string): Request => ({
+  ...keyspace,
+  action: 'repair',
+  name: '+removal',
+  key: 'accounts',
+  changes,
+})
+
 type Case = readonly [about: string, request: Request, served: readonly Name[]]
 
 const asks: Readonly<Record<Extract<Request, { kind: 'keyspace' }>['action'], readonly Case[]>> = {
   where: [['where', { ...keyspace, action: 'where' }, readers]],
   update: [['update', { ...keyspace, action: 'update' }, writers]],
-  repair: [['repair', { ...keyspace, action: 'repair' }, operators]],
+  repair: [
+    ['repair', { ...keyspace, action: 'repair' }, operators],
+    ['check a removal', removal('check 0'), writers],
+    ['clear', removal('clear 7'), writers],
+    ['delete', removal('delete 7'), ['administrator']],
+  ],
   distribution: [['distribution', { ...keyspace, action: 'distribution' }, operators]],
   resolve: [
     ['resolve', aboutPartitions('resolve', resolveRequest), writers],

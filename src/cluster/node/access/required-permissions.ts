@@ -1,5 +1,6 @@
 import { prefixEnd, utf8 } from '../../../foundation/bytes.ts'
 import { rangeOfSource } from '../../../ports/key-value/claim-rows.ts'
+import { REMOVAL_NAME } from '../../../ports/key-value/keyspace-removal.ts'
 import { DEPARTURES_NAME } from '../../../ports/key-value/node-removal.ts'
 import { bytesOf } from '../../../protocols/partitions/split-rule.ts'
 import { decodeSnapshotReadRequest } from '../../client/partitions/snapshot-read-request.ts'
@@ -37,6 +38,7 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
       return []
     case 'keyspace': {
       if (request.name === DEPARTURES_NAME) return [{ kind: 'operate', operation: 'members' }]
+      if (request.name === REMOVAL_NAME) return permissionsForRemoval(request.key, request.changes)
       if (request.action === 'resolve' || request.action === 'snapshot') {
         // These actions address a partition. A name would route them to a leaderless keyspace.
         if (request.name !== '') return MALFORMED
@@ -57,6 +59,14 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
     case 'backup':
       return [{ kind: 'administer', what: 'send requests that are reserved for nodes' }]
   }
+}
+
+/** Clearing needs the right to delete each key. Deleting also removes the settings, which is an operator's task. */
+function permissionsForRemoval(keyspace: string, action: string): readonly RequiredPermission[] {
+  const key = utf8(`${keyspace}\0`)
+  const write = { kind: 'write', key, to: prefixEnd(key) } as const
+  if (/^(check|clear) /.test(action)) return [write]
+  return [write, { kind: 'operate', operation: 'keyspaces', what: `delete the keyspace ${keyspace}` }]
 }
 
 function permissionsForSnapshotRead(json: string): readonly RequiredPermission[] {

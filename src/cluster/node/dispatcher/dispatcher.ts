@@ -2,6 +2,7 @@ import { unreachable } from '../../../foundation/assert.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import { type GroupId, groupId, NODE_ID_MAX } from '../../../foundation/ids.ts'
+import { REMOVAL_NAME } from '../../../ports/key-value/keyspace-removal.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import { errorResponse } from '../../client/error-response.ts'
@@ -30,6 +31,8 @@ import type { DataHandover } from '../membership/data-handover.ts'
 import type { Partitions } from '../replication/partitions/partitions.ts'
 import type { Primaries } from '../replication/primary/primaries.ts'
 import type { Leaderless } from '../replication/quorum/leaderless.ts'
+import type { KeyspaceRemovals } from '../replication/removal/keyspace-removals.ts'
+import { removalRefusal } from '../replication/removal/removal-refusal.ts'
 import { openLocalWatch } from '../watch/local-watch.ts'
 import type { RemoteWatches } from '../watch/remote-watches.ts'
 import { watchesUnwatchable } from '../watch/watch-errors.ts'
@@ -56,6 +59,7 @@ interface DispatcherDependencies {
   readonly partitions: Partitions
   readonly primaries: Primaries
   readonly leaderless: Leaderless
+  readonly removals: KeyspaceRemovals
   readonly handover: DataHandover
   readonly backups: ClusterBackups
   readonly statusOf: (group: GroupId) => NodeStatus
@@ -214,12 +218,16 @@ export class Dispatcher {
       boundedMs,
       caller && dependencies.authorizer.forwardedCaller(caller),
     )
+    const refusal = removalRefusal(dependencies.system.stateMachine.keyspaces, to, request)
+    if (refusal !== undefined) return dependencies.open.finish(open, refusal)
     switch (request.kind) {
       case 'backup':
         return dependencies.backups.exportSnapshot(to, request, boundedMs, (response) =>
           this.#dependencies.open.finish(open, response),
         )
       case 'keyspace':
+        if (request.name === REMOVAL_NAME)
+          return dependencies.removals.serve(request, (response) => dependencies.open.finish(open, response))
         if (to === 0 && dependencies.handover.serve(request, hops, boundedMs, open)) return
         if (this.#offerToReplication(request, to, hops, boundedMs, open)) return
         if (dependencies.partitions.inspect(to, request, open)) return

@@ -30,6 +30,7 @@ import { Partitions } from '../replication/partitions/partitions.ts'
 import { historyOf } from '../replication/primary/initial-placement.ts'
 import { Primaries } from '../replication/primary/primaries.ts'
 import { Leaderless, type LeaderlessStatistics } from '../replication/quorum/leaderless.ts'
+import { KeyspaceRemovals } from '../replication/removal/keyspace-removals.ts'
 import type { OwnedKeyRange } from '../state-machine/owned-key-range.ts'
 import { RemoteWatches } from '../watch/remote-watches.ts'
 import type { WatchRequest } from '../watch/watch-hub.ts'
@@ -98,6 +99,7 @@ export class EmbeddedNode {
   readonly handover: DataHandover
   readonly backups: ClusterBackups
   readonly #leaderless: Leaderless
+  readonly #removals: KeyspaceRemovals
   readonly #addresses: AddressBook
   /** Checks the permissions of restricted users. */
   readonly authorizer: Authorizer
@@ -212,6 +214,16 @@ export class EmbeddedNode {
       movePartitions: (node, reply) => this.#partitions.askToLeave(node, reply),
       strandedBy: (node, reply) => this.#partitions.strandedBy(node, reply),
     })
+    this.#removals = new KeyspaceRemovals({
+      ...this.#groupDependencies(groupId(0)),
+      self: options.nodeId,
+      system,
+      groups: this.#groups,
+      tableOf: recovered.tableOf,
+      ask: (request, timeoutMs, reply) => this.request(request, timeoutMs, reply),
+      dropPartition: (id) => this.#partitions.drop(id),
+      dropReplicas: (keyspace, done) => this.#leaderless.dropReplicas(keyspace, done),
+    })
     this.#dispatcher = new Dispatcher({
       runtime,
       scheduler,
@@ -226,6 +238,7 @@ export class EmbeddedNode {
       partitions: this.#partitions,
       primaries: this.primaries,
       leaderless: this.#leaderless,
+      removals: this.#removals,
       handover: this.handover,
       backups: this.backups,
       statusOf: (id) => this.#statusOf(id),
@@ -314,6 +327,7 @@ export class EmbeddedNode {
       this.#dispatcher.close()
       this.#addresses.close()
       this.#partitions.close()
+      this.#removals.close()
       for (const { watches } of this.#groups.all) watches.close()
       this.backups.close()
       this.#open.finishAll('closed', `node ${this.nodeId} is closing: ask another node`)
@@ -406,6 +420,7 @@ export class EmbeddedNode {
     this.#groups.runIteration()
     this.primaries.runIteration()
     this.#partitions.runIteration()
+    this.#removals.runIteration()
     this.#watches.flush()
     this.#router.flush()
   }

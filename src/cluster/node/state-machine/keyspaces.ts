@@ -1,6 +1,11 @@
 import { compareBytes, equalBytes, text, utf8 } from '../../../foundation/bytes.ts'
 import type { KeyRange } from '../../../ports/key-value/key-value-store.ts'
 import {
+  decodeRemoval,
+  keyspaceOfRemoval,
+  type RemovalRecord,
+} from '../../../ports/key-value/keyspace-removal.ts'
+import {
   decodeSettings,
   type KeyspaceSettings,
   keyspaceOfSettings,
@@ -15,6 +20,11 @@ import {
   type SplitSettings,
 } from '../../../ports/key-value/split-settings.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
+import {
+  decodeReservedIds,
+  groupsOfMap,
+  reservedIdsKey,
+} from '../../../protocols/partitions/deleted-partitions.ts'
 import { decodeMap, type PartitionMap } from '../../../protocols/partitions/partition-map.ts'
 import type { Table } from '../../storage/table/table.ts'
 import { PARTITIONS_VERSION, PROTOCOL_VERSION_MIN } from '../../wire/protocol-version.ts'
@@ -41,6 +51,8 @@ export class Keyspaces implements OwnedKeyRange {
   readonly #splitRanges = new Map<string, VersionedRange>()
   /** The keys of each keyspace that has settings, and the version of those. */
   readonly #createdRanges = new Map<string, VersionedRange>()
+  readonly #removals = new Map<string, PendingRemoval>()
+  #reservedIds = 0
   #revision = 0
   /** The last recorded membership for which all replicas were complete. */
   #stableMembers: StableMembers | undefined
@@ -68,9 +80,11 @@ export class Keyspaces implements OwnedKeyRange {
       this.#maps,
       this.#splitRanges,
       this.#createdRanges,
+      this.#removals,
     ])
       found.clear()
     this.primaries.clear()
+    this.#reservedIds = 0
     this.#stableMembers = undefined
     this.#leavingMembers = noLeavingMembers
     for (const key of [stableMembersKey, leavingMembersKey]) {
@@ -102,6 +116,11 @@ export class Keyspaces implements OwnedKeyRange {
     const keyspace = keyspaceOfSettings(key)
     this.primaries.changed(keyspace, key, value)
     if (keyspace !== undefined) {
+      const removed = keyspaceOfRemoval(key)
+      if (removed !== undefined) {
+        const record = value && decodeRemoval(value)
+        return set(this.#removals, removed, record && { ...record, version })
+      }
       set(this.#settings, keyspace, value && decodeSettings(value))
       set(this.#splitRequests, keyspace, value && decodeSplit(value))
       set(this.#createdRanges, keyspace, value && rangeOf(keyspace, version))
@@ -109,9 +128,26 @@ export class Keyspaces implements OwnedKeyRange {
     }
     const split = keyspaceOfPartitionMap(key)
     if (split === undefined) return
+    if (equalBytes(key, reservedIdsKey)) this.#reservedIds = decodeReservedIds(value)
     set(this.#maps, split, value && decodeMap(value))
     set(this.#splitRanges, split, value && rangeOf(split, version))
     this.#revision++
+  }
+
+  /** The keyspaces that are being deleted or cleared. */
+  get removals(): ReadonlyMap<string, PendingRemoval> {
+    return this.#removals
+  }
+
+  /** Partition IDs up to this one must not be assigned again. */
+  get reservedIds(): number {
+    return this.#reservedIds
+  }
+
+  /** Whether a partition belonged to a keyspace that was deleted. */
+  isDeletedPartition(id: number): boolean {
+    if (id === 0 || id > this.#reservedIds) return false
+    return ![...this.#maps.values()].some((map) => groupsOfMap(map).includes(id))
   }
 
   get stableMembers(): StableMembers | undefined {
@@ -190,6 +226,9 @@ export class Keyspaces implements OwnedKeyRange {
     return this.rangeRefusal(from, to)
   }
 }
+
+/** A removal record with its version, which identifies the stage. */
+export type PendingRemoval = RemovalRecord & { readonly version: Version }
 
 /** The last membership whose replicas were complete, as one string, and the version of the row that records it. */
 export interface StableMembers {

@@ -56,3 +56,10 @@ export const watchesSplit = (keyspace: string): ErrorResponse =>
     'unsupported',
     `the watch includes keys of ${keyspace}, which is split over partitions: watch that keyspace separately, with an up-to-date client`,
   )
+
+/** Clients reload the partition map after `unsupported`. */
+export const partitionDeleted = (id: GroupId): ErrorResponse =>
+  errorResponse(
+    'unsupported',
+    `partition ${id} was deleted with its keyspace: ask for the partition map again`,
+  )

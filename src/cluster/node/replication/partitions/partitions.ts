@@ -18,7 +18,7 @@ import { hastenFirstElection } from '../../host/first-election.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import type { PartitionsStatus } from '../../host/status.ts'
 import { type OwnedKeyRange, PartitionKeyRange } from '../../state-machine/owned-key-range.ts'
-import { partitionGone, watchesSplit } from '../../watch/watch-errors.ts'
+import { partitionDeleted, partitionGone, watchesSplit } from '../../watch/watch-errors.ts'
 import type { WatchRequest } from '../../watch/watch-hub.ts'
 import { Balancer } from './balancer.ts'
 import { GroupStores } from './group-stores.ts'
@@ -173,6 +173,7 @@ export class Partitions {
 
   /** The error for a request to a partition that is not hosted here and cannot be forwarded. */
   notHostedError(id: GroupId): ErrorResponse {
+    if (this.#isDeleted(id)) return partitionDeleted(id)
     // The client must reload the map.
     if (this.#ancestor(id) !== undefined) return errorResponse('unsupported', `partition ${id} was split`)
     // Other nodes may know a recently created partition that this one does not. This code makes clients try them.
@@ -188,6 +189,7 @@ export class Partitions {
       const split = system.stateMachine.keyspaces.splitWithin(request, request.after.index)
       return split === undefined ? undefined : watchesSplit(split)
     }
+    if (this.#isDeleted(id)) return partitionDeleted(id)
     if (this.localReplica(id) !== undefined) return undefined
     if (this.#ancestor(id)?.isGone === true) return partitionGone(id)
     const members = this.find(id)?.partition.members ?? []
@@ -195,6 +197,20 @@ export class Partitions {
       return errorResponse('unavailable', `partition ${id} has not started on this node`, { retryable: true })
     const message = `partition ${id} is on other nodes (${members.join(', ')}): watch it there`
     return errorResponse('not-leader', message, { retryable: true })
+  }
+
+  /** Stops a partition of a deleted keyspace, and any split that involves it. */
+  drop(id: GroupId): void {
+    const { groups } = this.#dependencies
+    this.#splits.forget(id)
+    const group = groups.get(id)
+    group?.watches.close(partitionDeleted(id))
+    group?.close()
+    groups.remove(id)
+  }
+
+  #isDeleted(id: GroupId): boolean {
+    return this.#dependencies.system.stateMachine.keyspaces.isDeletedPartition(id)
   }
 
   #ancestor(id: GroupId): Ancestor | undefined {
@@ -383,6 +399,7 @@ export class Partitions {
 
   #host({ keyspace, map, partition: { id, founders, parents } }: LocatedPartition): void {
     const { runtime, self, host, groups } = this.#dependencies
+    if (this.#isDeleted(id)) return
     assert(groups.get(id) === undefined, 'a partition is hosted once')
     this.#copies.forget(id)
     // A node that is not a founder, or did not hold the parent, starts without voters and learns them from the others.

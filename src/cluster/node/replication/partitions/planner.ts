@@ -76,7 +76,8 @@ export class Planner {
 
   #split(keyspace: string, settings: SplitSettings): void {
     const { stateMachine, appliedIndex } = this.#dependencies.system
-    const placed = placePartitions(settings, this.#nodes, stateMachine.keyspaces.maps.values(), this.#drained)
+    const { maps, reservedIds } = stateMachine.keyspaces
+    const placed = placePartitions(settings, this.#nodes, maps.values(), this.#drained, reservedIds)
     const map = { ...placed, wholeUntil: appliedIndex }
     const splitRequest = settingsKey(keyspace)
     this.#commit(keyspace, map, {

@@ -1,11 +1,10 @@
 import type { GroupId } from '../../../../foundation/ids.ts'
 import type { Ancestor, PartitionMap } from '../../../../protocols/partitions/partition-map.ts'
-import { noMembers } from '../../../../protocols/raft/membership.ts'
 import type { Log } from '../../../storage/log/log.ts'
-import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
 import type { Table } from '../../../storage/table/table.ts'
 import type { Group } from '../../group/group.ts'
 import { partitionGone } from '../../watch/watch-errors.ts'
+import { eraseGroup } from '../removal/erase-group.ts'
 import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
 const POLL_INTERVAL_MS = 5_000
@@ -113,12 +112,8 @@ export class RetiredPartitions {
     }
   }
 
-  /**
-   * Removes the rows first and then the log, which must never start after the table's position. After a crash, both
-   * steps are repeated.
-   */
   #remove(id: GroupId): void {
-    const { groups, isKnown, tableOf, log, runtime } = this.#dependencies
+    const { groups, isKnown } = this.#dependencies
     this.#removed.add(id)
     const group = groups.get(id)
     if (group === undefined && !isKnown(id)) return
@@ -126,19 +121,6 @@ export class RetiredPartitions {
     group?.watches.close(partitionGone(id))
     group?.close()
     groups.remove(id)
-    const table = tableOf(id)
-    const { index, term } = table.position
-    const failed = (error: Error | undefined): boolean => {
-      if (error !== undefined) runtime.abort(error)
-      return error !== undefined
-    }
-    // After a crash, an older map may name the partition again. Without members, it then neither serves nor votes.
-    const receiver = table.receiveSnapshot({ index, term, membership: noMembers })
-    receiver.write(0, encodeChunk([]), (error) => {
-      if (failed(error) || this.#isClosed) return
-      receiver.install((error) => {
-        if (!failed(error) && !this.#isClosed) log.append({ group: id, reset: { index, term } }, () => {})
-      })
-    })
+    eraseGroup({ ...this.#dependencies, isClosed: () => this.#isClosed }, id, () => {})
   }
 }

@@ -114,7 +114,8 @@ export class Primaries {
     this.#dependencies.groups.runIteration()
     if (this.#isClosed || this.#revision === this.#map.revision) return
     this.#revision = this.#map.revision
-    for (const name of this.#map.settings.keys()) this.#follow(name)
+    // A deleted keyspace has no settings any more, and may still have a replica here.
+    for (const name of new Set([...this.#map.settings.keys(), ...this.#replicas.keys()])) this.#follow(name)
     if (this.#map.settings.size > 0) this.#poll()
   }
 
@@ -158,8 +159,9 @@ export class Primaries {
   }
 
   /** The placement no longer names this replica's group, so a write that it acknowledged would be gone after a restart. */
-  #drop(name: string, { group }: PrimaryReplica): void {
-    group.close()
+  #drop(name: string, replica: PrimaryReplica): void {
+    const { group } = replica
+    replica.close()
     this.#dependencies.groups.remove(group.id)
     this.#replicas.delete(name)
     this.#dropped.add(name)

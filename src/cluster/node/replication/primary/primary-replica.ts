@@ -100,6 +100,7 @@ export class PrimaryReplica {
   /** After discarding its rows, the replica does not vote until it has reached this index. */
   #nonVotingUntil = 0
   #isUnreachable = false
+  #isClosed = false
   /**
    * This primary is leaving and has offered its role to another replica. It accepts no writes, so the successor misses
    * none.
@@ -173,6 +174,12 @@ export class PrimaryReplica {
       errorResponse('unavailable', message, { retryable: true, retryAfterMs: 20 }),
     )
     this.#dependencies.wake()
+  }
+
+  /** Stops the group, and any resynchronization that would host it again. */
+  close(): void {
+    this.#isClosed = true
+    this.#group.close()
   }
 
   receive(message: Message): void {
@@ -332,7 +339,7 @@ export class PrimaryReplica {
     this.#isUnreachable = true
     recordLostWrites(ask, { name: this.#name, node: self, epoch, lost }, (isRecorded) => {
       // Nothing is discarded until the lost writes are recorded. The next poll retries.
-      if (!isRecorded) {
+      if (!isRecorded || this.#isClosed) {
         this.#isUnreachable = false
         return
       }
@@ -344,6 +351,7 @@ export class PrimaryReplica {
             .receiveSnapshot({ ...empty.base, membership: membershipOf(this.#row.placement) })
             .install((error) => {
               if (error !== undefined) return runtime.abort(error)
+              if (this.#isClosed) return
               this.#isUnreachable = false
               this.#checkedEpoch = epoch
               this.#nonVotingUntil = beginnings.at(-1)!.index + 1

@@ -93,6 +93,7 @@ export class Leaderless {
   readonly #moves: RingTransition
   readonly #gossip: Gossip
   readonly #tombstoneCollector: TombstoneCollector
+  readonly #changes: CrdtUpdater
 
   constructor(dependencies: LeaderlessDependencies, recovered: RecoveredQuorumReplicas) {
     this.#dependencies = dependencies
@@ -111,6 +112,7 @@ export class Leaderless {
     ]
     const rounds = new Rounds({ runtime, self, replicaTable, peers })
     const changes = new CrdtUpdater({ random: runtime.random, self, replicaTable, clock })
+    this.#changes = changes
     this.#coordinator = new Coordinator({ ...dependencies, peers, preferenceLists, clock, rounds, changes })
     this.#rangeScanner = new RangeScanner({ self, replicaTable, peers, preferenceLists })
     const antiEntropy = new AntiEntropy({ runtime, self, replicaTable, peers, preferenceLists })
@@ -258,6 +260,12 @@ export class Leaderless {
     const settings = keyspaces.of(from)
     if (settings === undefined) return undefined
     return errorResponse('unsupported', unsupported(from, settings, 'a watch').message)
+  }
+
+  /** Drops some of this node's replicas of a keyspace that is being removed, and reports whether there were any. */
+  dropReplicas(keyspace: string, done: (hadRows: boolean) => void): void {
+    this.#changes.forgot()
+    this.#replicaTable.dropSome(keyspace, done)
   }
 
   flush(done: () => void): void {

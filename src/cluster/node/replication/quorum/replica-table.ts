@@ -25,12 +25,15 @@ interface ReplicaTableDependencies {
   readonly runtime: Runtime
   readonly log: Log
   readonly storage: StorageOptions
+  /** Omitted when a stopped node is only inspected. */
+  readonly keyspaces?: { readonly removals: ReadonlyMap<string, unknown> }
 }
 
 const ONLY_TERM = term(1)
 /** The stored codes in a log entry's first byte. They must never change. */
 const MERGE = 1
 const DROP = 2
+const DROPPED_ROWS_MAX = 500
 const SLAB_BYTES = 1_024
 const REFERENCE_FROM_BYTES = 4_096
 
@@ -121,7 +124,10 @@ export class ReplicaTable {
   }
 
   /** Merges rows into the local replicas, and calls `done` once that is durable. */
-  write(rows: readonly StoredRow[], done: () => void): void {
+  write(sent: readonly StoredRow[], done: () => void): void {
+    const removals = this.#dependencies.keyspaces?.removals
+    // A write or a repair that was in flight when a removal started must not bring rows back.
+    const rows = !removals?.size ? sent : sent.filter(({ key }) => !removals.has(locationOf(key).keyspace))
     for (const row of rows) {
       const copy = copyOf(row)
       if (copy?.type === undefined) continue
@@ -147,6 +153,18 @@ export class ReplicaTable {
   /** Drops replicas, unless they have been superseded by newer writes. */
   drop(rows: readonly StoredRow[], done: () => void): void {
     this.#append(DROP, rows.map(headRow), done)
+  }
+
+  /** Drops the first replicas of a keyspace, including tombstones, and reports whether there were any. */
+  dropSome(keyspace: string, done: (hadRows: boolean) => void): void {
+    // The empty entry waits for the writes that are on their way to the disk.
+    this.drop([], () => {
+      const from = utf8(`${keyspace}\0`)
+      const rows: StoredRow[] = []
+      for (const row of this.scan(from, prefixEnd(from))) if (rows.push(row) === DROPPED_ROWS_MAX) break
+      if (rows.length === 0) return this.flush(() => done(false))
+      this.drop(rows, () => done(true))
+    })
   }
 
   #append(kind: number, rows: readonly StoredRow[], done: () => void): void {

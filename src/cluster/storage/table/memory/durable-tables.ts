@@ -19,6 +19,10 @@ export class DurableTables {
     return this.#tables.get(group)
   }
 
+  get all(): readonly DurableTable[] {
+    return [...this.#tables.values()]
+  }
+
   set(group: GroupId, table: DurableTable): void {
     this.#tables.set(group, table)
   }

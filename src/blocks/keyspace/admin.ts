@@ -1,0 +1,280 @@
+import { equalBytes, utf8 } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { IndexKeys } from '../../ports/key-value/change-marks.ts'
+import type {
+  CallOptions,
+  KeyValueStore,
+  Operation,
+  ReadOptions,
+} from '../../ports/key-value/key-value-store.ts'
+import {
+  decodeRemoval,
+  keyspaceOfRemoval,
+  listNodes,
+  type RemovalRecord,
+  removalKey,
+} from '../../ports/key-value/keyspace-removal.ts'
+import { settingsKey } from '../../ports/key-value/keyspace-settings.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import { LINKS } from '../../ports/key-value/restore-markers.ts'
+import { type BlockContext, sleep } from '../core/block-context.ts'
+import { hasCode } from '../core/classify-error.ts'
+import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
+import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
+
+/** Fits into one commit on every engine, together with a change mark. */
+const BATCH_KEYS = 100
+const PAGE_KEYS = 1_000
+const POLL_MS = 50
+/** How long a member may be silent before the caller stops waiting, unless `timeoutMs` is longer. */
+const SILENT_MS_MAX = 5_000
+const WAIT_MS_MAX = 30 * 60_000
+const START_ATTEMPTS_MAX = 100
+const SWEEPS_MAX = 3
+
+type Action = RemovalRecord['action']
+
+/**
+ * Deletes all keys of a keyspace, and keeps its settings and index definitions. It is not atomic: a key that is written
+ * meanwhile may remain.
+ */
+export async function clearKeyspace(
+  context: BlockContext,
+  name: string,
+  call: CallOptions = {},
+): Promise<void> {
+  const { store } = context
+  await refuseIfLinked(store, name, 'clear', call)
+  if ((await finishPending(context, name, call)) !== undefined) return
+  const settings = await settingsOf(store, name, call)
+  if (settings?.copy === 'quorum') return removeOnNodes(context, name, 'clear', call)
+  await deleteRows(store, name, settings, call)
+  if (settings === undefined) await sweepIndexRows(store, name, call)
+}
+
+/**
+ * Deletes a keyspace with its keys, settings and indexes. Returns false if there was nothing to delete. After an
+ * interruption, a second call completes the work.
+ */
+export async function deleteKeyspace(
+  context: BlockContext,
+  name: string,
+  call: CallOptions = {},
+): Promise<boolean> {
+  const { store } = context
+  await refuseIfLinked(store, name, 'delete', call)
+  if ((await finishPending(context, name, call)) === 'delete') return true
+  if ((await settingsOf(store, name, call)) !== undefined) {
+    await removeOnNodes(context, name, 'delete', call)
+    return true
+  }
+  const existed = await keyspaceExists(store, name, call)
+  for (let sweep = 0; sweep < SWEEPS_MAX; sweep++) {
+    await deleteRows(store, name, undefined, call)
+    if (!(await sweepIndexRows(store, name, call, { dropsDefinitions: true }))) continue
+    await deleteLinkMetadata(store, name, call)
+    return existed
+  }
+  throw new DureError(
+    'unavailable',
+    `the keyspace ${name} is not deleted, because keys are still being written to it: stop its writers, and delete it again`,
+    { retryable: true, outcome: 'unknown' },
+  )
+}
+
+/** Whether a keyspace has settings, keys or index rows, or is being removed. */
+export async function keyspaceExists(
+  store: KeyValueStore,
+  name: string,
+  call: CallOptions,
+): Promise<boolean> {
+  checkKeyspace(name)
+  for (const key of [settingsKey(name), removalKey(name)])
+    if ((await store.get(key, call)).exists) return true
+  for (const prefix of [keyspacePrefix(name), new IndexKeys(name).prefix])
+    if (await hasKeys(store, prefix, call)) return true
+  return false
+}
+
+/** The keyspaces whose data the nodes are removing, by name. */
+export async function pendingRemovals(
+  store: KeyValueStore,
+  options: ReadOptions,
+): Promise<ReadonlyMap<string, RemovalRecord>> {
+  const found = new Map<string, RemovalRecord>()
+  for await (const { key, value } of store.range(prefixRange(removalKey('')), options)) {
+    const record = decodeRemoval(value)
+    if (record !== undefined) found.set(keyspaceOfRemoval(key)!, record)
+  }
+  return found
+}
+
+async function hasKeys(store: KeyValueStore, prefix: Uint8Array, call: CallOptions): Promise<boolean> {
+  for await (const _ of store.range(prefixRange(prefix), { ...call, limit: 1, valueBytesMax: 0 })) return true
+  return false
+}
+
+/** Throws `invalid` for a keyspace that is replicated to another cluster, where the deletions would follow. */
+export async function refuseIfLinked(
+  store: KeyValueStore,
+  name: string,
+  action: Action,
+  call: CallOptions,
+): Promise<void> {
+  checkKeyspace(name)
+  const isLinked = await hasKeys(store, utf8(`${LINKS}${name}\0`), call).catch(async (error: unknown) => {
+    // A writer may not read the link's configuration, but a node tells it whether there is one.
+    if (!hasCode(error, 'forbidden') || store.removeKeyspace === undefined) throw error
+    return (await store.removeKeyspace({ keyspace: name, action: 'check' }, call)).isLinked
+  })
+  if (!isLinked) return
+  refuseArgument(
+    `the keyspace ${name} is linked to another cluster, which would lose its keys too`,
+    `find the link with dure link list, end it with dure link remove, and then ${action} the keyspace in each cluster where you want that`,
+  )
+}
+
+/** The keys with a prefix, in batches. Each page is a new read, so that no snapshot is held while rows are deleted. */
+async function* batchesOf(
+  store: KeyValueStore,
+  prefix: Uint8Array,
+  call: CallOptions,
+): AsyncIterable<Uint8Array[]> {
+  const { to } = prefixRange(prefix)
+  for (let from = prefix; ; ) {
+    const keys: Uint8Array[] = []
+    for await (const { key } of store.range({ from, to }, { ...call, limit: PAGE_KEYS, valueBytesMax: 0 }))
+      keys.push(key)
+    for (let i = 0; i < keys.length; i += BATCH_KEYS) yield keys.slice(i, i + BATCH_KEYS)
+    if (keys.length < PAGE_KEYS) return
+    // The last key is gone, so the next page can start at it.
+    from = keys.at(-1)!
+  }
+}
+
+const deletions = (keys: readonly Uint8Array[]): Operation[] => keys.map((key) => ({ kind: 'delete', key }))
+
+async function deleteRows(
+  store: KeyValueStore,
+  name: string,
+  settings: AnyKeyspaceSettings | undefined,
+  call: CallOptions,
+): Promise<void> {
+  for await (const keys of batchesOf(store, keyspacePrefix(name), call)) {
+    // One commit over several partitions would need two rounds, and would lock its keys.
+    if (settings?.copy === 'consensus') await Promise.all(keys.map((key) => store.delete(key, call)))
+    else await store.commit({ operations: deletions(keys) }, call)
+  }
+}
+
+/**
+ * Deletes the index rows of an empty keyspace. Returns false if it has keys again, whose entries must stay; the change
+ * marks of the deleted rows then remove their entries at the next use of an index.
+ *
+ * Until the last commit, the mark for every row is set, so an interrupted sweep leaves no index wrong.
+ */
+async function sweepIndexRows(
+  store: KeyValueStore,
+  name: string,
+  call: CallOptions,
+  { dropsDefinitions = false } = {},
+): Promise<boolean> {
+  const { prefix, definitions, synced, markPrefix } = new IndexKeys(name)
+  if (!(await hasKeys(store, prefix, call))) return !(await hasKeys(store, keyspacePrefix(name), call))
+  const commitIfEmpty = async (operations: readonly Operation[]): Promise<boolean> => {
+    const ranges = [{ ...prefixRange(keyspacePrefix(name)), rows: [] }]
+    return (await store.commit({ ranges, operations }, call)).committed
+  }
+  const last = [markPrefix, definitions, synced]
+  const mark: Operation = { kind: 'put', key: markPrefix, value: new Uint8Array(0) }
+  for await (const batch of batchesOf(store, prefix, call)) {
+    const keys = batch.filter((key) => !last.some((kept) => equalBytes(key, kept)))
+    if (keys.length > 0 && !(await commitIfEmpty([mark, ...deletions(keys)]))) return false
+  }
+  return commitIfEmpty(deletions(dropsDefinitions ? last : [markPrefix]))
+}
+
+/** A removed link leaves the write time of each key, and its positions. A later link would replicate them as deletions. */
+async function deleteLinkMetadata(store: KeyValueStore, name: string, call: CallOptions): Promise<void> {
+  try {
+    for (const space of ['+tag', '+linked'])
+      for await (const keys of batchesOf(store, utf8(`${space}\0${name}\0`), call))
+        await store.commit({ operations: deletions(keys) }, call)
+  } catch (error) {
+    // Most keyspaces were never linked, so their writers are not required to have a role for these rows.
+    if (!hasCode(error, 'forbidden')) throw error
+  }
+}
+
+/** Has the nodes remove the data, and waits until all have done so. */
+async function removeOnNodes(
+  context: BlockContext,
+  name: string,
+  action: Action,
+  call: CallOptions,
+): Promise<void> {
+  const { store, runtime } = context
+  if (store.removeKeyspace === undefined)
+    throw new DureError(
+      'unsupported',
+      `the keyspace ${name} has settings, and only a Dure cluster can ${action} it`,
+    )
+  const { version } = await store.get(settingsKey(name), call)
+  for (let attempt = 0; attempt < START_ATTEMPTS_MAX; attempt++) {
+    const { isStarted, unreachable } = await store.removeKeyspace({ keyspace: name, action, version }, call)
+    // An earlier attempt whose response was lost, or another caller, may have started it.
+    const finished = await finishPending(context, name, call)
+    if (isStarted || finished === action || (await store.get(settingsKey(name), call)).version !== version)
+      return
+    if (unreachable.length > 0) {
+      throw new DureError(
+        'unavailable',
+        `every member must be up to ${action} the keyspace ${name}, and ${listNodes(unreachable)}: ${START_OR_REMOVE}. Nothing was changed`,
+        { retryable: true },
+      )
+    }
+    // The node has not applied the keyspace's creation yet.
+    await sleep(runtime, POLL_MS, call.signal)
+  }
+  throw new DureError(
+    'unavailable',
+    `the node does not know the keyspace ${name} yet: retry, or ask another node`,
+    {
+      retryable: true,
+    },
+  )
+}
+
+const START_OR_REMOVE = 'start each such node, or remove it with dure member remove'
+
+/** Waits for the removal that the nodes are working on, if any, and returns its action. */
+async function finishPending(
+  { store, runtime }: BlockContext,
+  name: string,
+  call: CallOptions,
+): Promise<Action | undefined> {
+  const startedMs = runtime.clock.monotonicMs()
+  let [checkedMs, action] = [startedMs, undefined as Action | undefined]
+  for (; store.removeKeyspace !== undefined; await sleep(runtime, POLL_MS, call.signal)) {
+    const { value } = await store.get(removalKey(name), call)
+    const record = value && decodeRemoval(value)
+    if (record === undefined) break
+    action = record.action
+    const nowMs = runtime.clock.monotonicMs()
+    if (nowMs - checkedMs < Math.max(SILENT_MS_MAX, call.timeoutMs ?? 0)) continue
+    checkedMs = nowMs
+    const { unreachable } = await store.removeKeyspace({ keyspace: name, action: 'check' }, call)
+    if (unreachable.length === 0 && nowMs - startedMs < WAIT_MS_MAX) continue
+    const reason =
+      unreachable.length > 0
+        ? `${listNodes(unreachable)}: ${START_OR_REMOVE}`
+        : 'the members have not finished: check with dure status that all of them reach each other'
+    throw new DureError(
+      'unavailable',
+      `the keyspace ${name} is not ${action === 'clear' ? 'cleared' : 'deleted'} yet, because ${reason}. The cluster then finishes by itself, and the keyspace cannot be used until it has`,
+      { retryable: true, outcome: 'unknown' },
+    )
+  }
+  return action
+}

@@ -1,0 +1,39 @@
+import type { GroupId } from '../../../../foundation/ids.ts'
+import { noMembers } from '../../../../protocols/raft/membership.ts'
+import type { Runtime } from '../../../../runtime/runtime.ts'
+import type { Log } from '../../../storage/log/log.ts'
+import { encodeChunk } from '../../../storage/snapshot/chunk-codec.ts'
+import type { Table } from '../../../storage/table/table.ts'
+
+interface EraseDependencies {
+  readonly runtime: Runtime
+  readonly log: Log
+  readonly tableOf: (id: GroupId) => Table
+  /** Whether the node is closing, after which its files must not be written. */
+  readonly isClosed: () => boolean
+}
+
+/**
+ * Frees the rows and the log of a group that is not hosted, and calls `done` once that is durable. The rows go first,
+ * because the log must never start after the table's position. After a crash, both steps are repeated.
+ */
+export function eraseGroup(
+  { runtime, log, tableOf, isClosed }: EraseDependencies,
+  id: GroupId,
+  done: () => void,
+): void {
+  const table = tableOf(id)
+  const { index, term } = table.position
+  const mayContinue = (error: Error | undefined): boolean => {
+    if (error !== undefined) runtime.abort(error)
+    return error === undefined && !isClosed()
+  }
+  // After a crash, an older map may name the group again. Without members, it then neither serves nor votes.
+  const receiver = table.receiveSnapshot({ index, term, membership: noMembers })
+  receiver.write(0, encodeChunk([]), (error) => {
+    if (!mayContinue(error)) return
+    receiver.install((error) => {
+      if (mayContinue(error)) log.append({ group: id, reset: { index, term } }, done)
+    })
+  })
+}

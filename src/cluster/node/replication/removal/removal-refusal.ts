@@ -1,0 +1,106 @@
+import { text } from '../../../../foundation/bytes.ts'
+import type { GroupId } from '../../../../foundation/ids.ts'
+import { describeRemoval } from '../../../../ports/key-value/keyspace-removal.ts'
+import { keyspaceOfSettings } from '../../../../ports/key-value/keyspace-settings.ts'
+import { keyspaceOfPartitionMap, partitionsKey } from '../../../../ports/key-value/split-settings.ts'
+import { groupsOfMap } from '../../../../protocols/partitions/deleted-partitions.ts'
+import {
+  decodeIntent,
+  decodeRecord,
+  isRecordKey,
+  keyOfIntent,
+} from '../../../../protocols/partitions/intent.ts'
+import { decodeMap } from '../../../../protocols/partitions/partition-map.ts'
+import { errorResponse } from '../../../client/error-response.ts'
+import { wellFormed } from '../../../client/partitions/resolve-request.ts'
+import { decodeCommand } from '../../../wire/command/codec.ts'
+import type { CommandOperation } from '../../../wire/command/command.ts'
+import type { ErrorResponse, Request } from '../../../wire/envelope/envelope.ts'
+import type { Keyspaces } from '../../state-machine/keyspaces.ts'
+import { partitionDeleted } from '../../watch/watch-errors.ts'
+
+/** The response to a request that must wait for the removal of a keyspace. Undefined for any other request. */
+export function removalRefusal(
+  keyspaces: Keyspaces,
+  to: GroupId,
+  request: Request,
+): ErrorResponse | undefined {
+  const { removals } = keyspaces
+  if (to === 0 && keyspaces.reservedIds > 0 && reusesPartitionId(keyspaces, request)) {
+    const message =
+      'the partition map uses the ID of a deleted partition: update this program to the version of the nodes'
+    return errorResponse('invalid', message)
+  }
+  if (removals.size === 0) return undefined
+  // The partition may still run here, until all members know of its deletion.
+  if (keyspaces.isDeletedPartition(to)) return partitionDeleted(to)
+  const name =
+    to === 0
+      ? keyspacesIn(request).find((found) => removals.has(found))
+      : [...removals.keys()].find((found) => decidesIn(keyspaces, found, to, request))
+  if (name === undefined) return undefined
+  const message = describeRemoval(name, removals.get(name)!)
+  // A coordinator would take `unavailable` for a failure of this node.
+  if (request.kind === 'replica') return errorResponse('unsupported', message)
+  return errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 })
+}
+
+const nameOf = (key: Uint8Array): string => text(key.subarray(0, Math.max(0, key.indexOf(0))))
+
+function operationsOf(request: Request): readonly CommandOperation[] {
+  const command = request.kind === 'command' ? decodeCommand(request.command) : undefined
+  return command?.kind === 'commit' ? command.operations : []
+}
+
+/** A client of an earlier release does not know that the IDs of deleted partitions are reserved. */
+function reusesPartitionId(keyspaces: Keyspaces, request: Request): boolean {
+  if (request.kind !== 'command') return false
+  const { buffer, byteOffset, length } = request.command
+  // Searching the bytes is cheaper than decoding every commit.
+  if (!Buffer.from(buffer, byteOffset, length).includes(MAPS_PREFIX)) return false
+  return operationsOf(request).some((operation) => {
+    const name = keyspaceOfPartitionMap(operation.key)
+    // A map for a keyspace that has none is either new, or outdated and about to fail its comparison.
+    if (operation.kind !== 'put' || name === undefined || !keyspaces.maps.has(name)) return false
+    const map = decodeMap(operation.value)
+    return map !== undefined && groupsOfMap(map).some((id) => keyspaces.isDeletedPartition(id))
+  })
+}
+
+const MAPS_PREFIX = Buffer.from(partitionsKey(''))
+
+/** The keyspaces that a request to the first group reads, writes or creates. */
+function keyspacesIn(request: Request): readonly string[] {
+  switch (request.kind) {
+    case 'get':
+      return [nameOf(request.key)]
+    case 'get-many':
+      return request.keys.map(nameOf)
+    case 'range':
+      return [nameOf(request.from)]
+    case 'keyspace':
+      return [request.name]
+    case 'replica':
+      return request.action === 'write' ? request.rows.map(({ key }) => nameOf(key)) : []
+    default:
+      return operationsOf(request).map(
+        ({ kind, key }) => (kind === 'put' && keyspaceOfSettings(key)) || nameOf(key),
+      )
+  }
+}
+
+/** Whether the request prepares or commits a transaction whose record belongs in a partition of the keyspace. */
+function decidesIn({ maps }: Keyspaces, keyspace: string, to: GroupId, request: Request): boolean {
+  const map = maps.get(keyspace)
+  if (map === undefined) return false
+  return operationsOf(request).some((operation) => {
+    if (operation.kind !== 'put') return false
+    const { key, value } = operation
+    if (isRecordKey(key))
+      return (
+        groupsOfMap(map).includes(to) && wellFormed(() => decodeRecord(value), Boolean)?.state === 'committed'
+      )
+    const intent = keyOfIntent(key) && wellFormed(() => decodeIntent(key, value), Boolean)
+    return intent !== undefined && groupsOfMap(map).includes(intent.home)
+  })
+}

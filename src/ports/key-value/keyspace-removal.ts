@@ -1,0 +1,66 @@
+import { text, textAfter, utf8 } from '../../foundation/bytes.ts'
+
+/** A request to a cluster about removing the data of a keyspace. */
+export interface KeyspaceRemovalRequest {
+  readonly keyspace: string
+  /**
+   * `check` changes nothing. `delete` starts to delete a keyspace that was created with settings, and `clear` starts to
+   * empty a leaderless one. The nodes then finish the work without the caller.
+   */
+  readonly action: 'check' | 'clear' | 'delete'
+  /** For `clear` and `delete`: the version of the keyspace's settings. Nothing starts if they have changed. */
+  readonly version?: number
+}
+
+/** The response to a `KeyspaceRemovalRequest`. */
+export interface KeyspaceRemovalStatus {
+  /** Whether this request started a removal. */
+  readonly isStarted: boolean
+  /** Whether the keyspace is replicated to another cluster. */
+  readonly isLinked: boolean
+  /** The members that did not respond. No removal starts while there are any. */
+  readonly unreachable: readonly number[]
+}
+
+/** The row that exists while the nodes remove a keyspace's data. See `cluster/node/replication/removal/DESIGN.md`. */
+export interface RemovalRecord {
+  readonly action: 'clear' | 'delete'
+  readonly copy: 'quorum' | 'primary' | 'consensus'
+  /** While `closing`, requests in flight end. While `erasing`, each node removes its data. */
+  readonly stage: 'closing' | 'erasing'
+  /** While `erasing`: the Raft groups that stored the keyspace. */
+  readonly groups: readonly number[]
+}
+
+/** Takes the place of the keyspace name in a removal request. It is not a valid keyspace name. */
+export const REMOVAL_NAME = '+removal'
+
+/** The records are stored among the keyspace settings, which every user may read and only administrators may write. */
+const SPACE = `+keyspace\0${REMOVAL_NAME}\0`
+
+export const removalKey = (keyspace: string): Uint8Array => utf8(SPACE + keyspace)
+
+/** Returns the keyspace name in the key of a removal record, or undefined for any other key. */
+export const keyspaceOfRemoval = (key: Uint8Array): string | undefined => textAfter(SPACE, key)
+
+export const encodeRemoval = (record: RemovalRecord): Uint8Array => utf8(JSON.stringify(record))
+
+/** Returns undefined if the bytes are not a removal record. */
+export function decodeRemoval(bytes: Uint8Array): RemovalRecord | undefined {
+  try {
+    const found = JSON.parse(text(bytes)) as RemovalRecord
+    return ['closing', 'erasing'].includes(found.stage) && found.groups.every(Number.isInteger)
+      ? found
+      : undefined
+  } catch {
+    // An administrator can write arbitrary bytes to the row, which must not stop the nodes.
+    return undefined
+  }
+}
+
+/** Explains why a keyspace cannot be used while its removal record exists. */
+export const describeRemoval = (keyspace: string, { action }: RemovalRecord): string =>
+  `the keyspace ${keyspace} is being ${action === 'clear' ? 'cleared' : 'deleted'}, which ends when every member has removed its data: retry in a few seconds, or run dure keyspace ${action} ${keyspace} to see which members are missing`
+
+export const listNodes = (nodes: readonly number[]): string =>
+  nodes.length === 1 ? `node ${nodes[0]} does not respond` : `nodes ${nodes.join(', ')} do not respond`
