@@ -12,7 +12,9 @@ import {
   type SplitOptions,
   settingsFrom,
 } from '../blocks/keyspace/create-keyspace.ts'
-import { Keyspace, type KeyspaceOptions } from '../blocks/keyspace/keyspace.ts'
+import type { IndexValue } from '../blocks/keyspace/indexes/index-value.ts'
+import { Keyspace } from '../blocks/keyspace/keyspace.ts'
+import type { KeyspaceOptions } from '../blocks/keyspace/keyspace-options.ts'
 import { Limiter, type LimiterOptions } from '../blocks/limiter/limiter.ts'
 import type { LockOptions } from '../blocks/lock/lock.ts'
 import { Projection, type ProjectionOptions } from '../blocks/projection/projection.ts'
@@ -118,10 +120,13 @@ export class Dure implements AsyncDisposable {
    * Returns a named set of typed values. The call writes nothing to the store. A name has 1 to 63 characters from a-z, 0-9 and '-', and starts
    * with a letter.
    *
-   * Errors: `unsupported` when the engine cannot provide the requested consistency.
+   * Errors: `unsupported` when the engine cannot provide the requested consistency, or indexes.
    */
-  keyspace<Value = unknown>(name: string, options?: KeyspaceOptions<Value>): Keyspace<Value> {
-    return new Keyspace<Value>(this.store, name, options)
+  keyspace<Value = unknown, Indexes = Record<string, IndexValue>>(
+    name: string,
+    options?: KeyspaceOptions<Value, Indexes>,
+  ): Keyspace<Value, Indexes> {
+    return new Keyspace<Value, Indexes>(this.store, name, options, this.#context)
   }
 
   /**

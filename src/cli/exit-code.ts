@@ -37,6 +37,7 @@ const byCode: Readonly<Record<ErrorCode, number>> = {
   invalid: exitCodes.usage,
   'job-cancelled': exitCodes.no,
   'job-expired': exitCodes.no,
+  'not-unique': exitCodes.no,
   'job-failed': exitCodes.no,
   'step-failed': exitCodes.no,
   undone: exitCodes.no,

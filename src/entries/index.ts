@@ -37,21 +37,32 @@ export {
 } from '../blocks/event-store/event-store.ts'
 export type { Upcasts } from '../blocks/event-store/event-versions.ts'
 export type { LeaderlessOptions, PrimaryOptions, SplitOptions } from '../blocks/keyspace/create-keyspace.ts'
+export type { IndexDefinition, IndexDefinitions } from '../blocks/keyspace/indexes/index-definition.ts'
+export type { IndexPrefix, IndexRange } from '../blocks/keyspace/indexes/index-range.ts'
+export type { IndexScalar, IndexValue } from '../blocks/keyspace/indexes/index-value.ts'
+export type {
+  IndexEntry,
+  IndexListOptions,
+  IndexPage,
+  IndexReadOptions,
+  IndexState,
+  KeyspaceIndex,
+} from '../blocks/keyspace/indexes/keyspace-index.ts'
 export {
   type Entry,
   Keyspace,
   type KeyspaceOperation,
-  type KeyspaceOptions,
   type KeyspaceTransaction,
 } from '../blocks/keyspace/keyspace.ts'
 export type { KeyspaceGuarantees } from '../blocks/keyspace/keyspace-guarantees.ts'
+export type { KeyspaceOptions } from '../blocks/keyspace/keyspace-options.ts'
 export {
   type KeyspaceChange,
   KeyspaceWatch,
   type KeyspaceWatchOptions,
 } from '../blocks/keyspace/keyspace-watch.ts'
 export type { ListedEntry, ListOptions } from '../blocks/keyspace/list-options.ts'
-export type { QueryOptions, QueryPage } from '../blocks/keyspace/query/query.ts'
+export type { QueryIndex, QueryOptions, QueryPage } from '../blocks/keyspace/query/query.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from '../blocks/keyspace/standard-schema.ts'
 export type { OnUnreadable, UnreadableEntry } from '../blocks/keyspace/unreadable-entry.ts'
 export type { ValueChanges } from '../blocks/keyspace/value-changes.ts'

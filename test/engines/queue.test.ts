@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { indexSuite } from '../blocks/index-suite.ts'
 import { jobControlSuite } from '../blocks/job-control-suite.ts'
 import { limiterSuite } from '../blocks/limiter-suite.ts'
 import { EMPTY, type Hook, hooksOf, keyed, queueSuite } from '../blocks/queue-suite.ts'
@@ -28,6 +29,7 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  indexSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
@@ -43,6 +45,30 @@ describe.runIf(requirePostgres())('queues on PostgreSQL', PATIENT, () => {
       await tx.end()
     }
   }
+
+  test('indexes are created and maintained inside SQL transactions', async () => {
+    const [dure] = clients
+    const users = dure.keyspace<string>('sql-users', {
+      indexes: { email: { by: (email) => email, unique: true } },
+    })
+    // The types of `put` do not declare `tx`.
+    const put = (key: string, email: string, tx: pg.Client) => users.put(key, email, { tx } as never)
+    await inSql('rollback', (tx) => put('a', 'a@x', tx))
+    await inSql('commit', async (tx) => {
+      await put('b', 'a@x', tx)
+      await expect(put('c', 'a@x', tx)).rejects.toMatchObject({ code: 'not-unique' })
+      await dure.transact((inner) => inner.put(users, 'b', 'b@x'), { tx })
+      await put('c', 'a@x', tx)
+    })
+    await inSql('rollback', (tx) => dure.transact((inner) => inner.delete(users, 'c'), { tx }))
+    await inSql('commit', (tx) =>
+      dure.transact(
+        async (inner) => expect((await users.index('email').get('a@x', { tx: inner })).key).toBe('c'),
+        { tx },
+      ),
+    )
+    expect((await users.index('email').list()).entries).toMatchObject([{ key: 'c' }, { key: 'b' }])
+  })
 
   test('a schedule is put and deleted with an SQL transaction, which blocks no other writer', async () => {
     const [{ schedules }, queue] = [
@@ -150,6 +176,7 @@ describe.runIf(requireEtcd())('queues on etcd', PATIENT, () => {
   queueSuite(() => clients)
   scheduleSuite(() => clients)
   limiterSuite(() => clients)
+  indexSuite(() => clients)
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)

@@ -31,6 +31,7 @@ const reference = (await Promise.all(listPages('docs/reference').map(readProgram
 const guides = await Promise.all(
   [
     'docs/admin-app.md',
+    'docs/indexes.md',
     'docs/placement.md',
     'docs/time.md',
     'docs/crdt.md',

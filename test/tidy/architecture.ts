@@ -177,6 +177,7 @@ export const pureUses: Readonly<Record<string, string>> = {
 
 /** Where texts become dates, which is a pure function; the time of now is not to be had there either. */
 export const readersOfDates: readonly string[] = [
+  'src/blocks/keyspace/indexes/index-value.ts',
   'src/blocks/event-store/copy-state.ts',
   'src/blocks/event-store/state-classes.ts',
   'src/blocks/event-store/state-json.ts',

@@ -1,5 +1,5 @@
 import { compareBytes, equalBytes, prefixEnd } from '../../foundation/bytes.ts'
-import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { checkNames } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
@@ -20,17 +20,33 @@ import type {
   Written,
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { notInWatches, rangeNames, readNames, watchNames } from '../../ports/key-value/names.ts'
+import { readNames } from '../../ports/key-value/names.ts'
 import { requireGuarantee } from '../../ports/key-value/require-guarantee.ts'
 import { validateLevel, validateTransactionShape } from '../../ports/key-value/validation.ts'
 import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import type { OpenTransaction } from '../transaction/open-transaction.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { settingsOf } from './create-keyspace.ts'
+import type { IndexSet } from './indexes/index-set.ts'
+import { IndexedWrites } from './indexes/indexed-writes.ts'
+import { KeyspaceIndex } from './indexes/keyspace-index.ts'
+import { declaredIndexOf, dropUndeclaredIndex, openIndexes } from './indexes/open-indexes.ts'
+import { queryIndex } from './indexes/query-index.ts'
 import { checkKeyspace, decodeKey, encodeBound, encodeKey } from './key-codec.ts'
 import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarantees.ts'
+import {
+  checkWatchRange,
+  codecOf,
+  type KeyspaceOptions,
+  keyspaceWatchNames,
+  listNames,
+  notInList,
+  notInWatch,
+  optionNames,
+} from './keyspace-options.ts'
 import { type KeyspaceChange, KeyspaceWatch, type KeyspaceWatchOptions } from './keyspace-watch.ts'
 import type { ListedEntry, ListOptions } from './list-options.ts'
 import { type AnyQuery, type QueryOptions, type QueryPage, runQuery } from './query/query.ts'
@@ -38,24 +54,7 @@ import { readBySchema } from './read-by-schema.ts'
 import type { StandardSchema } from './standard-schema.ts'
 import { checkOnUnreadable, type OnUnreadable, unreadableError } from './unreadable-entry.ts'
 import { RecordedChanges, type ValueChanges } from './value-changes.ts'
-import { encodeJson, jsonCodec, type ValueCodec, withOwnBytes } from './value-codec.ts'
-
-export interface KeyspaceOptions<Value> {
-  /**
-   * The default consistency level of reads. The keyspace cannot be opened if the engine does not support it. The
-   * default is `strong`; a leaderless keyspace reads with the quorum that it was created with.
-   */
-  readonly consistency?: ReadLevel | undefined
-  /**
-   * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads, and a transform
-   * takes effect once.
-   */
-  readonly schema?: StandardSchema<Value> | undefined
-  /** Converts values to and from bytes (default JSON). It cannot be combined with `schema`; use `jsonCodec(schema)`. */
-  readonly codec?: ValueCodec<Value> | undefined
-}
-
-const optionNames: Names<KeyspaceOptions<unknown>> = { consistency: true, schema: true, codec: true }
+import { encodeJson, type ValueCodec } from './value-codec.ts'
 
 /** The result of a read. A missing key has a version too: as `ifVersion`, it means "must not exist". */
 export type Entry<Value> =
@@ -78,29 +77,11 @@ export type Entry<Value> =
       readonly context?: string
     }
 
-const listNames: Names<ListOptions> = {
-  prefix: true,
-  from: true,
-  to: true,
-  onUnreadable: true,
-  ...rangeNames,
-}
-const notInList = { ...notInWatches, range: 'pass `from` and `to` as top-level options' }
-const keyspaceWatchNames: Names<KeyspaceWatchOptions> = {
-  prefix: true,
-  range: true,
-  onUnreadable: true,
-  ...watchNames,
-}
-const watchRangeNames: Names<NonNullable<KeyspaceWatchOptions['range']>> = { from: true, to: true }
-const notInWatch = {
-  ...notInWatches,
-  to: 'use `range: { from, to }` for a key range; the top-level `from` is a cursor',
-}
-
 /** What other blocks use of a keyspace: the encoding of its keys and values. */
 export interface KeyspaceHandle<Value> {
   readonly store: KeyValueStore
+  /** Undefined if the keyspace declares no indexes. */
+  readonly indexes: IndexSet | undefined
   key(key: string): Uint8Array
   /** The inverse of `key`. */
   nameOf(stored: Uint8Array): string
@@ -121,7 +102,8 @@ export interface KeyspaceHandle<Value> {
  *
  * Guarantees and errors are those of the key-value port. A stored value that the codec cannot read is `corrupt`.
  */
-export class Keyspace<Value> {
+// biome-ignore lint/suspicious/noExplicitAny: `Keyspace<Value>` must accept a keyspace with any indexes
+export class Keyspace<Value, Indexes = any> {
   readonly name: string
   readonly #store: KeyValueStore
   #handle: KeyspaceHandle<Value> | undefined
@@ -130,10 +112,20 @@ export class Keyspace<Value> {
   readonly #isPlain: boolean
   readonly #schema: StandardSchema<Value> | undefined
   readonly #consistency: ReadLevel | undefined
+  readonly #context: BlockContext | undefined
+  readonly #indexes: IndexSet | undefined
+  /** The store itself, unless the keyspace has indexes. */
+  readonly #writes: Pick<KeyValueStore, 'put' | 'delete' | 'commit'>
 
-  constructor(store: KeyValueStore, name: string, options: KeyspaceOptions<Value> = {}) {
+  /** Indexes need `context`, for its clock and its logger. */
+  constructor(
+    store: KeyValueStore,
+    name: string,
+    options: KeyspaceOptions<Value, Indexes> = {},
+    context?: BlockContext,
+  ) {
     checkKeyspace(name)
-    checkNames('the options of a keyspace', options, optionNames)
+    checkNames('the options of a keyspace', options as KeyspaceOptions<unknown>, optionNames)
     this.name = name
     this.#store = store
     this.#codec = codecOf(options)
@@ -143,6 +135,12 @@ export class Keyspace<Value> {
     this.#consistency = options.consistency
     validateLevel(this.#consistency)
     requireGuarantee(store.guarantees, { read: this.#consistency === 'eventual' ? 'eventual' : 'strong' })
+    this.#context = context
+    this.#indexes =
+      options.indexes === undefined
+        ? undefined
+        : openIndexes(context, name, options.indexes, (key, bytes) => this.#decodeOrThrow(key, bytes))
+    this.#writes = this.#indexes === undefined ? store : new IndexedWrites(this.#indexes)
   }
 
   /** Returns the read levels of this keyspace, and whether it supports conditional writes. This reads the store. */
@@ -167,7 +165,7 @@ export class Keyspace<Value> {
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
     const bytes = await this.#codec.encode(value)
-    return this.#inSpan('put', () => this.#store.put(stored, bytes, call))
+    return this.#inSpan('put', () => this.#writes.put(stored, bytes, call))
   }
 
   /**
@@ -206,7 +204,7 @@ export class Keyspace<Value> {
   }
 
   async delete(key: string, options?: WriteOptions): Promise<Deleted> {
-    return this.#inSpan('delete', () => this.#store.delete(this.#key(key), this.#writeOptions(options)))
+    return this.#inSpan('delete', () => this.#writes.delete(this.#key(key), this.#writeOptions(options)))
   }
 
   /**
@@ -228,16 +226,50 @@ export class Keyspace<Value> {
    * const { entries, next } = await products.query({ where: ({ price }) => price < 20, sort: 'createdAt:desc', limit: 20 })
    * ```
    *
-   * Guarantee: each page has the guarantees of `list`. There is no index, so a sorted query reads all entries under its
-   * `prefix`.
+   * Guarantee: each page has the guarantees of `list`. With `sort`, a query reads all entries under its `prefix`. With
+   * `index`, it reads the rows in the order of that index until the page is full, with the guarantees of `KeyspaceIndex`.
    */
   query<Field extends keyof Value & string>(
-    options: QueryOptions<Value> & { readonly select: readonly Field[] },
+    options: QueryOptions<Value, Indexes> & { readonly select: readonly Field[] },
   ): Promise<QueryPage<Pick<Value, Field>>>
-  query(options?: QueryOptions<Value>): Promise<QueryPage<Value>>
-  query(options: AnyQuery<Value> = {}): Promise<QueryPage<unknown>> {
-    return this.#inSpan('query', () =>
-      runQuery((listing, onMissing) => this.#list(listing, onMissing), options),
+  query(options?: QueryOptions<Value, Indexes>): Promise<QueryPage<Value>>
+  query(given: object = {}): Promise<QueryPage<unknown>> {
+    const options: AnyQuery<Value> = given
+    return this.#inSpan('query', async () => {
+      const choice = options?.index
+      if (choice === undefined)
+        return runQuery((listing, onMissing) => this.#list(listing, onMissing), options)
+      const index = declaredIndexOf(
+        this.#indexes,
+        this.name,
+        typeof choice === 'object' ? choice?.name : choice,
+      )
+      return queryIndex(this.#indexes!, index, (listing) => this.#list(listing), options)
+    })
+  }
+
+  /**
+   * Returns one of the indexes that the option `indexes` declares.
+   *
+   * ```ts
+   * const users = dure.keyspace('users', { schema, indexes: { email: { by: (user) => user.email, unique: true } } })
+   * const { key, value } = await users.index('email').get('a@example.com')
+   * ```
+   */
+  index<Name extends keyof Indexes & string>(name: Name): KeyspaceIndex<Value, Indexes[Name]> {
+    const index = declaredIndexOf(this.#indexes, this.name, name)
+    return new KeyspaceIndex(this.#indexes!, index)
+  }
+
+  /**
+   * Deletes a stored index and its entries, and returns whether it existed. Remove its declaration from every program
+   * first, because a process that declares it builds it again. The call has no timeout by default.
+   */
+  dropIndex(name: string, options?: CallOptions): Promise<boolean> {
+    return dropUndeclaredIndex(
+      { context: this.#context, keyspace: this.name, set: this.#indexes },
+      name,
+      options,
     )
   }
 
@@ -305,12 +337,13 @@ export class Keyspace<Value> {
       comparisons: (changes.comparisons ?? []).map(({ key, version }) => ({ key: this.#key(key), version })),
       operations: await Promise.all(changes.operations.map((operation) => this.#operation(operation))),
     }
-    return this.#inSpan('commit', () => this.#store.commit(transaction, call))
+    return this.#inSpan('commit', () => this.#writes.commit(transaction, call))
   }
 
   get [internal](): KeyspaceHandle<Value> {
     this.#handle ??= {
       store: this.#store,
+      indexes: this.#indexes,
       key: (key) => this.#key(key),
       nameOf: (stored) => decodeKey(stored).key,
       range: ({ prefix, from, to }) => this.#range(prefix, from, to),
@@ -422,35 +455,6 @@ export class Keyspace<Value> {
     const stored = this.#codec.decode(bytes)
     return this.#schema === undefined ? stored : readBySchema(this.#schema, stored)
   }
-}
-
-function checkWatchRange(range: NonNullable<KeyspaceWatchOptions['range']>): void {
-  checkNames('the range of a watch', range, watchRangeNames)
-  const hasBound = range.from !== undefined || range.to !== undefined
-  const other = Object.entries(range).find(([, value]) => value !== undefined)?.[0]
-  if (hasBound || other === undefined) return
-  throw new DureError(
-    'invalid',
-    `the range of a watch has "${other}", but no bound: pass \`from\`, \`to\` or both`,
-  )
-}
-
-function codecOf<Value>({ codec, schema }: KeyspaceOptions<Value>): ValueCodec<Value> {
-  if (codec === undefined) return jsonCodec(schema)
-  if (schema !== undefined) {
-    throw new DureError(
-      'invalid',
-      'the keyspace has a codec and a schema: use one of them; `jsonCodec(schema)` is both',
-    )
-  }
-  // The schemas of some libraries also have `encode` and `decode` methods, but those do not produce bytes.
-  const isCodec =
-    typeof codec?.encode === 'function' && typeof codec.decode === 'function' && !('~standard' in codec)
-  if (isCodec) return withOwnBytes(codec)
-  throw new DureError(
-    'invalid',
-    `the codec is ${described(codec)}, which does not convert values to bytes: pass a schema as \`schema\``,
-  )
 }
 
 export type KeyspaceOperation<Value> =

@@ -11,13 +11,18 @@ import type {
   KeyValueStore,
   Operation,
   RangeComparison,
+  Stored,
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { StagedCommit, StagedCommits } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
 import { type Claim, confirmationOf } from '../core/claim/claim.ts'
+import type { IndexSet } from '../keyspace/indexes/index-set.ts'
+import { binaryOfText } from '../keyspace/indexes/index-value.ts'
+import type { JoinIndexRead } from '../keyspace/indexes/keyspace-index.ts'
 import { type Entry, Keyspace, type KeyspaceHandle } from '../keyspace/keyspace.ts'
 import type { ListedEntry } from '../keyspace/list-options.ts'
+import { addIndexChanges } from './index-changes.ts'
 import {
   type Changes,
   type Participant,
@@ -26,7 +31,7 @@ import {
   type WriteSet,
   type WriteSetClass,
 } from './participant.ts'
-import { ReadSet, type ReadSource } from './read-set.ts'
+import { type RangePage, ReadSet, type ReadSource } from './read-set.ts'
 import type { KeyspacePart, Tx, TxPutOptions } from './tx.ts'
 import { type UsedKey, UsedKeys } from './used-keys.ts'
 
@@ -57,7 +62,10 @@ export class Attempt implements Tx, Staging {
   readonly #mayBeStaged: boolean
   readonly #used = new UsedKeys()
   readonly #writes: UsedKey[] = []
-  // These two are created lazily, because most transactions need neither.
+  // These are created lazily, because most transactions need none of them.
+  /** The indexes of the keyspaces that were written, by keyspace. */
+  #indexes: Map<string, IndexSet> | undefined
+  #indexRanges: readonly RangeComparison[] | undefined
   #writeSets: Map<WriteSetClass, WriteSet> | undefined
   #confirmations: Map<Claim, ReturnType<typeof confirmationOf>> | undefined
   #hasEnded = false
@@ -143,11 +151,50 @@ export class Attempt implements Tx, Staging {
     if (options !== undefined)
       checkNames('the options of a put in a transaction', options, putNames, notInPuts)
     this.#write(this.#used.use(keyspace.name, key, handle.key), encode(handle, value), options?.ttlMs)
+    this.#maintain(handle.indexes)
   }
 
   delete<Value>(keyspace: Keyspace<Value>, key: string): void {
     const handle = this.#handleOf(keyspace)
     this.#write(this.#used.use(keyspace.name, key, handle.key), undefined, undefined)
+    this.#maintain(handle.indexes)
+  }
+
+  #maintain(indexes: IndexSet | undefined): void {
+    if (indexes === undefined) return
+    this.#indexes ??= new Map()
+    this.#indexes.set(indexes.space.name, indexes)
+  }
+
+  /** Lets `index.get` and `index.list` read through this attempt. */
+  get [internal](): JoinIndexRead {
+    return (set) => {
+      const { name, context } = set.space
+      this.admit({ kind: 'keyspace', name, store: context.store })
+      const reads = {
+        range: (range: KeyRange, options: RangePage) => this.#reads.page(range, options),
+        rows: (keys: readonly string[]) => this.#storedRows(name, keys),
+        require: (comparison: Comparison) => this.#reads.require(comparison),
+        written: this.#writes
+          .filter(({ keyspace }) => keyspace === name)
+          .map((used) => binaryOfText(used.name)),
+      }
+      return { call: set.call(this.#options()), reads }
+    }
+  }
+
+  async #storedRows(keyspace: string, keys: readonly string[]): Promise<Stored[]> {
+    const requested = keys.map((key) => this.#used.use(keyspace, key, () => utf8(`${keyspace}\0${key}`)))
+    this.#reads.request(requested)
+    return Promise.all(
+      requested.map(async (used): Promise<Stored> => {
+        if (!used.isWritten) return used.fetched!.then(() => used.stored!)
+        const value = await used.value
+        return value === undefined
+          ? { exists: false, value, version: absent }
+          : { exists: true, value, version: absent }
+      }),
+    )
   }
 
   #write(used: UsedKey, value: UsedKey['value'], ttlMs: number | undefined): void {
@@ -237,11 +284,14 @@ export class Attempt implements Tx, Staging {
   /** The attempt's keys if its commit can be batched, which requires that it uses only single keys of keyspaces. */
   get batchKeys(): string[] | undefined {
     if (!this.#isBatched || this.#hasOtherWrites || this.ranges.length > 0) return undefined
+    if (this.#indexes !== undefined) return undefined
     return this.#used.names
   }
 
   get ranges(): readonly RangeComparison[] {
-    return this.#reads.ranges
+    return this.#indexRanges === undefined
+      ? this.#reads.ranges
+      : [...this.#reads.ranges, ...this.#indexRanges]
   }
 
   /** Builds the commit. Its comparisons start with `claims`. */
@@ -269,6 +319,8 @@ export class Attempt implements Tx, Staging {
     if (this.#confirmations !== undefined)
       operations.push(...this.#confirmed.flatMap((one) => one.operations))
     const changes = { operations, comparisons }
+    if (this.#indexes !== undefined)
+      this.#indexRanges = await addIndexChanges(this.#indexes, this.#writes, changes, this.#options)
     if (this.#writeSets !== undefined) {
       for (const writes of this.#writeSets.values()) await writes.addTo(changes)
     }

@@ -1,7 +1,9 @@
+import { concatBytes } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { getMany } from '../../ports/key-value/get-many.ts'
 import type {
   CallOptions,
+  Comparison,
   KeyRange,
   KeyValueStore,
   RangeComparison,
@@ -21,6 +23,11 @@ export interface ReadSource {
   readonly consistency: NonNullable<ReadOptions['consistency']>
   /** Undefined if the attempt's reads are not batched with those of other transactions. */
   readonly batcher: ReadBatcher | undefined
+}
+
+export interface RangePage {
+  readonly limit: number
+  readonly reverse: boolean
 }
 
 /** The keys and ranges that an attempt has read. Each key is fetched once, so reads are repeatable. */
@@ -62,6 +69,23 @@ export class ReadSet {
     const rows = await this.#readRange(range)
     this.#ranges.push({ ...range, rows })
     return rows
+  }
+
+  /** Reads the first rows of a range. The rest of the range may change without a conflict. */
+  async page(range: KeyRange, { limit, reverse }: RangePage): Promise<readonly StoredRow[]> {
+    this.#requestCount++
+    const rows: StoredRow[] = []
+    for await (const row of this.#store.range(range, { ...this.#options(), limit, reverse })) rows.push(row)
+    const last = rows.length === limit ? rows.at(-1)!.key : undefined
+    const read = last === undefined ? {} : reverse ? { from: last } : { to: keyAfter(last) }
+    this.#ranges.push({ ...range, ...read, rows: reverse ? rows.toReversed() : rows })
+    return rows
+  }
+
+  /** Adds an existing key that was read elsewhere. */
+  require({ key, version }: Comparison): void {
+    this.#requestCount++
+    this.#ranges.push({ from: key, to: keyAfter(key), rows: [{ key, version }] })
   }
 
   /**
@@ -124,6 +148,8 @@ export class ReadSet {
     )
   }
 }
+
+const keyAfter = (key: Uint8Array): Uint8Array => concatBytes([key, Uint8Array.of(0)])
 
 const ignore = (): void => {}
 

@@ -53,6 +53,7 @@ function httpStatus(code: ErrorCode): number {
     case 'lease-lost':
     case 'deadlock':
     case 'not-acquired':
+    case 'not-unique':
     case 'job-cancelled':
     case 'job-expired':
     case 'job-failed':

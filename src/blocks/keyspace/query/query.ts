@@ -3,11 +3,24 @@ import { described } from '../../../foundation/described.ts'
 import type { ReadOptions } from '../../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { readNames } from '../../../ports/key-value/names.ts'
+import type { IndexRange } from '../indexes/index-range.ts'
+import type { IndexValue } from '../indexes/index-value.ts'
 import type { ListedEntry, ListOptions } from '../list-options.ts'
 import type { OnUnreadable } from '../unreadable-entry.ts'
 import { fieldOf, Order, type Position } from './order.ts'
 
-export interface QueryOptions<Value> extends ReadOptions {
+/** An index of a keyspace: its name, or its name and a part of it. */
+export type QueryIndex<Indexes = Record<string, IndexValue>> = {
+  [Name in keyof Indexes & string]: Name | ({ readonly name: Name } & IndexRange<Indexes[Name]>)
+}[keyof Indexes & string]
+
+// biome-ignore lint/suspicious/noExplicitAny: `QueryOptions<Value>` must fit a keyspace with any indexes
+export interface QueryOptions<Value, Indexes = any> extends ReadOptions {
+  /**
+   * Reads the rows of an index, in its order, instead of scanning: `'joined'` or `{ name: 'joined', reverse: true }`. It
+   * cannot be combined with `sort`. Until the index is built, a scan gives the same result.
+   */
+  readonly index?: QueryIndex<Indexes> | undefined
   /** Reads only the keys that start with this string. */
   readonly prefix?: string | undefined
   /** A filter. By default all entries match. */
@@ -33,9 +46,13 @@ export interface QueryPage<Value> {
   readonly next: string | undefined
   /** The partitions whose entries may be missing. Always empty without `partial`. */
   readonly missing: readonly number[]
+  /** The name of the index that was read. Absent if the query scanned the keyspace. */
+  readonly index?: string
 }
 
-export type AnyQuery<Value> = QueryOptions<Value> & { readonly select?: readonly string[] | undefined }
+export type AnyQuery<Value> = QueryOptions<Value, Record<string, IndexValue>> & {
+  readonly select?: readonly string[] | undefined
+}
 type List<Value> = (
   options: ListOptions,
   onMissing?: (partition: number) => void,
@@ -44,6 +61,7 @@ type List<Value> = (
 export const QUERY_LIMIT_MAX = 10_000
 
 const names: Names<AnyQuery<unknown>> = {
+  index: true,
   prefix: true,
   where: true,
   select: true,
@@ -62,7 +80,7 @@ const misplaced = {
   offset: 'pass the `next` of the previous page as `after`',
   from: 'a query takes a `prefix`, or `where` with the key',
   to: 'a query takes a `prefix`, or `where` with the key',
-  reverse: 'use `sort`, as in createdAt:desc',
+  reverse: 'use `sort`, as in createdAt:desc, or `index: { name, reverse: true }`',
 }
 
 /** Scans the entries once, and holds at most two pages in memory. */
@@ -71,7 +89,7 @@ export async function runQuery<Value>(
   options: AnyQuery<Value>,
 ): Promise<QueryPage<unknown>> {
   checkQuery(options)
-  const { where, select, sort, limit = 100, after, partial, ...listing } = options
+  const { where, select, sort, limit = 100, after, partial, index: _, ...listing } = options
   const order = new Order(sort)
   const last = after === undefined ? undefined : order.positionIn(after)
   // The store returns entries in key order, so an unsorted query can stop when its page is full.
@@ -98,24 +116,28 @@ export async function runQuery<Value>(
 }
 
 /** Rejects a promise, which would always be truthy. */
-const isMatch = (result: unknown): boolean =>
+export const isMatch = (result: unknown): boolean =>
   result instanceof Promise
     ? refuseArgument('where returned a promise', 'pass a synchronous function')
     : Boolean(result)
 
-function selected(entry: ListedEntry<unknown>, select: readonly string[]): ListedEntry<unknown> {
+export function selected(entry: ListedEntry<unknown>, select: readonly string[]): ListedEntry<unknown> {
   const fields = select.map((name) => [name, fieldOf(entry.value, name.split('.'))] as const)
   return { ...entry, value: Object.fromEntries(fields.filter(([, value]) => value !== undefined)) }
 }
 
-function checkQuery<Value>(options: AnyQuery<Value>): void {
+export function checkQuery<Value>(options: AnyQuery<Value>): void {
   checkNames('the options of a query', options, names, misplaced)
   const { where, select = [], limit = 1, partial = false } = options
   if (where !== undefined && typeof where !== 'function')
     refuseArgument(`where is ${described(where)}`, 'pass a function such as (value) => value.price < 10')
   if (!Array.isArray(select) || select.some((name) => typeof name !== 'string' || name === ''))
     refuseArgument(`select is ${described(select)}`, 'pass an array of field names')
+  checkPageSize(limit)
+  if (typeof partial !== 'boolean') refuseArgument(`partial is ${described(partial)}`, 'use true or false')
+}
+
+export function checkPageSize(limit: number): void {
   if (!Number.isInteger(limit) || limit < 1 || limit > QUERY_LIMIT_MAX)
     refuseArgument(`limit is ${described(limit)}`, `use an integer from 1 to ${QUERY_LIMIT_MAX}`)
-  if (typeof partial !== 'boolean') refuseArgument(`partial is ${described(partial)}`, 'use true or false')
 }

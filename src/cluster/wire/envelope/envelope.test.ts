@@ -216,6 +216,7 @@ const errorCodes: Record<ErrorCode, true> = {
   invalid: true,
   'job-cancelled': true,
   'job-expired': true,
+  'not-unique': true,
   'job-failed': true,
   'step-failed': true,
   undone: true,

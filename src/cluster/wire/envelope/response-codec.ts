@@ -155,6 +155,7 @@ const ERROR_CODE_NUMBERS: Readonly<Record<ErrorCode, number>> = {
   forbidden: 27,
   'job-cancelled': 28,
   'job-expired': 29,
+  'not-unique': 30,
 }
 
 const ERROR_CODES: readonly (ErrorCode | undefined)[] = Object.entries(ERROR_CODE_NUMBERS).reduce(

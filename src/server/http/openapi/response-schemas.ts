@@ -14,6 +14,7 @@ export const PROBLEM_CODES = [
   ...(['aborted', 'closed', 'compacted', 'comparison-failed', 'corrupt', 'data-directory'] as const),
   ...(['deadlock', 'disk', 'forbidden', 'forgotten', 'internal', 'invalid'] as const),
   ...(['job-cancelled', 'job-expired', 'job-failed', 'lease-lost', 'not-acquired', 'not-found'] as const),
+  'not-unique' as const,
   ...(['not-leader', 'overloaded', 'protocol', 'removed', 'session-expired', 'snapshot-expired'] as const),
   ...(['step-failed', 'timeout', 'too-large', 'unavailable', 'undone', 'unknown-event'] as const),
   ...(['unsupported', 'wrong-cluster'] as const),

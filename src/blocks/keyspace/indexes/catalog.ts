@@ -1,0 +1,149 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import type {
+  Comparison,
+  Operation,
+  RangeComparison,
+  Stored,
+} from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
+import { logOf } from '../../core/monitor.ts'
+import { settingsOf } from '../create-keyspace.ts'
+import type { IndexCall } from './index-call.ts'
+import { type DeclaredIndex, INDEXES_MAX } from './index-definition.ts'
+import type { IndexedKeyspace } from './indexed-keyspace.ts'
+
+export interface StoredIndex {
+  readonly name: string
+  readonly unique: boolean
+  readonly version: number
+  readonly state: 'building' | 'ready' | 'dropping'
+}
+
+/** One version of the stored definitions, compared with those that this process declares. */
+export class Catalog {
+  readonly stored: readonly StoredIndex[]
+  /** Holds while the definitions are unchanged. Every commit that writes entries includes it. */
+  readonly comparison: Comparison
+  /** The stored indexes whose values this process can compute. */
+  readonly known: DeclaredIndex[] = []
+  /** The other stored indexes, except those that are being dropped. */
+  readonly unknown: string[] = []
+
+  constructor({ layout, declared }: IndexedKeyspace, stored: readonly StoredIndex[], version: Version) {
+    this.stored = stored
+    this.comparison = { key: layout.definitions, version }
+    for (const { name, version, state } of stored) {
+      if (state === 'dropping') continue
+      const own = declared.get(name)
+      if (own?.version === version) this.known.push(own)
+      else this.unknown.push(name)
+    }
+  }
+
+  find(name: string): StoredIndex | undefined {
+    return this.stored.find((index) => index.name === name)
+  }
+
+  isReady(index: DeclaredIndex): boolean {
+    return this.known.includes(index) && this.find(index.name)!.state === 'ready'
+  }
+
+  /** The known indexes that are not complete yet. */
+  get building(): readonly DeclaredIndex[] {
+    return this.known.filter((index) => !this.isReady(index))
+  }
+}
+
+export async function readCatalog(space: IndexedKeyspace, call: IndexCall): Promise<Catalog> {
+  const stored: Stored = await space.context.store.get(space.layout.definitions, call.options())
+  const indexes = stored.exists ? (JSON.parse(text(stored.value)) as { indexes: StoredIndex[] }).indexes : []
+  return new Catalog(space, indexes, stored.version)
+}
+
+/** Replaces the definitions, and resets the build progress of `changed`. Returns false after a conflict. */
+export async function writeCatalog(
+  { context, layout }: IndexedKeyspace,
+  before: Catalog,
+  change: { indexes: readonly StoredIndex[]; changed: readonly string[]; ranges?: RangeComparison[] },
+  call: IndexCall,
+): Promise<boolean> {
+  const { indexes, changed, ranges = [] } = change
+  const key = layout.definitions
+  const operations: Operation[] = [
+    indexes.length === 0
+      ? { kind: 'delete', key }
+      : { kind: 'put', key, value: utf8(JSON.stringify({ indexes })) },
+    ...changed.map((name) => ({ kind: 'delete' as const, key: layout.progress(name) })),
+  ]
+  const transaction = { comparisons: [before.comparison], ranges, operations }
+  return (await context.store.commit(transaction, call.options())).committed
+}
+
+/** Reads the definitions, after storing the declared indexes that are new or have a higher version. */
+export async function declareIndexes(space: IndexedKeyspace, call: IndexCall): Promise<Catalog> {
+  for (;;) {
+    const catalog = await readCatalog(space, call)
+    const added = [...space.declared.values()].filter((index) =>
+      isNew(space, index, catalog.find(index.name)),
+    )
+    if (added.length === 0) {
+      warnOfUndeclared(space, catalog)
+      return catalog
+    }
+    await requirePlainKeyspace(space, call)
+    const changed = added.map(({ name }) => name)
+    const rows = prefixRange(space.layout.row(''))
+    const isEmpty = (await call.range(rows, { limit: 1, valueBytesMax: 0 })).length === 0
+    const state = isEmpty ? 'ready' : 'building'
+    const indexes = [
+      ...catalog.stored.filter(({ name }) => !changed.includes(name)),
+      ...added.map(({ name, unique, version }) => ({ name, unique, version, state }) as const),
+    ]
+    if (indexes.length > INDEXES_MAX) {
+      const advice = `at most ${INDEXES_MAX} are allowed; remove unused ones with dropIndex`
+      refuseArgument(`${space.where} would have ${indexes.length} stored indexes`, advice)
+    }
+    await writeCatalog(
+      space,
+      catalog,
+      { indexes, changed, ranges: isEmpty ? [{ ...rows, rows: [] }] : [] },
+      call,
+    )
+  }
+}
+
+function isNew({ where }: IndexedKeyspace, own: DeclaredIndex, stored: StoredIndex | undefined): boolean {
+  if (stored === undefined) return true
+  // The drop is finished first, and the index is then created again.
+  if (stored.state === 'dropping') return false
+  if (stored.version !== own.version || stored.unique === own.unique) return stored.version < own.version
+  return refuseArgument(
+    `${where}: the index ${own.name} is stored with unique: ${stored.unique}, but declared with unique: ${own.unique}`,
+    `declare it with version: ${own.version + 1}, which rebuilds it`,
+  )
+}
+
+async function requirePlainKeyspace(
+  { context, name, where }: IndexedKeyspace,
+  call: IndexCall,
+): Promise<void> {
+  const settings = await settingsOf(context.store, name, call.options())
+  if (settings === undefined) return
+  const kind = { consensus: 'split', quorum: 'leaderless', primary: 'primary' }[settings.copy]
+  throw new DureError(
+    'unsupported',
+    `${where} is a ${kind} keyspace, which cannot write a row and its index entries in one commit: declare indexes only on keyspaces that were not made with createKeyspace`,
+  )
+}
+
+function warnOfUndeclared({ context, where, declared }: IndexedKeyspace, { unknown }: Catalog): void {
+  for (const index of unknown.filter((name) => !declared.has(name))) {
+    logOf(context).warnOnce(
+      { event: 'undeclared-index', where, index },
+      `${where} has the index ${index}, which this process does not declare, so its writes leave work for the readers of that index: declare it, or remove it with dropIndex('${index}')`,
+    )
+  }
+}

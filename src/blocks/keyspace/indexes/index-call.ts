@@ -1,0 +1,74 @@
+import { backoffMs, type JitteredBackoff } from '../../../foundation/backoff.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { getMany } from '../../../ports/key-value/get-many.ts'
+import type { KeyRange, RangeOptions, Stored, StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import type { SqlCallOptions } from '../../../ports/key-value/sql-transaction.ts'
+import { type BlockContext, backoffTimers, sleep } from '../../core/block-context.ts'
+
+export const TIMEOUT_MS = 5_000
+const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
+
+/** The store requests of one call by the application. They share its deadline, its signal and its SQL transaction. */
+export class IndexCall {
+  readonly #context: BlockContext
+  readonly #where: string
+  readonly #options: SqlCallOptions
+  readonly #deadlineMs: number
+  /** The probable cause, if the call times out now. */
+  obstacle = 'the store was too slow'
+
+  /** Without `timeoutMs` the call has no deadline, and each request has the store's default. */
+  constructor(context: BlockContext, where: string, { signal, timeoutMs, tx }: SqlCallOptions) {
+    this.#context = context
+    this.#where = where
+    this.#options = tx === undefined ? { signal } : { signal, tx }
+    this.#deadlineMs = context.runtime.clock.monotonicMs() + (timeoutMs ?? Number.POSITIVE_INFINITY)
+  }
+
+  get isInSqlTransaction(): boolean {
+    return this.#options.tx !== undefined
+  }
+
+  get leftMs(): number {
+    return this.#deadlineMs - this.#context.runtime.clock.monotonicMs()
+  }
+
+  /** The options for the next request. Throws `timeout` after the deadline. */
+  options(): SqlCallOptions {
+    const timeoutMs = this.leftMs
+    if (timeoutMs === Number.POSITIVE_INFINITY) return this.#options
+    if (timeoutMs > 0) return { ...this.#options, timeoutMs }
+    throw new DureError('timeout', `${this.#where}: the call timed out: ${this.obstacle}`, {
+      retryable: true,
+    })
+  }
+
+  /** Reads any number of keys. Up to `limits.commitOperationsMax` of them come from one snapshot. */
+  async get(keys: readonly Uint8Array[]): Promise<readonly Stored[]> {
+    const found: Stored[] = []
+    for (const chunk of chunksOf(keys, limits.commitOperationsMax))
+      found.push(...(await getMany(this.#context.store, chunk, this.options())))
+    return found
+  }
+
+  async range(range: KeyRange, options?: RangeOptions): Promise<StoredRow[]> {
+    const rows: StoredRow[] = []
+    for await (const row of this.#context.store.range(range, { ...options, ...this.options() }))
+      rows.push(row)
+    return rows
+  }
+
+  /** Waits before the next attempt after a conflict. */
+  backOff(attempt: number): Promise<void> {
+    const { runtime } = this.#context
+    const delayMs = backoffMs(CONFLICT_BACKOFF, attempt, runtime.random.next())
+    return sleep(backoffTimers(runtime), delayMs, this.#options.signal)
+  }
+}
+
+export function chunksOf<Item>(items: readonly Item[], size: number): Item[][] {
+  return Array.from({ length: Math.ceil(items.length / size) }, (_, i) =>
+    items.slice(i * size, (i + 1) * size),
+  )
+}

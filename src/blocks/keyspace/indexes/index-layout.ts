@@ -1,0 +1,80 @@
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { IndexKeys } from '../../../ports/key-value/change-marks.ts'
+import type { Stored } from '../../../ports/key-value/key-value-store.ts'
+import { type Binary, bytesOf, toBinary } from './index-value.ts'
+
+/** In place of a value: a process that does not declare the index has written the row. */
+export const PENDING = '\x02'
+/** In place of a value: the row cannot be indexed. */
+export const SKIPPED = '\x03'
+
+/** An entry without the key of its row: the name of the index, a zero byte, and the encoded value. */
+export type Slot = Binary
+
+export const slotOf = (index: string, value: Binary): Slot => `${index}\0${value}`
+export const indexOfSlot = (slot: Slot): string => slot.slice(0, slot.indexOf('\0'))
+
+/** The entries that a row has now, and the checksum of the value from which they were computed. */
+export interface RowRecord {
+  readonly checksum: number | undefined
+  readonly slots: readonly Slot[]
+}
+
+export const NO_RECORD: RowRecord = { checksum: undefined, slots: [] }
+
+export const encodeRecord = ({ checksum, slots }: RowRecord): Uint8Array =>
+  utf8(JSON.stringify([checksum, ...slots]))
+
+export function decodeRecord(stored: Stored): RowRecord {
+  if (!stored.exists) return NO_RECORD
+  const [checksum, ...slots] = JSON.parse(text(stored.value)) as [number, ...Slot[]]
+  return { checksum, slots }
+}
+
+/** The keys of a keyspace's rows and of its index data. DESIGN.md describes each kind. */
+export class IndexLayout {
+  readonly #rows: Binary
+  readonly #root: Binary
+  readonly #records: Binary
+  readonly #marks: Binary
+  readonly #entries: Binary
+  readonly definitions: Uint8Array
+
+  constructor(keyspace: string) {
+    const keys = new IndexKeys(keyspace)
+    this.#rows = toBinary(keys.keyspacePrefix)
+    this.#root = toBinary(keys.prefix)
+    this.#records = toBinary(keys.rowPrefix)
+    this.#marks = toBinary(keys.markPrefix)
+    this.#entries = toBinary(keys.entryPrefix)
+    this.definitions = keys.definitions
+  }
+
+  row(key: Binary): Uint8Array {
+    return bytesOf(this.#rows + key)
+  }
+
+  record(key: Binary): Uint8Array {
+    return bytesOf(this.#records + key)
+  }
+
+  mark(key: Binary): Uint8Array {
+    return bytesOf(this.#marks + key)
+  }
+
+  entry(slot: Slot, key: Binary = ''): Uint8Array {
+    return bytesOf(this.#entries + slot + key)
+  }
+
+  progress(index: string): Uint8Array {
+    return bytesOf(`${this.#root}build\0${index}`)
+  }
+
+  receipt(idempotencyKey: Binary): Uint8Array {
+    return bytesOf(`${this.#root}once\0${idempotencyKey}`)
+  }
+}
+
+/** The part of a stored key after `prefix`. */
+export const restOf = (stored: Uint8Array, prefix: Uint8Array): Binary =>
+  toBinary(stored.subarray(prefix.length))

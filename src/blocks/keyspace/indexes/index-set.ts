@@ -1,0 +1,130 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
+import type { SqlCallOptions } from '../../../ports/key-value/sql-transaction.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import { aborted, unlessAborted } from '../../core/block-context.ts'
+import { hasCode, isTransient } from '../../core/classify-error.ts'
+import { continueBuild, dropIndex } from './build.ts'
+import { type Catalog, declareIndexes } from './catalog.ts'
+import { IndexCall, TIMEOUT_MS } from './index-call.ts'
+import type { DeclaredIndex } from './index-definition.ts'
+import type { IndexedKeyspace } from './indexed-keyspace.ts'
+
+/** The running builds of each store. Handles of one keyspace share them, because a program may open one per request. */
+const runningBuilds = new WeakMap<KeyValueStore, Map<string, Promise<void>>>()
+
+/** The indexes that one keyspace handle declares: their cached definitions, and their build in the background. */
+export class IndexSet {
+  readonly space: IndexedKeyspace
+  #catalog: Catalog | undefined
+  #firstLoad: Promise<Catalog> | undefined
+  /** Whether the latest write found new rows and unused values. The next one then assumes the same, and skips its reads. */
+  expectsInsert = true
+
+  constructor(space: IndexedKeyspace) {
+    this.space = space
+    requireChangeTracking(space)
+  }
+
+  /** Starts a call with the default timeout. */
+  call({ signal, timeoutMs = TIMEOUT_MS, tx }: SqlCallOptions = {}): IndexCall {
+    return new IndexCall(this.space.context, this.space.where, { signal, timeoutMs, tx })
+  }
+
+  /** The definitions as they were last read. Whoever uses them must compare or reread their version. */
+  get cached(): Catalog | undefined {
+    return this.#catalog
+  }
+
+  /** Reads the definitions, stores those that are missing, and starts their build. */
+  async load(call: IndexCall): Promise<Catalog> {
+    // What an SQL transaction reads may be rolled back, and other connections may be waiting for it.
+    if (call.isInSqlTransaction) return declareIndexes(this.space, call)
+    // Concurrent first calls would all try to store the definitions. If the first fails, the others try for themselves.
+    if (this.#catalog === undefined && this.#firstLoad !== undefined) {
+      const shared = await unlessAborted(this.#firstLoad, call.options().signal).catch(() => undefined)
+      if (shared !== undefined) return shared
+    }
+    const loading = declareIndexes(this.space, call)
+    if (this.#catalog === undefined) this.#firstLoad = loading
+    const catalog = await loading
+    this.#catalog = catalog
+    // The build reports its own errors.
+    if (this.#hasWork(catalog)) this.#build().catch(() => undefined)
+    return catalog
+  }
+
+  /** Like `load`, but waits up to `waitMs` for `indexes` to be built. They may still be incomplete afterwards. */
+  async loadBuilt(indexes: readonly DeclaredIndex[], waitMs: number, call: IndexCall): Promise<Catalog> {
+    const catalog = await this.load(call)
+    const isIncomplete = ({ name }: DeclaredIndex) =>
+      !catalog.unknown.includes(name) && catalog.find(name)?.state !== 'ready'
+    if (call.isInSqlTransaction || !indexes.some(isIncomplete)) return catalog
+    const { signal } = call.options()
+    let stop = (): void => {}
+    try {
+      await new Promise<void>((resolve, reject) => {
+        const timer = Number.isFinite(waitMs) ? this.space.context.runtime.timer(waitMs, resolve) : undefined
+        const onAbort = (): void => reject(aborted(signal))
+        signal?.addEventListener('abort', onAbort)
+        stop = () => {
+          timer?.cancel()
+          signal?.removeEventListener('abort', onAbort)
+        }
+        if (signal?.aborted) onAbort()
+        this.#build().then(resolve, reject)
+      })
+    } finally {
+      stop()
+    }
+    return this.load(call)
+  }
+
+  #hasWork(catalog: Catalog): boolean {
+    return catalog.building.length > 0 || this.#dropping(catalog) !== undefined
+  }
+
+  /** A declared index that is being dropped. It can be created again only after that. */
+  #dropping(catalog: Catalog): string | undefined {
+    return catalog.stored.find(({ name, state }) => state === 'dropping' && this.space.declared.has(name))
+      ?.name
+  }
+
+  #build(): Promise<void> {
+    const { context, name, declared } = this.space
+    const builds = runningBuilds.get(context.store) ?? new Map<string, Promise<void>>()
+    runningBuilds.set(context.store, builds)
+    const id = [name, ...[...declared.values()].map((index) => `${index.name}:${index.version}`)].join(' ')
+    const build = builds.get(id) ?? this.#runBuild().finally(() => builds.delete(id))
+    builds.set(id, build)
+    return build
+  }
+
+  async #runBuild(): Promise<void> {
+    const { space } = this
+    const task = new BackgroundTask(space.context, { where: space.where, action: 'build its indexes' })
+    const call = new IndexCall(space.context, space.where, {})
+    const step = async (): Promise<boolean> => {
+      const catalog = await declareIndexes(space, call)
+      const dropping = this.#dropping(catalog)
+      if (dropping !== undefined) await dropIndex(space, dropping, call)
+      else if (catalog.building.length > 0) await continueBuild(space, catalog, catalog.building[0]!, call)
+      return this.#hasWork(catalog)
+    }
+    try {
+      while (await task.retry(undefined, step));
+    } catch (error) {
+      if (!isTransient(error) && !hasCode(error, 'closed')) task.failed(error)
+      throw error
+    }
+  }
+}
+
+function requireChangeTracking({ context, where }: IndexedKeyspace): void {
+  const { engine, changeTracking } = context.store.guarantees
+  if (changeTracking === true || context.store.syncChangeMarks !== undefined) return
+  throw new DureError(
+    'unsupported',
+    `${where} declares indexes, but the engine ${engine} cannot track the writes of other programs: use a directory, a cluster, PostgreSQL or etcd`,
+  )
+}

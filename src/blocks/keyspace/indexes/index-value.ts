@@ -1,0 +1,88 @@
+import { types } from 'node:util'
+import { described } from '../../../foundation/described.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+
+export type IndexScalar = string | number | Date | boolean
+
+/** A value of an index. An array is a compound value, which is ordered by its first element, then its second, and so on. */
+export type IndexValue = IndexScalar | readonly IndexScalar[] | readonly [IndexScalar]
+
+/** Bytes, as a string with one character per byte. Such strings compare in byte order, and can be keys of a `Map`. */
+export type Binary = string
+
+export const toBinary = (bytes: Uint8Array): Binary =>
+  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
+export const bytesOf = (binary: Binary): Uint8Array => Buffer.from(binary, 'latin1')
+export const binaryOfText = (text: string): Binary => Buffer.from(text).toString('latin1')
+export const textOfBinary = (binary: Binary): string => Buffer.from(binary, 'latin1').toString()
+
+// The first byte of an encoded value is its tag, which orders the types.
+const ARRAY_END = '\x01'
+const FALSE = '\x10'
+const TRUE = '\x11'
+const NUMBER = '\x20'
+const STRING = '\x30'
+const ARRAY = '\x40'
+const STRING_END = '\0\x01'
+const NUMBER_BYTES = 8
+
+/** All encoded values are at least `VALUES_FROM` and below `VALUES_TO`. */
+export const VALUES_FROM = FALSE
+export const VALUES_TO = '\x41'
+
+const ADVICE = 'use a string, a finite number, a boolean, a Date, or an array of those'
+
+/**
+ * Encodes a value so that byte order is value order, and no encoding is a prefix of another. Throws `invalid` for any
+ * other type; `subject` starts that message.
+ */
+export function encodeIndexValue(value: unknown, subject: string): Binary {
+  if (!Array.isArray(value)) return encodeScalar(value, subject)
+  const parts = Array.from(value, (part, i) => encodeScalar(part, `element ${i + 1} of ${subject}`))
+  return ARRAY + parts.join('') + ARRAY_END
+}
+
+/** Encodes the start of a string, or the first elements of a compound value. */
+export function encodeIndexPrefix(prefix: unknown, subject: string): Binary {
+  if (Array.isArray(prefix)) return encodeIndexValue(prefix, subject).slice(0, -ARRAY_END.length)
+  if (typeof prefix === 'string') return encodeScalar(prefix, subject).slice(0, -STRING_END.length)
+  return refuseArgument(
+    `${subject} is ${described(prefix)}`,
+    'pass the start of a string, or an array with the first elements of a compound value',
+  )
+}
+
+/** Returns the offset just after the encoded value that starts at `start`. */
+export function endOfValue(encoded: Binary, start = 0): number {
+  const tag = encoded[start]
+  if (tag === NUMBER) return start + 1 + NUMBER_BYTES
+  if (tag === STRING) return Math.max(encoded.indexOf(STRING_END, start), start) + STRING_END.length
+  if (tag !== ARRAY) return start + 1
+  let end = start + 1
+  while (end < encoded.length && encoded[end] !== ARRAY_END) end = endOfValue(encoded, end)
+  return end + 1
+}
+
+function encodeScalar(value: unknown, subject: string): Binary {
+  if (typeof value === 'boolean') return value ? TRUE : FALSE
+  if (typeof value === 'number' && Number.isFinite(value)) return NUMBER + encodeNumber(value)
+  if (typeof value === 'string') {
+    if (!value.isWellFormed())
+      refuseArgument(`${subject} contains half a surrogate pair`, 'use well-formed Unicode')
+    return STRING + binaryOfText(value).replaceAll('\0', '\0\xff') + STRING_END
+  }
+  if (!types.isDate(value)) return refuseArgument(`${subject} is ${described(value)}`, ADVICE)
+  // JSON stores a date as this string, so a date equals what a keyspace without a schema reads back.
+  const year = value.getUTCFullYear()
+  if (year >= 0 && year <= 9999) return STRING + value.toISOString() + STRING_END
+  return refuseArgument(`${subject} is the date ${String(value)}`, 'use a valid date in the years 0 to 9999')
+}
+
+/** IEEE 754 in big-endian order sorts bytewise once the sign bit is flipped, or all bits of a negative number. */
+function encodeNumber(value: number): Binary {
+  const bytes = Buffer.allocUnsafe(NUMBER_BYTES)
+  bytes.writeDoubleBE(value === 0 ? 0 : value)
+  if (value < 0) for (let i = 0; i < NUMBER_BYTES; i++) bytes[i]! ^= 0xff
+  else bytes[0]! ^= 0x80
+  return bytes.toString('latin1')
+}

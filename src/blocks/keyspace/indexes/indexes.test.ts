@@ -1,0 +1,185 @@
+import { expect, expectTypeOf, onTestFinished, test } from 'vitest'
+import { z } from 'zod'
+import { Dure, DureError, type Keyspace, type KeyValueStore } from '../../../entries/index.ts'
+import { testDure } from '../../../entries/testing.ts'
+import { text } from '../../../foundation/bytes.ts'
+
+interface Item {
+  readonly n: number
+  readonly code?: string
+}
+
+const indexes = { n: { by: (item: Item) => item.n }, code: { by: (item: Item) => item.code, unique: true } }
+
+async function setUp() {
+  const events: string[] = []
+  const record = ({ event }: { event?: unknown }) => void events.push(String(event))
+  const dure = await testDure({ logger: { warn: record, error: record } })
+  onTestFinished(() => dure.close())
+  return {
+    dure,
+    events,
+    plain: dure.keyspace<Item>('items'),
+    items: dure.keyspace<Item>('items', { indexes }),
+  }
+}
+
+/** A client of the same store, with some members replaced. */
+function clientWith({ store }: Dure, members: Partial<KeyValueStore>): Dure {
+  const get = (_: object, name: keyof KeyValueStore) => {
+    const member = name in members ? members[name] : store[name]
+    return typeof member === 'function' ? member.bind(store) : member
+  }
+  return new Dure(new Proxy<KeyValueStore>(store, { get }), undefined, { logger: { warn() {}, error() {} } })
+}
+
+async function fill(keyspace: Keyspace<Item>, count: number): Promise<void> {
+  for (let from = 0; from < count; from += 100) {
+    const put = (n: number) => ({ kind: 'put', key: `k${n}`, value: { n } }) as const
+    await keyspace.commit({ operations: Array.from({ length: 100 }, (_, i) => put(from + i)) })
+  }
+}
+
+test('index names and value types are inferred from a schema', async () => {
+  const { dure } = await setUp()
+  const users = dure.keyspace('users', {
+    schema: z.object({ email: z.string().optional(), city: z.string(), age: z.number() }),
+    indexes: {
+      email: { by: (user) => user.email, unique: true },
+      place: { by: (user) => [user.city, user.age] },
+    },
+  })
+  expectTypeOf(users.index('email').get).parameter(0).toEqualTypeOf<string>()
+  expectTypeOf(users).toExtend<Keyspace<{ email?: string | undefined; city: string; age: number }>>()
+  await users.index('place').list({ prefix: ['Seoul'], from: ['Seoul', 30] })
+  await users.query({ index: { name: 'place', prefix: ['Seoul'] }, select: ['age'] })
+  await dure.transact((tx) => tx.put(users, 'a', { city: 'Seoul', age: 1 }))
+  // @ts-expect-error: the first element is a string
+  await users.index('place').list({ prefix: [30] })
+  // @ts-expect-error: there is no such index
+  expect(() => users.index('mail')).toThrow('use one of email, place')
+  // @ts-expect-error: null is not an index value
+  dure.keyspace<Item>('others', { indexes: { n: { by: () => null } } })
+  dure.keyspace<Item, { n: number }>('others', { indexes: { n: { by: (item) => item.n } } })
+})
+
+test('indexes agree with a scan after random writes by writers that declare all, some or none of them', async () => {
+  const { dure, items, plain } = await setUp()
+  const writers = [items, plain, dure.keyspace<Item>('items', { indexes: { code: indexes.code } })]
+  let seed = 1
+  const random = (below: number): number => (seed = (seed * 48_271) % 2_147_483_647) % below
+  for (let round = 0; round < 60; round++) {
+    const write = (writer: Keyspace<Item>, key: string) =>
+      random(4) === 0 ? writer.delete(key) : writer.put(key, { n: random(8) })
+    await Promise.all(Array.from({ length: 4 }, () => write(writers[random(3)]!, `k${random(20)}`)))
+    if (random(2) === 0) continue
+    const options = { from: random(4), reverse: random(2) === 0, limit: 1 + random(6) }
+    const listed: string[] = []
+    let after: string | undefined
+    do {
+      const page = await items.index('n').list({ ...options, after })
+      listed.push(...page.entries.map(({ key }) => key))
+      after = page.next
+    } while (after !== undefined)
+    const scanned = await plain.query({ where: ({ n }) => n >= options.from, sort: 'n' })
+    const expected = scanned.entries.map(({ key }) => key)
+    expect(listed).toEqual(options.reverse ? expected.reverse() : expected)
+  }
+})
+
+test('an interrupted build is not used, and another process resumes it', async () => {
+  const { dure, items, plain } = await setUp()
+  await fill(plain, 700)
+  let isBroken = false
+  const dying = clientWith(dure, {
+    async commit(transaction, options) {
+      if (isBroken) throw new DureError('closed', 'the process has died')
+      const [first] = transaction.operations
+      isBroken = text(first!.key).includes('\0build\0')
+      return dure.store.commit(transaction, options)
+    },
+  }).keyspace<Item>('items', { indexes: { n: indexes.n } })
+  await expect(dying.index('n').ready()).rejects.toThrow('has died')
+  expect(await dying.index('n').state()).toMatchObject({ state: 'building', scannedRows: 320 })
+  const query = { index: { name: 'n', reverse: true }, limit: 2 } as const
+  const scanned = await dying.query(query)
+  expect(scanned).not.toHaveProperty('index')
+  await items.index('n').ready()
+  expect(await items.query(query)).toEqual({ ...scanned, index: 'n' })
+  expect((await items.index('n').list({ limit: 1_000 })).entries).toHaveLength(700)
+})
+
+test('a reader without write access merges foreign writes in memory', async () => {
+  const { dure, items, plain } = await setUp()
+  for (const n of [1, 2, 3]) await items.put(`k${n}`, { n })
+  await plain.put('k1', { n: 9 })
+  await plain.put('k0', { n: 0 })
+  const commit = () => Promise.reject(new DureError('forbidden', 'read-only'))
+  const reader = clientWith(dure, { commit }).keyspace<Item>('items', { indexes })
+  const { entries } = await reader.index('n').list({ limit: 3 })
+  expect(entries.map(({ key }) => key)).toEqual(['k0', 'k2', 'k3'])
+})
+
+test('a unique index on a small keyspace is enforced by the first write, and reports existing duplicates', async () => {
+  const { events, items, plain } = await setUp()
+  for (const key of ['a', 'b']) await plain.put(key, { n: 1, code: 'x' })
+  await expect(items.put('c', { n: 1, code: 'x' })).rejects.toMatchObject({ code: 'not-unique' })
+  expect(events).toEqual(['not-unique'])
+  await items.put('a', { n: 2, code: 'x' })
+})
+
+test('a foreign row that cannot be indexed is reported, and blocks nothing', async () => {
+  const { events, items, plain } = await setUp()
+  await items.put('a', { n: 1 })
+  await plain.put('bad', { n: null as never })
+  await plain.put('k'.repeat(1_015), { n: 2 })
+  expect((await items.index('n').list()).entries).toMatchObject([{ key: 'a' }])
+  expect((await items.index('n').state()).skipped).toEqual(['bad'])
+  expect(events).toEqual(['row-not-indexed', 'row-not-indexed'])
+  await items.put('bad', { n: 2 })
+  expect((await items.index('n').state()).skipped).toEqual([])
+})
+
+test('the unique value of an expired row is free, also if a build wrote its entry', async () => {
+  const { dure, items, plain } = await setUp()
+  await plain.put('a', { n: 1, code: 'x' }, { ttlMs: 1_000 })
+  await items.index('code').ready()
+  await dure.advance(2_000)
+  await items.put('b', { n: 2, code: 'x' })
+  expect((await items.index('n').list()).entries).toMatchObject([{ key: 'b' }])
+})
+
+test('a changed definition needs a new version', async () => {
+  const { dure, items } = await setUp()
+  await items.put('a', { n: 1 })
+  const changed = (n: { by: (item: Item) => number; unique?: boolean }) =>
+    dure
+      .keyspace<Item>('items', { indexes: { ...indexes, n } })
+      .index('n')
+      .list()
+  await expect(changed({ by: ({ n }) => -n })).rejects.toThrow('declare the index with version: 2')
+  await expect(changed({ ...indexes.n, unique: true })).rejects.toThrow('declare it with version: 2')
+})
+
+test('a dropped index can be created again', async () => {
+  const { dure, items, plain } = await setUp()
+  await items.put('a', { n: 1, code: 'x' })
+  await expect(items.dropIndex('n')).rejects.toThrow('remove it from `indexes` first')
+  expect([await plain.dropIndex('n'), await plain.dropIndex('n')]).toEqual([true, false])
+  const again = dure.keyspace<Item>('items', { indexes })
+  expect((await again.index('n').list()).entries).toMatchObject([{ key: 'a' }])
+})
+
+test('mistakes are explained', async () => {
+  const { dure, items } = await setUp()
+  await expect(items.put('a', { n: 1, code: 'x'.repeat(1_000) })).rejects.toThrow(
+    /index code .* bytes too long/,
+  )
+  await expect(items.index('n').get(1)).rejects.toThrow('use list({ equals: value })')
+  await expect(items.index('code').get(undefined as never)).rejects.toThrow('is undefined')
+  await expect(items.index('n').list({ after: 'x' })).rejects.toThrow('pass the `next`')
+  await expect(items.query({ index: 'n', sort: 'n' })).rejects.toThrow('both `index` and `sort`')
+  await expect(fill(items, 100)).rejects.toThrow('write fewer rows at a time')
+  const guarantees = { ...dure.store.guarantees, changeTracking: false }
+  expect(() => clientWith(dure, { guarantees }).keyspace<Item>('items', { indexes })).toThrow('cannot track')
+})

@@ -1,0 +1,62 @@
+import { described } from '../../../foundation/described.ts'
+import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { validateCallOptions } from '../../../ports/key-value/validation.ts'
+import type { BlockContext } from '../../core/block-context.ts'
+import { dropIndex } from './build.ts'
+import { IndexCall } from './index-call.ts'
+import { type DeclaredIndex, declaredIndexes } from './index-definition.ts'
+import { IndexLayout } from './index-layout.ts'
+import { IndexSet } from './index-set.ts'
+import type { IndexedKeyspace } from './indexed-keyspace.ts'
+
+/** Validates the option `indexes` of a keyspace. Returns undefined if it declares none. */
+export function openIndexes(
+  context: BlockContext | undefined,
+  keyspace: string,
+  definitions: unknown,
+  read: IndexedKeyspace['read'],
+): IndexSet | undefined {
+  const declared = declaredIndexes(definitions)
+  return declared.size === 0 ? undefined : new IndexSet({ ...spaceOf(context, keyspace), declared, read })
+}
+
+export function declaredIndexOf(set: IndexSet | undefined, keyspace: string, name: unknown): DeclaredIndex {
+  const index = set?.space.declared.get(name as string)
+  if (index !== undefined) return index
+  const names = [...(set?.space.declared.keys() ?? [])].join(', ')
+  return refuseArgument(
+    `keyspace ${keyspace} does not declare the index ${described(name)}`,
+    `${names === '' ? '' : `use one of ${names}, or `}add it to the option \`indexes\` of dure.keyspace`,
+  )
+}
+
+export async function dropUndeclaredIndex(
+  {
+    context,
+    keyspace,
+    set,
+  }: { context: BlockContext | undefined; keyspace: string; set: IndexSet | undefined },
+  name: string,
+  options: CallOptions = {},
+): Promise<boolean> {
+  validateCallOptions(options)
+  if (typeof name !== 'string') refuseArgument(`the name of the index is ${described(name)}`, 'pass a string')
+  if (set?.space.declared.has(name)) {
+    const found = `keyspace ${keyspace} declares the index ${name}, and would build it again`
+    refuseArgument(found, 'remove it from `indexes` first; to rebuild it, raise its `version` instead')
+  }
+  // A drop reads no rows.
+  const space = { ...spaceOf(context, keyspace), declared: new Map(), read: () => undefined }
+  return dropIndex(space, name, new IndexCall(space.context, space.where, options))
+}
+
+function spaceOf(
+  context: BlockContext | undefined,
+  name: string,
+): Omit<IndexedKeyspace, 'declared' | 'read'> {
+  const where = `keyspace ${name}`
+  if (context === undefined)
+    refuseArgument(`${where} was made with \`new Keyspace\`, which has no indexes`, 'use `dure.keyspace`')
+  return { context, name, where, layout: new IndexLayout(name) }
+}

@@ -1,0 +1,57 @@
+import { checkNames } from '../../../foundation/check-names.ts'
+import { refuseArgument } from '../../../ports/key-value/limits.ts'
+import { validateReadOptions } from '../../../ports/key-value/validation.ts'
+import type { ListedEntry, ListOptions } from '../list-options.ts'
+import { type AnyQuery, checkQuery, isMatch, type QueryPage, selected } from '../query/query.ts'
+import { checkOnUnreadable } from '../unreadable-entry.ts'
+import type { DeclaredIndex } from './index-definition.ts'
+import { boundsOf, indexRangeNames, isWithin, tokenOf } from './index-range.ts'
+import type { IndexSet } from './index-set.ts'
+import { binaryOfText } from './index-value.ts'
+import { isCurrent } from './keyspace-index.ts'
+import { type Hit, hitOf, IndexRead, sortHits } from './read-index.ts'
+
+/** Runs a query in the order of an index. While the index is incomplete, a scan gives the same pages and tokens. */
+export async function queryIndex<Value>(
+  set: IndexSet,
+  index: DeclaredIndex,
+  list: (options: ListOptions) => AsyncIterable<ListedEntry<Value>>,
+  options: AnyQuery<Value>,
+): Promise<QueryPage<unknown>> {
+  checkQuery(options)
+  const { index: choice, where, select, sort, limit = 100, after, partial: _, ...listing } = options
+  const { prefix = '', onUnreadable, ...reading } = listing
+  validateReadOptions(reading)
+  checkOnUnreadable(onUnreadable)
+  if (sort !== undefined)
+    refuseArgument(
+      'the query has both `index` and `sort`',
+      'the index gives the order; use index: { name, reverse: true }',
+    )
+  const range = typeof choice === 'object' ? choice : { name: index.name }
+  checkNames('the index of a query', range, { ...indexRangeNames, name: true })
+  const bounds = boundsOf(index.name, range, after)
+  const isWanted = ({ key, value }: ListedEntry<unknown>): boolean =>
+    key.startsWith(prefix) && (where === undefined || isMatch(where(value as Value, key)))
+  const pageOf = (hits: readonly Hit[]): QueryPage<unknown> => ({
+    entries: hits.slice(0, limit).map(({ entry }) => (select ? selected(entry, select) : entry)),
+    next: hits.length > limit ? tokenOf(index.name, bounds, hits[limit - 1]!.position) : undefined,
+    missing: [],
+  })
+
+  const call = set.call(reading)
+  let catalog = set.cached?.isReady(index) ? set.cached : await set.load(call)
+  for (; catalog.isReady(index); catalog = await set.load(call)) {
+    const request = { bounds, count: limit + 1, where: isWanted, onUnreadable }
+    const hits = await new IndexRead(set.space, index, catalog, call).run(request)
+    if (await isCurrent(catalog, call)) return { ...pageOf(hits), index: index.name }
+  }
+
+  const hits: Hit[] = []
+  for await (const entry of list(listing)) {
+    const hit = hitOf(set.space, index, binaryOfText(entry.key), entry)
+    if (hit !== undefined && isWithin(bounds, hit.position) && isWanted(entry)) hits.push(hit)
+    if (hits.length > 2 * limit) sortHits(hits, bounds).splice(limit + 1)
+  }
+  return pageOf(sortHits(hits, bounds))
+}

@@ -1,0 +1,257 @@
+import { checksum } from '../../../foundation/checksum.ts'
+import type { Comparison, Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { Catalog } from './catalog.ts'
+import { chunksOf, type IndexCall } from './index-call.ts'
+import type { DeclaredIndex } from './index-definition.ts'
+import { decodeRecord, PENDING, restOf, SKIPPED, type Slot, slotOf } from './index-layout.ts'
+import { type Binary, bytesOf, textOfBinary, toBinary } from './index-value.ts'
+import { type IndexedKeyspace, indexValueOf, quotedKey } from './indexed-keyspace.ts'
+import { rowOperations } from './row-change.ts'
+
+/** Three keys are read for each row, and all must come from one snapshot. */
+const BATCH_ROWS = 40
+const PARALLEL_BATCHES = 8
+const PAGE_ROWS = BATCH_ROWS * PARALLEL_BATCHES
+
+/**
+ * Why rows are repaired. A `build` checks for duplicates at its end instead of for each row. A `verify` has no marks to
+ * tell it which rows were written.
+ */
+type Purpose = 'repair' | 'build' | 'verify'
+
+interface RowRepair {
+  readonly key: Binary
+  readonly comparisons: readonly Comparison[]
+  readonly operations: readonly Operation[]
+  /** The new values of the row in unique indexes. */
+  readonly claimed: readonly { readonly index: DeclaredIndex; readonly value: Binary }[]
+}
+
+/** Brings the entries of rows up to date with their stored values, under one version of the definitions. */
+export class Repair {
+  readonly #space: IndexedKeyspace
+  readonly #catalog: Catalog
+  readonly #call: IndexCall
+  #isForbidden = false
+
+  constructor(space: IndexedKeyspace, catalog: Catalog, call: IndexCall) {
+    this.#space = space
+    this.#catalog = catalog
+    this.#call = call
+  }
+
+  /**
+   * Repairs the rows that were written without maintaining `indexes`. Returns the keys of those that remain, because of a
+   * conflict or because this process may not write.
+   */
+  async foreignWrites(indexes: readonly DeclaredIndex[]): Promise<Set<Binary>> {
+    const { context, layout, name } = this.#space
+    const left = new Set<Binary>()
+    await context.store.syncChangeMarks?.(name, this.#call.options())
+    // Marks come first, because another process may turn a mark into a pending entry.
+    const prefixes = [layout.mark(''), ...indexes.map((index) => layout.entry(slotOf(index.name, PENDING)))]
+    for (const prefix of prefixes) {
+      for await (const keys of this.keysUnder(prefix)) {
+        this.#call.obstacle =
+          'many rows were written without their index entries, and are being repaired; wait for that with index(name).ready()'
+        if (keys[0] === '') await this.#verifyAll(left)
+        for (const key of await this.#rowsIfAllowed(keys.filter((key) => key !== ''))) left.add(key)
+      }
+    }
+    return left
+  }
+
+  /** Repairs rows, and returns the keys of those that had a conflict. */
+  async rows(keys: readonly Binary[], purpose: Purpose = 'repair'): Promise<Binary[]> {
+    const batches = chunksOf(keys, BATCH_ROWS).map((batch) => this.#batch(batch, purpose))
+    return (await Promise.all(batches)).flat()
+  }
+
+  /**
+   * Removes entries that disagree with their rows, if this process may write. Such an entry may be missing from the
+   * record of its row, because the two expire separately.
+   */
+  async staleEntries(entries: readonly { readonly slot: Slot; readonly key: Binary }[]): Promise<void> {
+    const { context, layout } = this.#space
+    await this.#rowsIfAllowed([...new Set(entries.map(({ key }) => key))])
+    for (const batch of chunksOf(entries, BATCH_ROWS)) {
+      if (this.#isForbidden) return
+      const found = await this.#call.get(
+        batch.flatMap(({ slot, key }) => [layout.record(key), layout.entry(slot, key)]),
+      )
+      const comparisons: Comparison[] = []
+      const operations: Operation[] = []
+      for (const [i, { slot, key }] of batch.entries()) {
+        const [record, entry] = [found[2 * i]!, found[2 * i + 1]!]
+        if (!entry.exists || decodeRecord(record).slots.includes(slot)) continue
+        comparisons.push({ key: layout.entry(slot, key), version: entry.version })
+        operations.push({ kind: 'delete', key: layout.entry(slot, key) })
+      }
+      if (operations.length === 0) continue
+      await this.#ifAllowed(() => context.store.commit({ comparisons, operations }, this.#call.options()))
+    }
+  }
+
+  /** Yields the keys under a prefix, without it, a page at a time. Each page is a snapshot of its own. */
+  async *keysUnder(prefix: Uint8Array, after?: Binary): AsyncIterable<Binary[]> {
+    const { to } = prefixRange(prefix)
+    for (let last = after; ; ) {
+      const from = last === undefined ? prefix : bytesOf(`${toBinary(prefix)}${last}\0`)
+      const rows = await this.#call.range({ from, to }, { limit: PAGE_ROWS, valueBytesMax: 0 })
+      const keys = rows.map(({ key }) => restOf(key, prefix))
+      if (keys.length > 0) yield keys
+      if (keys.length < PAGE_ROWS) return
+      last = keys.at(-1)
+    }
+  }
+
+  /** Logs that several rows have one value of a unique index, unless at most one of them still exists. */
+  async reportDuplicates(index: DeclaredIndex, keys: readonly Binary[]): Promise<void> {
+    const { context, layout, where } = this.#space
+    const rows = await this.#call.get(keys.map((key) => layout.row(key)))
+    const existing = keys.filter((_, i) => rows[i]!.exists)
+    if (existing.length < 2) return
+    logOf(context).error(
+      { event: 'not-unique', where, index: index.name, keys: existing.map(textOfBinary) },
+      `${where}: the keys ${existing.map(quotedKey).join(' and ')} have the same value in the unique index ${index.name}, because they were written without it: change or delete one of them`,
+    )
+  }
+
+  /** Handles the mark without a key, which means that any row may have been written. */
+  async #verifyAll(left: Set<Binary>): Promise<void> {
+    const { context, layout } = this.#space
+    const key = layout.mark('')
+    const { version } = await context.store.get(key, this.#call.options())
+    const sizeBefore = left.size
+    for await (const keys of this.keysUnder(layout.row('')))
+      for (const unrepaired of await this.#rowsIfAllowed(keys, 'verify')) left.add(unrepaired)
+    if (left.size > sizeBefore) return
+    const transaction = { comparisons: [{ key, version }], operations: [{ kind: 'delete' as const, key }] }
+    await this.#ifAllowed(() => context.store.commit(transaction, this.#call.options()))
+  }
+
+  async #rowsIfAllowed(keys: readonly Binary[], purpose?: Purpose): Promise<readonly Binary[]> {
+    return (await this.#ifAllowed(() => this.rows(keys, purpose))) ?? keys
+  }
+
+  async #ifAllowed<Result>(write: () => Promise<Result>): Promise<Result | undefined> {
+    try {
+      return this.#isForbidden ? undefined : await write()
+    } catch (error) {
+      // A reader without write access merges the unrepaired rows in memory.
+      if (!hasCode(error, 'forbidden')) throw error
+      this.#isForbidden = true
+      return undefined
+    }
+  }
+
+  async #batch(all: readonly Binary[], purpose: Purpose): Promise<Binary[]> {
+    const { layout } = this.#space
+    const keys = all.filter((key) => this.#fits(key))
+    const found = await this.#call.get(
+      keys.flatMap((key) => [layout.row(key), layout.record(key), layout.mark(key)]),
+    )
+    const commits: RowRepair[][] = []
+    let room = 0
+    for (const [i, key] of keys.entries()) {
+      const repair = await this.#plan(key, found.slice(3 * i, 3 * i + 3), purpose)
+      if (repair.operations.length === 0) continue
+      if (repair.operations.length > room) {
+        commits.push([])
+        room = limits.commitOperationsMax
+      }
+      commits.at(-1)!.push(repair)
+      room -= repair.operations.length
+    }
+    return (await Promise.all(commits.map((repairs) => this.#commit(repairs)))).flat()
+  }
+
+  /** Commits repairs together. After a conflict it commits those whose rows have not changed. */
+  async #commit(repairs: readonly RowRepair[]): Promise<Binary[]> {
+    const comparisons = [this.#catalog.comparison, ...repairs.flatMap((repair) => repair.comparisons)]
+    const operations = repairs.flatMap((repair) => repair.operations)
+    const result = await this.#space.context.store.commit({ comparisons, operations }, this.#call.options())
+    if (result.committed) {
+      for (const { claimed } of repairs)
+        for (const { index, value } of claimed) await this.#checkUnique(index, value)
+      return []
+    }
+    const failed = new Set(comparisons.filter(({ version }, i) => result.found[i] !== version))
+    const rest = repairs.filter((repair) => !repair.comparisons.some((one) => failed.has(one)))
+    if (failed.has(this.#catalog.comparison) || rest.length === 0 || rest.length === repairs.length)
+      return repairs.map(({ key }) => key)
+    return [
+      ...repairs.filter((repair) => !rest.includes(repair)).map(({ key }) => key),
+      ...(await this.#commit(rest)),
+    ]
+  }
+
+  async #checkUnique(index: DeclaredIndex, value: Binary): Promise<void> {
+    const prefix = this.#space.layout.entry(slotOf(index.name, value))
+    const holders = await this.#call.range(prefixRange(prefix), { limit: 10 })
+    if (holders.length > 1)
+      await this.reportDuplicates(
+        index,
+        holders.map(({ key }) => restOf(key, prefix)),
+      )
+  }
+
+  async #plan(key: Binary, found: readonly Stored[], purpose: Purpose): Promise<RowRepair> {
+    const { layout } = this.#space
+    const [row, record, mark] = found as [Stored, Stored, Stored]
+    const before = decodeRecord(record)
+    const values = row.exists ? await this.#valuesOf(key, row.value) : []
+    const isWritten =
+      mark.exists ||
+      before.checksum !== (row.exists ? checksum(row.value) : undefined) ||
+      (purpose === 'verify' && row.version !== record.version)
+    const slots = values.map(({ index, value }) => slotOf(index.name, value))
+    const change = { key, bytes: row.value, slots, before, isWritten, isMarked: mark.exists }
+    const isClaimed = ({ index, value }: (typeof values)[number], i: number) =>
+      purpose !== 'build' && index.unique && value !== SKIPPED && !before.slots.includes(slots[i]!)
+    return {
+      key,
+      comparisons: [
+        { key: layout.row(key), version: row.version },
+        { key: layout.record(key), version: record.version },
+      ],
+      operations: rowOperations(layout, this.#catalog, change),
+      claimed: values.filter(isClaimed),
+    }
+  }
+
+  /** A row that cannot be indexed is reported and skipped, so that it does not block the other rows. */
+  async #valuesOf(key: Binary, bytes: Uint8Array): Promise<{ index: DeclaredIndex; value: Binary }[]> {
+    const values: { index: DeclaredIndex; value: Binary }[] = []
+    let row: Promise<unknown> | undefined
+    for (const index of this.#catalog.known) {
+      try {
+        row ??= Promise.resolve(this.#space.read(textOfBinary(key), bytes))
+        const value = indexValueOf(this.#space, index, key, await row)
+        if (value !== undefined) values.push({ index, value })
+      } catch (error) {
+        reportSkipped(this.#space, key, errorText(error))
+        values.push({ index, value: SKIPPED })
+      }
+    }
+    return values
+  }
+
+  #fits(key: Binary): boolean {
+    if (this.#space.layout.mark(key).length <= limits.keyBytesMax) return true
+    reportSkipped(this.#space, key, 'its key is too long for an index entry')
+    return false
+  }
+}
+
+export function reportSkipped({ context, where }: IndexedKeyspace, key: Binary, reason: string): void {
+  logOf(context).warnOnce(
+    { event: 'row-not-indexed', where, key: textOfBinary(key) },
+    `${where}: the row ${quotedKey(key)} was written without its indexes, and cannot be added to them: ${reason}`,
+  )
+}

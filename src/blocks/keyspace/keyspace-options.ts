@@ -1,0 +1,88 @@
+import { checkNames, type Names } from '../../foundation/check-names.ts'
+import { described } from '../../foundation/described.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { NotInferred } from '../../foundation/not-inferred.ts'
+import type { ReadLevel } from '../../ports/key-value/key-value-store.ts'
+import { notInWatches, rangeNames, watchNames } from '../../ports/key-value/names.ts'
+import type { IndexDefinitions } from './indexes/index-definition.ts'
+import type { IndexValue } from './indexes/index-value.ts'
+import type { KeyspaceWatchOptions } from './keyspace-watch.ts'
+import type { ListOptions } from './list-options.ts'
+import type { StandardSchema } from './standard-schema.ts'
+import { jsonCodec, type ValueCodec, withOwnBytes } from './value-codec.ts'
+
+export interface KeyspaceOptions<Value, Indexes = Record<string, IndexValue>> {
+  /**
+   * The default consistency level of reads. The keyspace cannot be opened if the engine does not support it. The
+   * default is `strong`; a leaderless keyspace reads with the quorum that it was created with.
+   */
+  readonly consistency?: ReadLevel | undefined
+  /**
+   * A Standard Schema (zod, valibot, arktype …) for the values. It validates both writes and reads, and a transform
+   * takes effect once.
+   */
+  readonly schema?: StandardSchema<Value> | undefined
+  /** Converts values to and from bytes (default JSON). It cannot be combined with `schema`; use `jsonCodec(schema)`. */
+  readonly codec?: ValueCodec<Value> | undefined
+  /** Secondary indexes, by name. Each is built on first use, and then maintained in the same commit as the rows. */
+  readonly indexes?: IndexDefinitions<NotInferred<Value>, Indexes> | undefined
+}
+
+export const optionNames: Names<KeyspaceOptions<unknown>> = {
+  consistency: true,
+  schema: true,
+  codec: true,
+  indexes: true,
+}
+
+export const listNames: Names<ListOptions> = {
+  prefix: true,
+  from: true,
+  to: true,
+  onUnreadable: true,
+  ...rangeNames,
+}
+export const notInList = { ...notInWatches, range: 'pass `from` and `to` as top-level options' }
+export const keyspaceWatchNames: Names<KeyspaceWatchOptions> = {
+  prefix: true,
+  range: true,
+  onUnreadable: true,
+  ...watchNames,
+}
+const watchRangeNames: Names<NonNullable<KeyspaceWatchOptions['range']>> = { from: true, to: true }
+export const notInWatch = {
+  ...notInWatches,
+  to: 'use `range: { from, to }` for a key range; the top-level `from` is a cursor',
+}
+
+export function checkWatchRange(range: NonNullable<KeyspaceWatchOptions['range']>): void {
+  checkNames('the range of a watch', range, watchRangeNames)
+  const hasBound = range.from !== undefined || range.to !== undefined
+  const other = Object.entries(range).find(([, value]) => value !== undefined)?.[0]
+  if (hasBound || other === undefined) return
+  throw new DureError(
+    'invalid',
+    `the range of a watch has "${other}", but no bound: pass \`from\`, \`to\` or both`,
+  )
+}
+
+export function codecOf<Value>({
+  codec,
+  schema,
+}: Pick<KeyspaceOptions<Value>, 'codec' | 'schema'>): ValueCodec<Value> {
+  if (codec === undefined) return jsonCodec(schema)
+  if (schema !== undefined) {
+    throw new DureError(
+      'invalid',
+      'the keyspace has a codec and a schema: use one of them; `jsonCodec(schema)` is both',
+    )
+  }
+  // The schemas of some libraries also have `encode` and `decode` methods, but those do not produce bytes.
+  const isCodec =
+    typeof codec?.encode === 'function' && typeof codec.decode === 'function' && !('~standard' in codec)
+  if (isCodec) return withOwnBytes(codec)
+  throw new DureError(
+    'invalid',
+    `the codec is ${described(codec)}, which does not convert values to bytes: pass a schema as \`schema\``,
+  )
+}
