@@ -155,11 +155,14 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     harmless: ['directory'],
     does: 'writes only to the store that --into names',
   },
-  copy: {
-    uses: ['base-port', 'certificates'],
-    harmless: [],
-    does: 'works on the stores that --from and --to name',
-  },
+  copy: ({ from, to }) =>
+    from === undefined && to === undefined
+      ? anyStore
+      : {
+          uses: ['base-port', 'certificates'],
+          harmless: [],
+          does: 'works on the stores that --from and --to name',
+        },
   test: {
     uses: ['certificates'],
     harmless: ['base-port'],

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import { DureError } from '../../foundation/errors.ts'
 import type { CommandContext } from '../command-context.ts'
+import { copyKeyspace, isKeyspaceCopy } from '../keyspace/copy-keyspace.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { wholeNumber } from '../parse/arguments.ts'
@@ -22,10 +23,12 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
     ['dure copy --from postgres://app@127.0.0.1/shop --to ./new', 'then: dure up --directory ./new'],
     ['dure copy --from http://10.0.0.5:8080 --to ./data --embedded', 'from a cluster to one process'],
     ['dure copy --from etcd://10.0.0.5:2379 --to ./new --nodes 3', 'from etcd to a cluster'],
+    ['dure copy --keyspace carts --to-keyspace carts-2', 'into another kind of keyspace, in the same store'],
   ])
-    .description('move a whole store to a directory, a new cluster or PostgreSQL')
+    .description('move a whole store to a directory, a new cluster or PostgreSQL, or copy a keyspace')
     .option('--from <store>', 'a directory, postgres://…, http://host:port,… or etcd://host:port,…')
     .option('--to <store>', 'an empty directory, or postgres://…')
+    .option('--to-keyspace <name>', 'copy --keyspace into this keyspace of the same store')
   withTargetOptions(command)
     .option('--from-schema <name>', 'schema of a PostgreSQL source (default: dure)')
     .option('--from-prefix <prefix>', 'keyPrefix of an etcd source')
@@ -36,7 +39,9 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
       20_000,
     )
     .option('--allow-connected', 'copy although programs are connected; a write still fails the copy')
-    .action(() => copy(context, command.optsWithGlobals()))
+    .action(() =>
+      isKeyspaceCopy(command) ? copyKeyspace(context, command) : copy(context, command.optsWithGlobals()),
+    )
 }
 
 async function copy(context: CommandContext, options: CopyCommandOptions): Promise<void> {

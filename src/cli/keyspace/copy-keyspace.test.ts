@@ -1,0 +1,85 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, expect, test } from 'vitest'
+import { Dure } from '../../app/dure.ts'
+import { openDirectory } from '../../cluster/node/host/open-directory.ts'
+import { runInProcess } from '../testing/run-in-process.ts'
+
+const directory = mkdtempSync(join(tmpdir(), 'dure-copy-keyspace-'))
+const store = await openDirectory(directory)
+const dure = new Dure(store)
+const call = { timeoutMs: 60_000 }
+/** The commands close their store, and the tests share this one. */
+const shared = new Proxy(store, {
+  get(_, name) {
+    if (name === 'close' || name === Symbol.asyncDispose) return async () => {}
+    const member: unknown = Reflect.get(store, name, store)
+    return typeof member === 'function' ? member.bind(store) : member
+  },
+})
+
+afterAll(async () => {
+  await dure.close()
+  rmSync(directory, { recursive: true })
+})
+
+const run = (...args: readonly string[]) =>
+  runInProcess(['--connect', '127.0.0.1:7001', '--timeout-ms', '60000', 'copy', ...args], {
+    store: () => shared,
+  })
+const copy = (from: string, to: string, ...rest: readonly string[]) =>
+  run('--keyspace', from, '--to-keyspace', to, ...rest)
+const read = async (name: string, key: string) => (await dure.keyspace(name).get(key, call)).value
+
+test('numbers keep their checksum through every kind, and a partial copy is resumed', {
+  timeout: 60_000,
+}, async () => {
+  await Promise.all(Array.from({ length: 130 }, (_, i) => dure.keyspace('plain').put(`k${i}`, i - 1, call)))
+  const kinds = {
+    split: { split: 'ring', partitions: 2 },
+    primary: { copy: 'primary' },
+    counter: { type: 'counter' },
+    siblings: { conflicts: 'siblings' },
+    quorum: {},
+  } as const
+  for (const [name, options] of Object.entries(kinds)) await dure.createKeyspace(name, options, call)
+  await dure.keyspace('counter').update('k5', (count) => count.add(4), call)
+  const names = ['plain', ...Object.keys(kinds), 'back']
+  const results = []
+  for (const [i, to] of names.slice(1).entries()) {
+    const { stdout, stderr } = await copy(names[i]!, to, '--json')
+    expect(stderr).toBe('')
+    results.push(JSON.parse(stdout))
+  }
+  expect(results.map(({ written }) => written)).toEqual([130, 130, 129, 130, 130, 130])
+  expect(new Set(results.map(({ checksum }) => checksum)).size).toBe(1)
+  expect(results[0].warnings[0]).toContain('times to live')
+  expect(await read('back', 'k5')).toBe(4)
+})
+
+test('siblings and sets are kept, and what does not fit is named before any write', {
+  timeout: 60_000,
+}, async () => {
+  for (const name of ['carts', 'carts-2']) await dure.createKeyspace(name, { conflicts: 'siblings' }, call)
+  await dure.createKeyspace('tags', { type: 'set' }, call)
+  const carts = dure.keyspace('carts')
+  await carts.put('empty', [], call)
+  const replaces = await carts.get('ada', call)
+  for (const value of [['milk'], ['tea']]) await carts.put('ada', value, { ...call, replaces })
+  expect((await copy('carts', 'carts-2')).code).toBe(0)
+  expect(await dure.keyspace('carts-2').get('ada', call)).toMatchObject({
+    siblings: [expect.anything(), expect.anything()],
+  })
+  expect((await copy('carts', 'tags')).stderr).toContain('"ada" has 2 siblings')
+  expect(await read('tags', 'empty')).toBeUndefined()
+  await carts.put('ada', ['tea', 'milk', 7], call)
+  expect((await copy('carts', 'tags')).stderr).toContain('tags has 2 keys; count and checksum match')
+  expect((await copy('carts', 'carts-2')).stderr).toContain('carts-2 is not empty: its key "ada"')
+})
+
+test('the flags of the two kinds of copy are not mixed', async () => {
+  expect((await run('--to-keyspace', 'b')).stderr).toContain('needs both names')
+  expect((await copy('a', 'b', '--allow-connected')).stderr).toContain('is for copying a whole store')
+  expect((await copy('missing', 'b')).stderr).toContain('has no keys and no settings')
+})

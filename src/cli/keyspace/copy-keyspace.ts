@@ -1,0 +1,209 @@
+import { createHash } from 'node:crypto'
+import type { Command } from 'commander'
+import { keyspaceExists } from '../../blocks/keyspace/admin.ts'
+import { settingsOf } from '../../blocks/keyspace/create-keyspace.ts'
+import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
+import { compareBytes, text } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { IndexKeys } from '../../ports/key-value/change-marks.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
+import { sayWarning } from '../member/removal.ts'
+import type { GlobalOptions } from '../options.ts'
+import { formatCount } from '../output/format.ts'
+import { Progress } from '../output/progress.ts'
+import { printable } from '../output/style.ts'
+import { describeSettings } from './describe-settings.ts'
+import {
+  convert,
+  type Entry,
+  entriesOf,
+  missingParts,
+  type Side,
+  shapeOf,
+  writeEntry,
+} from './keyspace-entries.ts'
+
+const CONCURRENT_WRITES = 64
+const NAMED_MAX = 5
+
+/** The number of keys and their SHA-256 checksum. */
+class Digest {
+  keys = 0
+  readonly #hash = createHash('sha256')
+
+  add({ key, parts }: Entry): void {
+    this.keys++
+    this.#hash.update(`${parts.length} `)
+    for (const bytes of [key, ...parts]) this.#hash.update(`${bytes.length} `).update(bytes)
+  }
+
+  get checksum(): string {
+    return this.#hash.copy().digest('hex')
+  }
+}
+
+const hasKeyspaceFlag = (command: Command): boolean =>
+  command.parent?.getOptionValueSource('keyspace') === 'cli'
+
+/** Whether `dure copy` was asked to copy a keyspace instead of a whole store. */
+export const isKeyspaceCopy = (command: Command): boolean =>
+  hasKeyspaceFlag(command) || command.opts().toKeyspace !== undefined
+
+/** `dure copy --keyspace A --to-keyspace B`: copies a keyspace into another one of the same store. */
+export async function copyKeyspace(context: CommandContext, command: Command): Promise<void> {
+  const options = command.optsWithGlobals<GlobalOptions & { readonly toKeyspace?: string }>()
+  const { keyspace: from, toKeyspace: to } = options
+  const other = command.options.find(
+    (option) =>
+      option.long !== '--to-keyspace' && command.getOptionValueSource(option.attributeName()) === 'cli',
+  )
+  if (other !== undefined) {
+    refuseArgument(
+      `${other.long} is for copying a whole store, and a keyspace is copied within one store`,
+      'select that store with --directory, --connect, --postgres or --etcd; dure export and dure import move one keyspace between stores',
+    )
+  }
+  if (to === undefined || !hasKeyspaceFlag(command))
+    refuseArgument(
+      'copying a keyspace needs both names',
+      'for example, dure copy --keyspace carts --to-keyspace carts-2',
+    )
+  for (const name of [from, to]) checkKeyspace(name)
+  if (from === to)
+    refuseArgument(`--keyspace and --to-keyspace are both ${from}`, 'choose a new name for the copy')
+  const call = { timeoutMs: options.timeoutMs, signal: context.shell.interrupted }
+  await withStore(context, options, 'copy', async (store) => {
+    if (!(await keyspaceExists(store, from, call)))
+      refuseArgument(`the keyspace ${from} has no keys and no settings`, 'check its name')
+    const [before, after] = [await settingsOf(store, from, call), await settingsOf(store, to, call)]
+    const source = { store, name: from, shape: shapeOf(before), call }
+    const target = { store, name: to, shape: shapeOf(after), call }
+    const warnings = [
+      ...(before?.copy === 'quorum'
+        ? []
+        : [
+            `times to live and leases are not copied: keys of ${from} that would expire are permanent in ${to}`,
+          ]),
+      ...((await store.get(new IndexKeys(from).definitions, call)).exists
+        ? [
+            `the indexes of ${from} are not copied: declare them for ${to}, which must be an ordinary keyspace for that`,
+          ]
+        : []),
+    ]
+    const planned = await survey(source, target)
+    if (!options.json) {
+      const kind = after === undefined ? 'an ordinary keyspace' : describeSettings(after)
+      say(context, `copying ${counted(planned.keys)} from ${from} to ${to} (${kind})`)
+      for (const warning of warnings) sayWarning(context, warning)
+    }
+    const progress = new Progress(context.shell.stderr)
+    const written = await transfer(source, target, (done) => {
+      if (!options.json) progress.update(() => `${formatCount(done)} of ${counted(planned.keys)}`)
+    }).finally(() => progress.abandon())
+    await verify(source, target, planned)
+    const { keys, checksum } = planned
+    if (options.json) return writeJson(context, { from, to, keys, written, checksum, warnings })
+    const resumed = written < keys ? `, of which ${formatCount(keys - written)} were there already` : ''
+    say(
+      context,
+      `${context.styles.stderr('good', 'done')}  ${to} has ${counted(keys)}${resumed}; count and checksum match`,
+    )
+    say(context, `      when your programs use ${to}, remove the original: dure keyspace delete ${from}`)
+  })
+}
+
+const counted = (keys: number): string => `${formatCount(keys)} ${keys === 1 ? 'key' : 'keys'}`
+const named = ({ key }: Entry): string => JSON.stringify(printable(text(key)))
+
+/** Joins both keyspaces by key. The source's entries are as they are stored, and the target's are converted. */
+async function* pairs(
+  source: Side,
+  target: Side,
+): AsyncGenerator<readonly [Entry | undefined, Entry | undefined]> {
+  const [left, right] = [entriesOf(source), entriesOf(target)]
+  let [own, other] = [(await left.next()).value, (await right.next()).value]
+  while (own !== undefined || other !== undefined) {
+    const order = own === undefined ? 1 : other === undefined ? -1 : compareBytes(own.key, other.key)
+    yield [order <= 0 ? own : undefined, order >= 0 ? convertedOrKept(other!, target) : undefined]
+    if (order <= 0) own = (await left.next()).value
+    if (order >= 0) other = (await right.next()).value
+  }
+}
+
+function convertedOrKept(entry: Entry, target: Side): Entry {
+  const converted = convert(entry, target)
+  return typeof converted === 'string' ? entry : converted
+}
+
+/**
+ * Checks, before anything is written, that the target can hold every key, and holds nothing but part of this copy. That
+ * is what an interrupted run leaves, so resuming needs no stored position.
+ */
+async function survey(source: Side, target: Side): Promise<Digest> {
+  const digest = new Digest()
+  const misfits: string[] = []
+  let misfitCount = 0
+  for await (const [own, other] of pairs(source, target)) {
+    const entry = own && convert(own, target)
+    if (typeof entry === 'string') {
+      if (misfitCount++ < NAMED_MAX) misfits.push(`${named(own!)} ${entry}`)
+    } else if (other !== undefined && (entry === undefined || missingParts(other, entry).length > 0)) {
+      refuseArgument(
+        `the keyspace ${target.name} is not empty: its key ${named(other)} is not a copy from ${source.name}`,
+        `choose another name, or empty it with dure keyspace clear ${target.name}. Nothing was written`,
+      )
+    } else digest.add(entry!)
+  }
+  if (misfitCount === 0) return digest
+  const more = misfitCount > NAMED_MAX ? '; …' : ''
+  return refuseArgument(
+    `the keyspace ${target.name} cannot hold ${counted(misfitCount)} of ${source.name} (${misfits.join('; ')}${more})`,
+    'change or delete those keys, or copy into another kind of keyspace. Nothing was written',
+  )
+}
+
+/** Writes the keys that the target lacks, and returns their number. */
+async function transfer(source: Side, target: Side, report: (done: number) => void): Promise<number> {
+  const batch: Entry[] = []
+  let [done, written] = [0, 0]
+  const flush = async (): Promise<void> => {
+    const results = await Promise.allSettled(batch.splice(0).map((entry) => writeEntry(target, entry)))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    written += results.length
+  }
+  try {
+    for await (const [own, other] of pairs(source, target)) {
+      const entry = own && convert(own, target)
+      // Either keyspace has changed since the survey, which the verification reports.
+      if (entry === undefined || typeof entry === 'string') continue
+      if (other === undefined || missingParts(entry, other).length > 0) batch.push(entry)
+      if (batch.length === CONCURRENT_WRITES) await flush()
+      report(++done)
+    }
+    await flush()
+  } catch (error) {
+    if (!(error instanceof DureError)) throw error
+    const message = `the copy into ${target.name} is incomplete, and the same command resumes it: ${error.message}`
+    throw new DureError(error.code, message, { cause: error, outcome: 'unknown', retryable: error.retryable })
+  }
+  return written
+}
+
+async function verify(source: Side, target: Side, planned: Digest): Promise<void> {
+  const [original, copy] = [new Digest(), new Digest()]
+  for await (const [own, other] of pairs(source, target)) {
+    if (own !== undefined) original.add(convertedOrKept(own, target))
+    if (other !== undefined) copy.add(other)
+  }
+  const again = `run dure keyspace clear ${target.name}, and copy again`
+  if (original.checksum !== planned.checksum) {
+    const found = `the keyspace ${source.name} changed during the copy, by a write or an expiry`
+    throw new DureError('invalid', `${found}: stop its writers, ${again}`, { outcome: 'unknown' })
+  }
+  if (copy.checksum === planned.checksum) return
+  const found = `${target.name} differs from ${source.name} after the copy (${counted(copy.keys)} instead of ${formatCount(planned.keys)}, or other values)`
+  throw new DureError('corrupt', `${found}: stop all writers of ${target.name}, ${again}`, {
+    outcome: 'unknown',
+  })
+}

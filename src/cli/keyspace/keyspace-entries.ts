@@ -1,0 +1,122 @@
+import type { AnyKeyspaceSettings } from '../../blocks/keyspace/create-keyspace.ts'
+import { keyspaceEnd, keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
+import { compareBytes, concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
+import type {
+  CallOptions,
+  KeyValueStore,
+  StoredRow,
+  ValueChange,
+} from '../../ports/key-value/key-value-store.ts'
+import { limits } from '../../ports/key-value/limits.ts'
+
+const PAGE_KEYS = 100
+/** Siblings are stored as base64, with their version vectors, in one value. */
+const SIBLING_BYTES_MAX = limits.valueBytesMax * 0.7
+
+/** What one key of a keyspace holds. */
+export type Shape = 'value' | 'siblings' | 'counter' | 'set'
+
+export const shapeOf = (settings: AnyKeyspaceSettings | undefined): Shape =>
+  settings?.copy !== 'quorum'
+    ? 'value'
+    : (settings.type ?? (settings.conflicts === 'siblings' ? 'siblings' : 'value'))
+
+export interface Side {
+  readonly store: KeyValueStore
+  readonly name: string
+  readonly shape: Shape
+  readonly call: CallOptions
+}
+
+/** A key, without its keyspace, and its sorted parts: its value, its siblings, or the elements of its set as JSON. */
+export interface Entry {
+  readonly key: Uint8Array
+  readonly parts: readonly Uint8Array[]
+}
+
+/** The keys of a keyspace with their values or siblings, in key order. Each page is a new read. */
+export async function* entriesOf({ store, name, shape, call }: Side): AsyncGenerator<Entry, undefined> {
+  const [prefix, to] = [keyspacePrefix(name), keyspaceEnd(name)]
+  for (let from = prefix; ; ) {
+    const rows: StoredRow[] = []
+    for await (const row of store.range({ from, to }, { ...call, limit: PAGE_KEYS })) rows.push(row)
+    const read = async ({ key, value }: StoredRow): Promise<Entry> => {
+      // A range lists only the first sibling.
+      const found = shape === 'siblings' ? await store.get(key, call) : undefined
+      const values = (found?.exists && found.siblings) || [value]
+      return { key: key.subarray(prefix.length), parts: values.toSorted(compareBytes) }
+    }
+    yield* await Promise.all(rows.map(read))
+    if (rows.length < PAGE_KEYS) return
+    from = concatBytes([rows.at(-1)!.key, Uint8Array.of(0)])
+  }
+}
+
+/** The entry as the target stores it, or the reason why the target cannot hold it. */
+export function convert({ key, parts }: Entry, { name, shape }: Side): Entry | string {
+  if (keyspacePrefix(name).length + key.length > limits.keyBytesMax)
+    return 'is too long for the new keyspace name'
+  if (shape === 'siblings') {
+    const sizeBytes = parts.reduce((sum, { length }) => sum + length, 0)
+    return sizeBytes > SIBLING_BYTES_MAX ? 'has a value that is too large for siblings' : { key, parts }
+  }
+  if (parts.length > 1) return `has ${parts.length} siblings, which a put of one value resolves`
+  if (shape === 'value') return { key, parts }
+  const value = parseJson(parts[0]!)
+  if (shape === 'counter')
+    return Number.isSafeInteger(value) ? { key, parts: [utf8(`${value}`)] } : 'is not a whole number'
+  const isSet =
+    Array.isArray(value) &&
+    new Set(value).size === value.length &&
+    value.every((element) => ['string', 'number', 'boolean'].includes(typeof element))
+  if (!isSet) return 'is not an array of distinct strings, numbers and booleans'
+  if (value.some((element) => Number.isInteger(element) && !Number.isSafeInteger(element)))
+    return 'has a number that a set would round'
+  return { key, parts: value.map((element) => utf8(JSON.stringify(element))).sort(compareBytes) }
+}
+
+function parseJson(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(text(bytes))
+  } catch {
+    // The caller reports that the value does not fit.
+    return undefined
+  }
+}
+
+/** The parts of `entry` that `other` lacks. */
+export function missingParts(entry: Entry, other: Entry | undefined): readonly Uint8Array[] {
+  if (other === undefined) return entry.parts
+  if (
+    entry.parts.length === other.parts.length &&
+    entry.parts.every((part, i) => equalBytes(part, other.parts[i]!))
+  )
+    return []
+  const held = new Set(other.parts.map(characters))
+  return entry.parts.filter((part) => !held.has(characters(part)))
+}
+
+const characters = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
+
+/** Writes a converted entry to the target. */
+export async function writeEntry({ store, name, shape, call }: Side, entry: Entry): Promise<void> {
+  const key = concatBytes([keyspacePrefix(name), entry.key])
+  if (shape === 'counter' || shape === 'set') {
+    const changes = entry.parts.map((part): ValueChange => ['add', JSON.parse(text(part))])
+    // An empty set exists only after an element was added and removed.
+    await store.update!(
+      key,
+      changes.length > 0
+        ? changes
+        : [
+            ['add', 0],
+            ['delete', 0],
+          ],
+      call,
+    )
+    return
+  }
+  // Writes that replace the same state become siblings of each other.
+  const replaces = entry.parts.length > 1 ? { replaces: await store.get(key, call) } : {}
+  for (const part of entry.parts) await store.put(key, part, { ...call, ...replaces })
+}
