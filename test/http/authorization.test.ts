@@ -172,6 +172,30 @@ describe('on a node', () => {
     expect((await send({ path: '/metrics' })).text).toContain('route="/v1/queues/{queue}/bulk"')
   })
 
+  test('a publisher causes no refusals in the audit log, and cannot reuse an idempotency key', async () => {
+    const token = await addUser(['publisher:quiet'])
+    const publish = (topic: string, key: string, data: number) => {
+      const headers = { 'content-type': 'application/json', 'idempotency-key': key }
+      return send(
+        { method: 'POST', path: `/v1/topics/${topic}/events`, headers, body: `{"data":${data}}` },
+        token,
+      )
+    }
+    const first = await publish('quiet', 'a', 1)
+    expect((await publish('quiet', 'b', 2)).status).toBe(200)
+    expect(await publish('quiet', 'a', 1)).toEqual(first)
+    expect((await publish('quiet', 'a', 2)).status).toBe(400)
+    expect((await publish('loud', 'a', 1)).status).toBe(403)
+    const audit = async () => (await run('audit', '--json')).stdout
+    await expect.poll(audit, { timeout: 20_000 }).toContain('loud')
+    expect(await audit()).not.toMatch(/\+(group|outbox)\/quiet/)
+  })
+
+  test('a refused read recommends a role that cannot write', async () => {
+    const { text } = await send({ path: '/v1/queues/mails/jobs' }, tokens.get('viewer')!)
+    expect(text).toContain('--role reader:+queue/mails')
+  })
+
   test.for(['viewer', 'worker:limited'])('the rate limit of a user applies to the role %s', async (role) => {
     const token = await addUser([role], '--per-second', '1')
     const request = { path: '/v1/queues/limited?timeout_ms=100' }

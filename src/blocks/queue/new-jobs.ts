@@ -1,6 +1,12 @@
 import type { Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
-import type { CallOptions, Comparison, Operation } from '../../ports/key-value/key-value-store.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type {
+  CallOptions,
+  CommitResult,
+  Comparison,
+  Operation,
+} from '../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { type SqlTransaction, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { absent } from '../../ports/key-value/version.ts'
@@ -159,16 +165,36 @@ export async function addJobs(
     if (ids.has(job.id)) duplicates.add(job)
     ids.add(job.id)
   }
+  let addedCount = 0
   for (const all of batchesOf(jobs.filter((job) => !duplicates.has(job)))) {
     for (let batch = all; batch.length > 0; batch = batch.filter((job) => !duplicates.has(job))) {
       const keyed = batch.filter(({ unused }) => unused !== undefined)
       const comparisons = keyed.map(({ unused }) => unused!)
-      const result = await store.commit({ comparisons, operations: operationsOf(batch) }, options)
-      if (result.committed) break
+      let result: CommitResult
+      try {
+        result = await store.commit({ comparisons, operations: operationsOf(batch) }, options)
+      } catch (error) {
+        throw addedCount === 0 ? error : partlyAdded(error, addedCount, jobs.length)
+      }
+      if (result.committed) {
+        addedCount += batch.length
+        break
+      }
       for (const [at, job] of keyed.entries()) if (result.found[at] !== absent) duplicates.add(job)
     }
   }
   return duplicates
+}
+
+/** The outcome `failed` would promise that no job was added. */
+function partlyAdded(error: unknown, addedCount: number, count: number): unknown {
+  if (!(error instanceof DureError)) return error
+  const { code, message, retryable, retryAfterMs } = error
+  return new DureError(
+    code,
+    `at least ${addedCount} of ${count} jobs were added, and repeating the call adds them again unless they have idempotency keys; then it failed: ${message}`,
+    { outcome: 'unknown', retryable, retryAfterMs, cause: error },
+  )
 }
 
 function batchesOf(jobs: readonly NewJob[]): (readonly NewJob[])[] {

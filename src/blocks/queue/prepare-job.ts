@@ -51,5 +51,7 @@ export function refuseIfExhausted({ begun, isLost, errors }: ClaimedJob, attempt
   const used = `the job has used its ${begun - 1} attempt${begun === 2 ? '' : 's'}`
   // Unless a claim was lost, `attempts` was lowered while the job waited for its retry.
   if (!isLost) throw new Error(`${used}; the last one failed with: ${errors?.[1]}`)
-  throw new Error(`${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}`)
+  throw new Error(
+    `${used}, and the worker of the last one stopped responding: ${UNRESPONSIVE_CAUSES}; a remote worker must send heartbeats within its lease (lease_ms)`,
+  )
 }

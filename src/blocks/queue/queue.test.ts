@@ -356,3 +356,15 @@ test('all callers of result() are rejected when the store is closed', async () =
   await store.close()
   expect(new Set(await Promise.all(codes))).toEqual(new Set(['closed']))
 })
+
+test('an error after addMany has added some jobs has an unknown outcome', async () => {
+  const store = new ReferenceStore(new ReferenceModel())
+  const queue = new Dure(store).queue<number>('q')
+  const commit = store.commit.bind(store)
+  vi.spyOn(store, 'commit')
+    .mockImplementationOnce(commit)
+    .mockRejectedValue(new DureError('overloaded', 'busy'))
+  const all = Array.from({ length: 300 }, (_, index) => index)
+  await expect(queue.addMany(all)).rejects.toMatchObject({ code: 'overloaded', outcome: 'unknown' })
+  await expect(queue.addMany(all)).rejects.toMatchObject({ code: 'overloaded', outcome: 'failed' })
+})

@@ -74,6 +74,8 @@ export interface StepState {
   readonly beganAtMs: number
   readonly endedAtMs?: number
   readonly failures: number
+  /** The failed attempts of the step's compensation, until it succeeds. */
+  readonly compensationFailures?: number
   readonly error?: string
   /** The stack and the causes of `error`. */
   readonly errorDetails?: ErrorDetails
@@ -342,6 +344,8 @@ function stepStateOf(name: string, record: StepRecord, nowMs: number, hasSagaEnd
     beganAtMs: beganAt,
     ...(endedAt !== undefined && { endedAtMs: endedAt }),
     failures,
+    ...(record.undoFailures !== undefined &&
+      record.undo !== 'done' && { compensationFailures: record.undoFailures.count }),
     ...(error !== undefined && { error }),
     ...(details !== undefined && { errorDetails: details }),
     ...(isWaiting && untilMs !== NEVER && { dueAtMs: untilMs }),

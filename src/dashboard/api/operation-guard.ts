@@ -1,6 +1,6 @@
 import type { Context, MiddlewareHandler } from 'hono'
 import { DureError } from '../../foundation/errors.ts'
-import { detailsOf, isChange, type Operation } from '../../server/api/operation.ts'
+import { detailsOf, isChange, noteUser, type Operation } from '../../server/api/operation.ts'
 
 /** A change that was allowed, after it has ended. */
 export interface Change {
@@ -28,6 +28,7 @@ export function operationGuard({ readOnlyReason, authorize, audit }: GuardOption
   return (describe) => async (c, next) => {
     const operation = describe(c)
     const user = await authorize?.(operation, c)
+    noteUser(c, user)
     if (!isChange(operation.access)) return next()
     if (readOnlyReason !== undefined)
       throw new DureError('forbidden', `${operation.id} makes a change, but ${readOnlyReason}`)

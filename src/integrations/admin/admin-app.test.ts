@@ -187,3 +187,15 @@ test.each([
   for (const adminApp of [forHono, forExpress, forFastify] as ((dure: Dure, options: never) => unknown)[])
     expect(() => adminApp(newDure(), options as never)).toThrow(message)
 })
+
+test('each user has its own idempotency keys, and the audit record of a skip names the step', async () => {
+  let user = 'acme'
+  const onAudit = vi.fn()
+  const { dure, post } = await mount('Hono', { authorize: () => ({ user }), onAudit })
+  for (user of ['acme', 'globex']) {
+    await post('/v1/commit', JSON.stringify({ puts: [{ key: user, value: 1 }] }), { 'idempotency-key': 'k' })
+    expect((await dure.keyspace('default').get(user)).value).toBe(1)
+  }
+  await post('/v1/sagas/trip/runs/a/skip', '{"step":"book","result":1}')
+  expect(onAudit.mock.lastCall![0].details).toEqual({ step: 'book' })
+})

@@ -27,7 +27,8 @@ export function missingRole(key: Uint8Array, access: Access): string | undefined
     case '+group':
       return `consumer:${name}`
     case '+queue':
-      return name.startsWith('+') ? block('+saga', name.slice(1).split(':')[0] || '*') : `worker:${name}`
+      if (name.startsWith('+')) return block('+saga', name.slice(1).split(':')[0] || '*')
+      return isWrite ? `worker:${name}` : block(space)
     case '+index':
       return `${isWrite ? 'writer' : 'reader'}:${given === '' ? '*' : `${given}/*`}`
     case '+tag':

@@ -5,7 +5,8 @@ import type { Dure } from '../../app/dure.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { respondMethodNotAllowed, respondNotFound, respondTooLarge } from '../http/error-responses.ts'
 import { callQuery, parse } from '../http/parameters.ts'
-import { noteBody } from './operation.ts'
+import { idempotencyKeyOf } from './idempotency.ts'
+import { noteBody, userOf } from './operation.ts'
 import { BODY_BYTES_MAX, parseBody, readLimited } from './request-body.ts'
 import { NotFound, type Route } from './route.ts'
 import { apiRoutes } from './routes.ts'
@@ -14,6 +15,8 @@ import { apiRoutes } from './routes.ts'
 export interface ApiHost {
   /** Returns the client that serves this request with the caller's permissions, or throws `forbidden`. */
   dureFor(route: Route, c: Context): Dure | Promise<Dure>
+  /** Returns a client that can read every row, if the caller's own may not. */
+  overview?(): Dure
   /** Creates the middleware that authorizes and audits a route. It runs before the body is read. */
   guard?(route: Route): MiddlewareHandler | undefined
   /** Aborts when the server stops, to end long polls. */
@@ -75,8 +78,20 @@ async function serve(c: Context, served: Served, route: Route, querySchema: z.Zo
   for (const source of sources) source.addEventListener('abort', abort)
   if (sources.some(({ aborted }) => aborted)) abort()
   try {
+    const overview = host.overview?.() ?? dure
     const call = { signal: ended.signal, timeoutMs: timeout_ms as number | undefined }
-    return c.json((await route.handle({ dure, params, query, body, call, idempotencyKey })) as object)
+    return c.json(
+      (await route.handle({
+        dure,
+        overview,
+        params,
+        query,
+        body,
+        call,
+        idempotencyKey,
+        user: userOf(c),
+      })) as object,
+    )
   } catch (error) {
     if (error instanceof NotFound) return respondNotFound(c, error.message)
     // The reason tells the client that it can retry on another server.
@@ -94,10 +109,4 @@ function queryOf(c: Context): Record<string, string> {
   const repeated = Object.entries(c.req.queries()).find(([, values]) => values.length > 1)?.[0]
   if (repeated === undefined) return c.req.query()
   throw new DureError('invalid', `the query has ${repeated} more than once: give it once`)
-}
-
-function idempotencyKeyOf(c: Context, route: Route): string | undefined {
-  const key = c.req.header('idempotency-key')
-  if (key === undefined || route.acceptsIdempotencyKey) return key
-  throw new DureError('invalid', `${route.method} ${route.path} has no Idempotency-Key: remove the header`)
 }

@@ -65,3 +65,30 @@ test('a commit writes everything or nothing, and only once with an idempotency k
   await call('POST /v1/commit', { signals: [{ saga: 'trip', id: 't-3', name: 'payment', data: 3 }] })
   expect(await trip.get('t-3').result()).toBe(3)
 })
+
+test.for([
+  ['/v1/commit', (data: number) => ({ jobs: [{ queue: 'mails', data }] })],
+  ['/v1/topics/orders/events', (data: number) => ({ data })],
+  ['/v1/topics/orders/events', (key: number) => ({ data: { a: [1] }, key: `${key}` })],
+  ['/v1/sagas/trip/runs/a/signal', (data: number) => ({ name: 'payment', data })],
+] as const)('%s refuses a different request under a used idempotency key', async ([path, bodyOf]) => {
+  await using dure = await testDure()
+  const call = callApi(dure)
+  await call('POST /v1/sagas/trip/runs', { id: 'a' })
+  const send = (data: number) => call(`POST ${path}`, bodyOf(data), { headers: { 'idempotency-key': 'k' } })
+  const first = await send(1)
+  expect(first.status).toBe(200)
+  expect(await send(2)).toMatchObject({
+    status: 400,
+    body: { outcome: 'failed', message: expect.stringContaining('another request with the idempotency key') },
+  })
+  expect(await send(1)).toEqual(first)
+})
+
+test('an Idempotency-Key is UTF-8', async () => {
+  await using dure = await testDure()
+  const add = (key: string) =>
+    callApi(dure)('POST /v1/queues/mails/jobs', { data: 1 }, { headers: { 'idempotency-key': key } })
+  expect((await add(Buffer.from('주문-é').toString('latin1'))).body.id).toBe('주문-é')
+  expect((await add('é')).status).toBe(400)
+})

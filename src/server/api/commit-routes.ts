@@ -10,6 +10,7 @@ import { internal } from '../../foundation/internal.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { contextOf } from './conversions.ts'
+import { transactOnce } from './idempotency.ts'
 import { jobOptionsOf, newJobWithKey } from './job-schemas.ts'
 import { heldLock } from './lock-routes.ts'
 import { type Route, route } from './route.ts'
@@ -137,20 +138,29 @@ export const commitRoutes: readonly Route[] = [
     tag: 'transactions',
     summary: 'Writes keys, adds jobs, publishes events, and starts and signals sagas, all atomically.',
     description:
-      'With an `Idempotency-Key` it commits at most once: for 24 hours, a repeated request gets the first response.',
+      'With an `Idempotency-Key` it commits at most once: for 24 hours, a repeated request gets the first response, and a different request with that key gets 400. Each user has its own keys.',
     access: 'write',
     body: commitRequest,
     acceptsIdempotencyKey: true,
     response: commitResult,
     problems: [409, 412],
-    async handle({ dure, body, call, idempotencyKey }) {
+    async handle({ dure, overview, user, body, call, idempotencyKey }) {
       refuseRepeatedWrites(body)
       const topics = new Set(body.events.map(({ topic }) => topic))
-      await Promise.all([...topics].map((topic) => refuseExternalTopic(dure, topic, call)))
-      return dure[internal].locks.remote.holding(
-        body.holding.map(({ lock, token }) => ({ name: lock, token })),
-        (holding) => dure.transact((tx) => stage(dure, tx, body, call), { holding, idempotencyKey, ...call }),
-        call,
+      await Promise.all([...topics].map((topic) => refuseExternalTopic(overview, topic, call)))
+      return transactOnce<z.output<typeof commitResult>>(
+        { idempotencyKey, scope: ['commit', user], body },
+        (key, record) =>
+          dure[internal].locks.remote.holding(
+            body.holding.map(({ lock, token }) => ({ name: lock, token })),
+            (holding) =>
+              dure.transact(async (tx) => record(await stage(dure, tx, body, call)), {
+                holding,
+                idempotencyKey: key,
+                ...call,
+              }),
+            call,
+          ),
       )
     },
   }),

@@ -143,7 +143,7 @@ export const jobRoutes: readonly Route[] = [
     tag,
     summary: 'Adds many jobs, about a hundred per commit.',
     description:
-      'If one job is invalid, none is added. After any other error some of the jobs may exist: give each an `idempotency_key`, and repeat the request.',
+      'If one job is invalid, none is added. After an error whose `outcome` is `unknown`, some of the jobs may exist: give each an `idempotency_key`, and repeat the request.',
     access: 'write',
     params: queueParams,
     body: z.strictObject({

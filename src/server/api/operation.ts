@@ -20,7 +20,19 @@ export const operationOf = (id: string, access: Access, c: Context): Operation =
 export const isChange = (access: Access): boolean => access === 'write' || access === 'operate'
 
 /** The fields of a body that say what an operator changed. Other fields can hold application data. */
-const AUDITED_FIELDS = ['action', 'state', 'key', 'ids', 'command', 'node', 'split', 'queue', 'of', 'id']
+const AUDITED_FIELDS = [
+  'action',
+  'state',
+  'key',
+  'ids',
+  'command',
+  'node',
+  'split',
+  'queue',
+  'of',
+  'id',
+  'step',
+]
 
 const bodies = new WeakMap<Context, unknown>()
 
@@ -30,6 +42,13 @@ export const noteBody = (c: Context, body: unknown): void => void bodies.set(c, 
 /** The fields of the request's body that belong in its audit record, such as the action and ids of a bulk change. */
 export const detailsOf = (c: Context): Readonly<Record<string, unknown>> =>
   Object.fromEntries(Object.entries(bodies.get(c) ?? {}).filter(([name]) => AUDITED_FIELDS.includes(name)))
+
+const users = new WeakMap<Context, string | undefined>()
+
+/** Keeps the name of the authorized user for `userOf`. */
+export const noteUser = (c: Context, user: string | undefined): void => void users.set(c, user)
+
+export const userOf = (c: Context): string | undefined => users.get(c)
 
 const SHOWN_CHARACTERS_MAX = 200
 

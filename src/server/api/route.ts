@@ -16,6 +16,10 @@ export type Access = 'view' | 'read' | 'write' | 'operate'
 /** A request that has passed validation. */
 export interface RouteRequest<Params, Query, Body> {
   readonly dure: Dure
+  /** For the server's own checks, which the caller's role need not cover. Never return data that it reads. */
+  readonly overview: Dure
+  /** The user that `authorize` has named. On a node, `dure` itself belongs to the user. */
+  readonly user: string | undefined
   readonly params: Params
   readonly query: Query
   readonly body: Body

@@ -37,3 +37,36 @@ test('a saga is started, signalled, skipped, awaited and cancelled without its f
   expect((await call(`GET ${RUNS}/b?wait_ms=60000`)).body).toMatchObject({ state: 'undone', error: 'rain' })
   expect((await call(`GET ${RUNS}/c`)).status).toBe(404)
 })
+
+test('a repeated signal succeeds after the run has ended', async () => {
+  await using dure = await testDure()
+  const trip = dure.saga('trip', (steps) => steps.receive('payment'))
+  await using _worker = await trip.work()
+  const run = await trip.start(undefined, { id: 'a' })
+  const send = (key: string) =>
+    callApi(dure)(
+      `POST ${RUNS}/a/signal`,
+      { name: 'payment', data: 4 },
+      { headers: { 'idempotency-key': key } },
+    )
+  await send('p')
+  expect(await run.result()).toBe(4)
+  expect((await send('p')).body).toEqual({ sent: true })
+  expect((await send('q')).status).toBe(400)
+})
+
+test('a step is flagged while its compensation fails', async () => {
+  await using dure = await testDure({ logger: { warn() {}, error() {} } })
+  const call = callApi(dure)
+  const trip = dure.saga('trip', async (steps) => {
+    await steps.step('book', () => 1, { undo: () => Promise.reject(new Error('no refund')) })
+    throw new Error('rain')
+  })
+  await using _worker = await trip.work({ onTrouble() {} })
+  await trip.start(undefined, { id: 'a' })
+  const failures = async () => (await call(`GET ${RUNS}/a`)).body.steps[0]?.compensation_failures
+  await expect.poll(failures).toBeGreaterThan(0)
+  await expect.poll(async () => (await call(`GET ${RUNS}/a`)).body.state).toBe('waiting')
+  await call(`POST ${RUNS}/a/skip`, { step: 'book' })
+  expect(await failures()).toBeUndefined()
+})

@@ -1,9 +1,11 @@
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
+import { sendInTransaction } from '../../blocks/saga/admin.ts'
 import { countOpenSagas, readSagaPage, readSagaValues, sagaNames } from '../../blocks/saga/inspect.ts'
 import type { Saga } from '../../blocks/saga/saga.ts'
 import { assert } from '../../foundation/assert.ts'
 import { contextOf, errorBodyOf, snakeCased, takePage } from './conversions.ts'
+import { transactOnce } from './idempotency.ts'
 import { NotFound, type Route, route } from './route.ts'
 import {
   changed,
@@ -84,6 +86,13 @@ const step = z.object({
   ended_at_ms: z.number().optional(),
   due_at_ms: z.number().optional().meta({ description: 'When the step is retried, or its wait ends.' }),
   failures: z.int(),
+  compensation_failures: z
+    .int()
+    .optional()
+    .meta({
+      description:
+        'Set while the compensation of the step fails: its failed attempts. `error` is then the error of the last one.',
+    }),
   error: z.string().optional(),
   error_details: errorDetails.optional(),
   jobs: z.object({ queue: z.string(), count: z.int(), ended: z.int().optional() }).optional(),
@@ -214,16 +223,25 @@ export const sagaRoutes: readonly Route[] = [
     path: '/v1/sagas/{saga}/runs/{id}/signal',
     tag,
     summary: 'Sends a message to `steps.receive(name)`. It is buffered until the run gets there.',
-    description: 'Responds with 400 if the run does not exist or has ended.',
+    description:
+      'Responds with 400 if the run does not exist or has ended. With an `Idempotency-Key`, a repeated signal succeeds for 24 hours, even after the run has ended, and a different signal with that key gets 400.',
     access: 'write',
     params: runParams,
     body: signal,
     acceptsIdempotencyKey: true,
     response: z.object({ sent: z.literal(true) }),
-    async handle({ dure, params, body, call, idempotencyKey }) {
-      await remoteSaga(dure, params.saga)
-        .get(params.id)
-        .send(body.name, body.data, { idempotencyKey, ...call })
+    async handle({ dure, user, params, body, call, idempotencyKey }) {
+      const scope = ['signal', user, params.saga, params.id]
+      // The keys in the inbox of a run end with it, so the transaction records the key as well.
+      await transactOnce<null>({ idempotencyKey, scope, body }, (key, record) =>
+        dure.transact(
+          (tx) => {
+            sendInTransaction(contextOf(dure), tx, { ...params, ...body, idempotencyKey }, call)
+            return record(null)
+          },
+          { idempotencyKey: key, ...call },
+        ),
+      )
       return { sent: true as const }
     },
   }),

@@ -1,13 +1,17 @@
+import { isDeepStrictEqual } from 'node:util'
 import * as z from 'zod'
 import type { Dure } from '../../app/dure.ts'
+import { hasCode } from '../../blocks/core/classify-error.ts'
 import { readDeadEvent, readDeadEventPage, readEventPage } from '../../blocks/topic/admin.ts'
 import { inspectTopic, isInExternalLog, logOf, topicNames } from '../../blocks/topic/inspect.ts'
 import type { Topic } from '../../blocks/topic/topic.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { internal } from '../../foundation/internal.ts'
+import { positionFromText, positionToText } from '../../ports/event-log/position.ts'
 import type { CallOptions } from '../../ports/key-value/key-value-store.ts'
 import { errorBodyOf, snakeCased } from './conversions.ts'
-import { type Route, route } from './route.ts'
+import { keyReused } from './idempotency.ts'
+import { type Route, type RouteRequest, route } from './route.ts'
 import {
   changed,
   errorDetails,
@@ -110,11 +114,40 @@ export async function refuseExternalTopic(dure: Dure, topic: string, call: CallO
   )
 }
 
-async function summaryOf(dure: Dure, name: string, call: CallOptions): Promise<TopicSummary> {
+/** A duplicate gets the cursor of the first event with its idempotency key. This checks whether that event differs. */
+async function isOtherEvent(
+  dure: Dure,
+  topic: string,
+  cursor: string,
+  { key, data }: z.output<typeof newEvent>,
+  call: CallOptions,
+): Promise<boolean> {
+  const from = positionToText(positionFromText(cursor).map((offset) => Math.max(0, offset - 1)))
+  try {
+    const [first] = (await readEventPage(dure[internal].log, topic, { from, limit: 1, ...call })).items
+    if (first?.cursor !== cursor) return false
+    return (
+      (key !== undefined && key !== first.key) ||
+      !isDeepStrictEqual(first.data, JSON.parse(JSON.stringify(data)))
+    )
+  } catch (cause) {
+    // The first event has been trimmed, or the server itself may only publish.
+    if (hasCode(cause, 'compacted') || hasCode(cause, 'forbidden')) return false
+    if (!(cause instanceof DureError)) throw cause
+    const message = `the event was published unless its idempotency key was in use, which could not be checked: ${cause.message}`
+    throw new DureError(cause.code, message, { outcome: 'unknown', retryable: cause.retryable, cause })
+  }
+}
+
+async function summaryOf(
+  { dure, overview }: Pick<RouteRequest<unknown, unknown, unknown>, 'dure' | 'overview'>,
+  name: string,
+  call: CallOptions,
+): Promise<TopicSummary> {
   const log = await logOf(dure.store, dure[internal].log, name, call)
   const [{ events, groups }, isExternal] = await Promise.all([
     inspectTopic(dure.store, log, name, { ...call, ...counting }),
-    isInExternalLog(dure.store, log, name, call),
+    isInExternalLog(overview.store, log, name, call),
   ])
   return {
     name,
@@ -138,12 +171,12 @@ export const topicRoutes: readonly Route[] = [
     access: 'view',
     query: pageQuery.extend({ cursor: nameCursor }),
     response: topicPage,
-    async handle({ dure, query: { cursor, limit }, call }) {
+    async handle({ dure, overview, query: { cursor, limit }, call }) {
       const items: TopicSummary[] = []
       let groups = 0
       for (const name of await topicNames(dure.store, call, { after: cursor, limit: limit + 1 })) {
         if (items.length === limit || groups >= PAGE_GROUPS_MAX) return { items, next: items.at(-1)!.name }
-        items.push(await summaryOf(dure, name, call))
+        items.push(await summaryOf({ dure, overview }, name, call))
         groups += items.at(-1)!.groups.length
       }
       return { items, next: null }
@@ -159,22 +192,29 @@ export const topicRoutes: readonly Route[] = [
     access: 'view',
     params: topicParams,
     response: topicSummary,
-    handle: ({ dure, params, call }) => summaryOf(dure, params.topic, call),
+    handle: ({ dure, overview, params, call }) => summaryOf({ dure, overview }, params.topic, call),
   }),
   route({
     operationId: 'publishEvent',
     method: 'POST',
     path: '/v1/topics/{topic}/events',
     tag,
-    summary: 'Publishes an event. An `Idempotency-Key` deduplicates it for 24 hours.',
+    summary:
+      'Publishes an event. An `Idempotency-Key` deduplicates it for 24 hours, and a different event with that key gets 400.',
     access: 'write',
     params: topicParams,
     body: newEvent,
     acceptsIdempotencyKey: true,
     response: topicEvent.pick({ cursor: true }),
-    async handle({ dure, params, body, call, idempotencyKey }) {
-      await refuseExternalTopic(dure, params.topic, call)
-      return topicWithKey(dure, params.topic, body.key).publish(body.data, { idempotencyKey, ...call })
+    async handle({ dure, overview, params: { topic }, body, call, idempotencyKey }) {
+      await refuseExternalTopic(overview, topic, call)
+      const { cursor } = await topicWithKey(dure, topic, body.key).publish(body.data, {
+        idempotencyKey,
+        ...call,
+      })
+      if (idempotencyKey !== undefined && (await isOtherEvent(overview, topic, cursor, body, call)))
+        throw keyReused(idempotencyKey)
+      return { cursor }
     },
   }),
   route({
@@ -198,8 +238,8 @@ export const topicRoutes: readonly Route[] = [
     }),
     response: eventPage,
     problems: [410],
-    async handle({ dure, params: { topic }, query: { cursor, key, limit }, call }) {
-      await refuseExternalTopic(dure, topic, call)
+    async handle({ dure, overview, params: { topic }, query: { cursor, key, limit }, call }) {
+      await refuseExternalTopic(overview, topic, call)
       const log = await logOf(dure.store, dure[internal].log, topic, call)
       const { items, next } = await readEventPage(log, topic, { from: cursor, key, limit, ...call })
       return { items: items.map(snakeCased), next: next ?? null }

@@ -12,6 +12,7 @@ export function blockRoutes(dependencies: RouteDependencies, clients: NodeClient
   const { store, overview = store, isViewer, refusal, noted, stopping } = dependencies
   return apiRouter({
     stopping,
+    overview: () => clients.of(overview),
     dureFor({ access }) {
       if (access !== 'view' || isViewer?.() !== true) return clients.of(store)
       // This counts the request against the user's rate limit, which the node's own store would not do.

@@ -16,6 +16,8 @@ export interface RemoteFailure {
 export interface OpenDelivery {
   readonly state: 'open'
   readonly leaseMs: number
+  /** Set while the event is on its way to a poll of another server, which accepts it with a heartbeat. */
+  readonly isForwarded?: true | undefined
   /** The rows of the event's claim, as keys and versions. The first is the owner row of its slot. */
   readonly claim: readonly (readonly [string, Version])[]
   /** The operations that confirm the event, as keys and values. Null deletes the key. */
@@ -53,9 +55,9 @@ export const putDelivery = (key: Uint8Array, record: DeliveryRecord, ttlMs: numb
   ttlMs,
 })
 
-export function decodeDelivery(key: Uint8Array, value: Uint8Array): DeliveryRecord {
+export function decodeDelivery<Record = DeliveryRecord>(key: Uint8Array, value: Uint8Array): NoInfer<Record> {
   try {
-    return JSON.parse(text(value)) as DeliveryRecord
+    return JSON.parse(text(value)) as Record
   } catch (cause) {
     const message = `the row ${JSON.stringify(text(key))} is not a valid delivery: another program wrote it`
     throw new DureError('corrupt', message, { cause })

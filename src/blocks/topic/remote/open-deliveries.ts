@@ -1,4 +1,4 @@
-import type { CommitResult } from '../../../ports/key-value/key-value-store.ts'
+import type { CommitResult, Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { type BlockContext, pause } from '../../core/block-context.ts'
 import { hasCode } from '../../core/classify-error.ts'
@@ -14,13 +14,23 @@ import {
 /** The rows are read again this often, in case one expired before the watch began and before its commit returned. */
 const RESCAN_MS = 5_000
 
-/** How a delivery has ended. Undefined means that its row is gone. */
-export type DeliveryOutcome = Exclude<DeliveryRecord, OpenDelivery> | undefined
+/** How a delivery has ended. Its row is gone if this is undefined, or `unaccepted` if it was still being forwarded. */
+export type DeliveryOutcome =
+  | Exclude<DeliveryRecord, OpenDelivery>
+  | { readonly state: 'unaccepted' }
+  | undefined
+
+/** The response to a poll of another server, which is written together with its deliveries. */
+export interface PollResponse {
+  readonly row: Comparison
+  operation(receipts: readonly string[]): Operation
+}
 
 interface Tracked {
   readonly end: (outcome: DeliveryOutcome) => void
   /** Until its commit has returned, a missing row does not mean that the delivery has expired. */
   isStored: boolean
+  isForwarded: boolean
 }
 
 /** Creates the delivery rows of one member, and watches them for the outcomes that any process may write. */
@@ -37,7 +47,6 @@ export class OpenDeliveries {
     this.#context = context
     this.#rows = rows
     this.#prefix = `${context.runtime.random.id().toString(36)}-`
-    void this.#follow()
   }
 
   get size(): number {
@@ -51,25 +60,63 @@ export class OpenDeliveries {
   async open(
     deliveries: readonly { readonly record: OpenDelivery; readonly end: Tracked['end'] }[],
     timeoutMs: number | undefined,
+    response?: PollResponse,
   ): Promise<{ readonly receipts: readonly string[] } | { readonly isStale: readonly boolean[] }> {
     const receipts = deliveries.map(() => `${this.#prefix}${(this.#count++).toString(36)}`)
-    const tracked = deliveries.map(({ end }) => ({ end, isStored: false }))
+    const tracked = deliveries.map(({ record, end }) => ({
+      end,
+      isStored: false,
+      isForwarded: record.isForwarded === true,
+    }))
     const operations = deliveries.map(({ record }, index) => {
       this.#tracked.set(receipts[index]!, tracked[index]!)
       return putDelivery(this.#rows.delivery(receipts[index]!), record, record.leaseMs)
     })
     const owners = deliveries.map(({ record }) => claimComparisons(record)[0]!)
-    let result: CommitResult | undefined
+    const comparisons = response === undefined ? owners : [...owners, response.row]
+    if (response !== undefined) operations.push(response.operation(receipts))
+    let result: CommitResult
     try {
-      result = await this.#context.store.commit({ comparisons: owners, operations }, { timeoutMs })
-    } finally {
+      result = await this.#context.store.commit({ comparisons, operations }, { timeoutMs })
+    } catch (error) {
+      if (response !== undefined) {
+        // The response may reach its poll, so the deliveries stay tracked. A rescan ends them if they have no rows.
+        void this.#fence(response.row, tracked, error)
+        return { receipts }
+      }
       // If the rows are written after a timeout, no consumer knows their receipts, and they expire.
-      if (!result?.committed) for (const receipt of receipts) this.forget(receipt)
+      for (const receipt of receipts) this.forget(receipt)
+      throw error
     }
-    if (!result.committed)
-      return { isStale: result.found.map((found, index) => found !== owners[index]!.version) }
+    if (!result.committed) {
+      for (const receipt of receipts) this.forget(receipt)
+      const { found } = result
+      return { isStale: owners.map(({ version }, index) => found[index] !== version) }
+    }
     for (const each of tracked) each.isStored = true
     return { receipts }
+  }
+
+  /** Deletes the row of a poll after a response to it has failed, so that the response cannot commit later. */
+  async #fence(row: Comparison, tracked: readonly Tracked[], cause: unknown): Promise<void> {
+    const { store, runtime } = this.#context
+    const { signal } = this.#stopped
+    const task = new BackgroundTask(this.#context, {
+      where: this.#rows.where,
+      action: 'forward events to a poll of another server',
+    })
+    for (let error = cause; !signal.aborted && !hasCode(error, 'closed'); ) {
+      await pause(runtime, task.failed(error), signal)
+      try {
+        await store.commit({ comparisons: [row], operations: [{ kind: 'delete', key: row.key }] })
+        for (const each of tracked) each.isStored = true
+        task.succeeded()
+        break
+      } catch (next) {
+        error = next
+      }
+    }
+    task.close()
   }
 
   forget(receipt: string): void {
@@ -80,7 +127,8 @@ export class OpenDeliveries {
     this.#stopped.abort()
   }
 
-  async #follow(): Promise<void> {
+  /** Watches the delivery rows until `close`. */
+  async follow(): Promise<void> {
     const { signal } = this.#stopped
     const task = new BackgroundTask(this.#context, {
       where: this.#rows.where,
@@ -129,13 +177,15 @@ export class OpenDeliveries {
   #apply(key: Uint8Array, value: Uint8Array | undefined): string {
     const receipt = partsOf(key)[1]!
     const record = value && decodeDelivery(key, value)
+    const tracked = this.#tracked.get(receipt)
     if (record?.state !== 'open') this.#end(receipt, record)
+    else if (tracked !== undefined && !record.isForwarded) tracked.isForwarded = false
     return receipt
   }
 
   #end(receipt: string, outcome: DeliveryOutcome): void {
     const tracked = this.#tracked.get(receipt)
     this.forget(receipt)
-    tracked?.end(outcome)
+    tracked?.end(outcome ?? (tracked.isForwarded ? { state: 'unaccepted' } : undefined))
   }
 }

@@ -30,7 +30,7 @@ export class Receipts {
   /** Restarts the lease of a delivery, by default with its previous length. */
   heartbeat(receipt: string, leaseMs: number | undefined, options: CallOptions): Promise<void> {
     return this.#change(receipt, 'open', options, (key, open) => {
-      const renewed = { ...open, leaseMs: leaseMs ?? open.leaseMs }
+      const renewed = { ...open, leaseMs: leaseMs ?? open.leaseMs, isForwarded: undefined }
       return [putDelivery(key, renewed, renewed.leaseMs)]
     })
   }

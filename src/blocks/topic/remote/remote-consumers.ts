@@ -3,8 +3,9 @@ import { checkResourceName } from '../../../foundation/resource-name.ts'
 import { checkTopicName } from '../../../ports/event-log/limits.ts'
 import { GroupRows } from '../group/group-rows.ts'
 import type { TopicContext } from '../topic-context.ts'
+import type { ReceivedEvent } from './forwarded-polls.ts'
 import { Receipts } from './receipts.ts'
-import { type MemberOptions, type Poll, type ReceivedEvent, RemoteMember } from './remote-member.ts'
+import { type MemberOptions, type Poll, RemoteMember } from './remote-member.ts'
 
 /** Each member buffers events and holds watches. */
 const MEMBERS_MAX = 256

@@ -1,9 +1,11 @@
 import { DureError } from '../../../foundation/errors.ts'
 import { withResolvers } from '../../../foundation/with-resolvers.ts'
 import type { CallOptions } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
 import type { Timer } from '../../../runtime/runtime.ts'
 import { pause, unlessAborted } from '../../core/block-context.ts'
 import { confirmationOf } from '../../core/claim/claim.ts'
+import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { type Closable, closable } from '../../core/graceful-close.ts'
 import { logOf } from '../../core/monitor.ts'
@@ -12,17 +14,27 @@ import type { GroupRows } from '../group/group-rows.ts'
 import { type SubscribeOptions, type Subscription, Topic } from '../topic.ts'
 import type { TopicContext } from '../topic-context.ts'
 import { openDelivery, type RemoteFailure } from './delivery-row.ts'
+import {
+  FORWARD_LEASE_MS,
+  type ForeignPoll,
+  ForwardedPolls,
+  type OwnPoll,
+  putResponse,
+  type ReceivedEvent,
+} from './forwarded-polls.ts'
 import { type DeliveryOutcome, OpenDeliveries } from './open-deliveries.ts'
+import { Receipts } from './receipts.ts'
 
-/**
- * How long a member stays after its last poll. It bridges the gap between two polls. It is short because the events of
- * the member's slots wait this long if the next poll goes to another server.
- */
+/** How long a member stays after its last poll. It bridges the gap between two polls. */
 export const LINGER_MS = 2_000
 /** Maximum number of events that one member offers or has delivered, each with a different key. */
 const CONCURRENCY = 512
 /** A poll takes no further event once the data of its events has this many characters. */
 const BATCH_CHARACTERS_MAX = 2 << 20
+/** The events of a forwarded response must fit into one row. A larger event waits for a poll to its own server. */
+const FORWARDED_BYTES_MAX = limits.valueBytesMax / 2
+/** A poll waits this long for an event of its own server before it is forwarded, which spares a busy server the commits. */
+const FORWARD_DELAY_MS = 20
 /** Gives the member time to notice that it has lost a slot, before it offers the slot's event again. */
 const STALE_DELAY_MS = 250
 
@@ -35,12 +47,6 @@ export interface Poll extends CallOptions {
   readonly leaseMs: number
 }
 
-export interface ReceivedEvent {
-  readonly event: Event<unknown>
-  /** Identifies this delivery in `heartbeat`, `ack` and `fail`. */
-  readonly receipt: string
-}
-
 /** One call of the member's handler. It waits for a poll, and then for the outcome of the delivery. */
 interface Offer {
   readonly event: Event<unknown>
@@ -48,6 +54,8 @@ interface Offer {
   hasEnded: boolean
   receipt?: string | undefined
 }
+
+const UNACCEPTED = new DureError('lease-lost', 'the server of the poll did not accept the forwarded event')
 
 /** The error of an attempt that a remote consumer has failed. */
 class RemoteError extends Error {
@@ -61,16 +69,22 @@ class RemoteError extends Error {
   }
 
   static actionOf(error: unknown): RemoteFailure['action'] {
+    if (error === UNACCEPTED) return { snoozeMs: 0 }
     return error instanceof RemoteError ? error.#action : undefined
   }
 }
 
 /** Returns an event to its lane without using an attempt. */
-const notDelivered = (reason: string, snoozeMs: number): DeliveryOutcome => ({
-  state: 'failed',
+const notDelivered = (reason: string, snoozeMs: number) => ({
+  state: 'failed' as const,
   failure: { message: `the event was not delivered: ${reason}`, action: { snoozeMs } },
 })
 const NOT_POLLED = notDelivered('no consumer has polled for it', 0)
+
+const receivedOf = ({ event }: Offer, receipt: string): ReceivedEvent => {
+  const { id, key, data, attempt, cursor, publishedAtMs } = event
+  return { event: { id, key, data, attempt, cursor, publishedAtMs }, receipt }
+}
 
 /**
  * An ordinary member of a consumer group whose handler passes each event to a long poll. It leaves the group when no
@@ -81,6 +95,8 @@ export class RemoteMember {
   readonly #rows: GroupRows
   readonly #subscription: Promise<Subscription>
   readonly #deliveries: OpenDeliveries
+  readonly #forwarded: ForwardedPolls
+  readonly #receipts: Receipts
   readonly #closable: Closable
   readonly #onStop: () => void
   /** The events that wait for a poll, oldest first. */
@@ -88,6 +104,9 @@ export class RemoteMember {
   /** Each wakes a poll that waits for an offer. */
   readonly #waiting = new Set<AbortController>()
   #pollCount = 0
+  #isResponding = false
+  /** Zero while forwarded polls get events. */
+  #forwardDelayMs = FORWARD_DELAY_MS
   #linger: Timer | undefined
   #stopped: { readonly reason: unknown } | undefined
 
@@ -106,10 +125,17 @@ export class RemoteMember {
       },
     )
     this.#deliveries = new OpenDeliveries(context, rows)
+    this.#forwarded = new ForwardedPolls(context, rows, () => void this.#respondToOthers())
+    this.#receipts = new Receipts(context.store, rows)
     // `dure.close` also closes the subscription, which interrupts the open deliveries after its timeout.
     this.#closable = closable(context, rows.where, { stop: () => this.#leave(), release: () => {} })
     this.#subscription
-      .then(({ ended }) => ended)
+      .then(({ ended }) => {
+        // The watches start only now, because a user without the role would make them log errors.
+        void this.#deliveries.follow()
+        void this.#forwarded.follow()
+        return ended
+      })
       .then(
         () => this.#stop(),
         (error: unknown) => this.#stop(error),
@@ -122,16 +148,30 @@ export class RemoteMember {
     const { signal } = poll
     this.#pollCount++
     this.#linger?.cancel()
+    let own: OwnPoll | undefined
     try {
       await unlessAborted(this.#subscription, signal)
       const deadlineMs = runtime.clock.monotonicMs() + poll.waitMs
+      let forwardInMs = this.#forwardDelayMs
       for (;;) {
         signal?.throwIfAborted()
         if (this.#stopped !== undefined) throw this.#stopped.reason
-        const received = this.#offers.size > 0 ? await this.#deliver(poll) : []
+        let received: readonly ReceivedEvent[] = []
+        if (own?.response !== undefined) {
+          const responded = own
+          own = undefined
+          received = await this.#accept(await this.#forwarded.withdraw(responded), poll)
+        } else if (this.#offers.size > 0) received = await this.#deliver(this.#takeOffers(poll.limit), poll)
         const leftMs = Math.ceil(deadlineMs - runtime.clock.monotonicMs())
         if (received.length > 0 || (leftMs <= 0 && !signal?.aborted)) return received
-        if (this.#offers.size === 0) await this.#untilOffer(leftMs, signal)
+        if (this.#offers.size > 0 || own?.response !== undefined || signal?.aborted) continue
+        if (own !== undefined) await this.#untilOffer(leftMs, signal)
+        else if (forwardInMs > 0) await this.#untilOffer(Math.min(forwardInMs, leftMs), signal)
+        else {
+          const request = { limit: poll.limit, waitMs: leftMs, timeoutMs: poll.timeoutMs }
+          own = await this.#forwarded.publish(request, () => this.#wakePolls())
+        }
+        forwardInMs = 0
       }
     } catch (error) {
       if (!signal?.aborted) throw error
@@ -139,7 +179,61 @@ export class RemoteMember {
         'the poll has ended without events, because its client has gone or the server is stopping: poll again'
       throw new DureError('aborted', message, { retryable: true, cause: signal.reason })
     } finally {
+      if (own !== undefined) void this.#withdraw(own)
       if (--this.#pollCount === 0) this.#startLinger()
+      void this.#respondToOthers()
+    }
+  }
+
+  /** Gives the events that another member has forwarded the lease of the poll, and returns those that are still open. */
+  async #accept(
+    events: readonly ReceivedEvent[],
+    { leaseMs, timeoutMs, signal }: Poll,
+  ): Promise<readonly ReceivedEvent[]> {
+    this.#forwardDelayMs = 0
+    const accept = async (each: ReceivedEvent): Promise<readonly ReceivedEvent[]> => {
+      try {
+        await this.#receipts.heartbeat(each.receipt, leaseMs, { timeoutMs })
+        return [each]
+      } catch (error) {
+        // Its member offers the event again.
+        if (hasCode(error, 'lease-lost')) return []
+        throw error
+      }
+    }
+    const accepted = (await Promise.all(events.map(accept))).flat()
+    if (!signal?.aborted) return accepted
+    await this.#handBack(accepted)
+    return []
+  }
+
+  async #withdraw(own: OwnPoll): Promise<void> {
+    this.#forwardDelayMs = FORWARD_DELAY_MS
+    try {
+      await this.#handBack(await this.#forwarded.withdraw(own))
+    } catch {
+      // The row expires, and so does a forwarded delivery that is not accepted, without using an attempt.
+    }
+  }
+
+  async #handBack(events: readonly ReceivedEvent[]): Promise<void> {
+    await Promise.all(events.map(({ receipt }) => this.#receipts.fail(receipt, NOT_POLLED.failure, {})))
+  }
+
+  /** While no poll waits on this server, passes its offers to the polls of other servers. */
+  async #respondToOthers(): Promise<void> {
+    if (this.#isResponding || this.#forwarded.next === undefined) return
+    this.#isResponding = true
+    try {
+      await this.#nextIteration()
+      while (this.#pollCount === 0 && this.#stopped === undefined) {
+        const poll = this.#forwarded.next
+        const offers = poll === undefined ? [] : this.#takeForwardable(poll.limit)
+        if (poll === undefined || offers.length === 0) break
+        await this.#deliver(offers, { leaseMs: FORWARD_LEASE_MS }, poll)
+      }
+    } finally {
+      this.#isResponding = false
     }
   }
 
@@ -153,20 +247,42 @@ export class RemoteMember {
     await pause(runtime, waitMs, woken.signal)
     signal?.removeEventListener('abort', wake)
     this.#waiting.delete(woken)
-    // Events that were read together are offered in consecutive microtasks, and should share a batch.
-    await new Promise<void>((resolve) => (runtime.soon ? runtime.soon(resolve) : runtime.timer(0, resolve)))
+    await this.#nextIteration()
   }
 
-  async #deliver({ limit, leaseMs, signal, timeoutMs }: Poll): Promise<readonly ReceivedEvent[]> {
-    const offers = this.#takeOffers(limit)
+  /** Events that were read together are offered in consecutive microtasks, and should share a batch. */
+  #nextIteration(): Promise<void> {
+    const { runtime } = this.#context
+    return new Promise((resolve) => (runtime.soon ? runtime.soon(resolve) : runtime.timer(0, resolve)))
+  }
+
+  async #deliver(
+    offers: readonly Offer[],
+    { leaseMs, signal, timeoutMs }: Omit<Poll, 'limit' | 'waitMs'>,
+    foreign?: ForeignPoll,
+  ): Promise<readonly ReceivedEvent[]> {
     const deliveries = offers.map(({ event, end }) => ({
-      record: openDelivery(leaseMs, confirmationOf(event, this.#context.store)),
+      record: {
+        ...openDelivery(leaseMs, confirmationOf(event, this.#context.store)),
+        ...(foreign && { isForwarded: true as const }),
+      },
       end,
     }))
-    const opened = await this.#deliveries.open(deliveries, timeoutMs).catch((error: unknown) => {
+    const response = foreign && {
+      row: foreign.row,
+      operation: (receipts: readonly string[]) =>
+        putResponse(
+          foreign,
+          offers.map((offer, index) => receivedOf(offer, receipts[index]!)),
+        ),
+    }
+    const opened = await this.#deliveries.open(deliveries, timeoutMs, response).catch((error: unknown) => {
       for (const offer of offers) this.#offer(offer)
       throw error
     })
+    // A poll that was refused only because of a stale offer still waits.
+    if (foreign !== undefined && !('isStale' in opened && opened.isStale.includes(true)))
+      this.#forwarded.forget(foreign)
     if ('isStale' in opened) {
       for (const [index, offer] of offers.entries()) {
         if (opened.isStale[index])
@@ -184,7 +300,7 @@ export class RemoteMember {
         this.#offer(offer)
       } else {
         offer.receipt = receipt
-        received.push({ event: offer.event, receipt })
+        received.push(receivedOf(offer, receipt))
       }
     }
     return received
@@ -201,11 +317,25 @@ export class RemoteMember {
     return taken
   }
 
+  #takeForwardable(limit: number): readonly Offer[] {
+    const taken: Offer[] = []
+    let leftBytes = FORWARDED_BYTES_MAX
+    for (const offer of this.#offers) {
+      const sizeBytes = Buffer.byteLength(JSON.stringify(receivedOf(offer, '')))
+      if (sizeBytes > leftBytes) continue
+      leftBytes -= sizeBytes
+      this.#offers.delete(offer)
+      if (taken.push(offer) === limit) break
+    }
+    return taken
+  }
+
   #offer(offer: Offer): void {
     if (offer.hasEnded) return
     if (this.#stopped !== undefined) return offer.end(NOT_POLLED)
     this.#offers.add(offer)
     this.#wakePolls()
+    void this.#respondToOthers()
   }
 
   #wakePolls(): void {
@@ -232,6 +362,7 @@ export class RemoteMember {
     // An ack compares the delivery row, so none can commit any more.
     settled?.()
     if (outcome?.state === 'acked') return confirmation.confirmed()
+    if (outcome?.state === 'unaccepted') throw UNACCEPTED
     if (outcome !== undefined) throw new RemoteError(outcome.failure)
     // After this code the group checks whether the event is done, which covers an ack whose row has since expired.
     throw new DureError('lease-lost', 'the remote consumer sent no ack, fail or heartbeat within its lease')
@@ -264,6 +395,7 @@ export class RemoteMember {
     const message = `the server has left the ${this.#rows.where}, because it is stopping: poll again`
     this.#stopped ??= { reason: new DureError('closed', message, { retryable: true }) }
     this.#onStop()
+    this.#forwarded.close()
     this.#linger?.cancel()
     this.#wakePolls()
     try {

@@ -373,7 +373,7 @@ function adviceFor(user: string, permission: RequiredPermission): string {
   if (role === undefined) return 'dure role list shows the role of each block'
   // A block often reads before it writes.
   const toRun = role.includes('reader:+')
-    ? `; running the block requires ${role.replace('reader:', 'writer:')}`
+    ? `; running the block requires ${role.replace('reader:+queue/', 'worker:').replace('reader:', 'writer:')}`
     : ''
   return `dure user change ${user} --role ${role}, and repeat its other roles, which that command replaces${toRun}`
 }

@@ -105,10 +105,8 @@ export function SkipButton({ run, step }: { readonly run: RunDetails; readonly s
   const { skip } = sagaText.value
   // A run that is stuck for another reason, such as an `undo` that was removed, does not say which step blocks it.
   const isCandidate =
-    run.state === 'stuck' &&
-    step.state !== 'undone' &&
-    !run.steps.some((each) => isCompensationFailing(run, each))
-  const isCompensation = isCandidate || isCompensationFailing(run, step)
+    run.state === 'stuck' && step.state !== 'undone' && !run.steps.some(isCompensationFailing)
+  const isCompensation = isCandidate || isCompensationFailing(step)
   const isBlocking = isCompensation || (step.state === 'waiting' && run.error === undefined)
   if (run.ended_at_ms !== undefined || !isBlocking) return null
   return (

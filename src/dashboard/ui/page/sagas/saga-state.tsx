@@ -31,7 +31,4 @@ export const RunBadge = ({ run }: { readonly run: RunSummary }) => (
 )
 
 /** The state of a step describes its action, and does not change while its compensation fails. */
-export const isCompensationFailing = (run: RunSummary, step: RunStep): boolean =>
-  step.state !== 'undone' &&
-  (run.waits_for.includes(`undo ${step.name}`) ||
-    (run.state === 'stuck' && run.error?.startsWith(`${step.name} could not be compensated`) === true))
+export const isCompensationFailing = (step: RunStep): boolean => step.compensation_failures !== undefined

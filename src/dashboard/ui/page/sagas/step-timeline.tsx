@@ -39,7 +39,7 @@ export function StepTimeline({ run }: { readonly run: RunDetails }) {
       <ol>
         {steps.slice(0, isWhole ? undefined : SHOWN_AT_FIRST).map((step, i) => {
           const beganMs = Math.max(fromMs, step.began_at_ms)
-          const isBlocked = isCompensationFailing(run, step)
+          const isBlocked = isCompensationFailing(step)
           const tookMs = Math.max(0, ends[i]! - beganMs)
           return (
             <li key={step.name}>

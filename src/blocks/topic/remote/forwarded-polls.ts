@@ -1,0 +1,161 @@
+import { utf8 } from '../../../foundation/bytes.ts'
+import type { Comparison, Operation } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
+import { BackgroundTask } from '../../core/background-task.ts'
+import { type BlockContext, pause } from '../../core/block-context.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import type { Event } from '../event.ts'
+import { type GroupRows, partsOf } from '../group/group-rows.ts'
+import { decodeDelivery } from './delivery-row.ts'
+
+/** The lease of a forwarded delivery until the server of the poll accepts it, and the TTL of the response. */
+export const FORWARD_LEASE_MS = 5_000
+/** The rows are among the delivery rows, so they are deleted with the group. No receipt starts with this character. */
+const PREFIX = '+'
+
+export interface ReceivedEvent {
+  readonly event: Pick<Event<unknown>, 'id' | 'key' | 'data' | 'attempt' | 'cursor' | 'publishedAtMs'>
+  /** Identifies this delivery in `heartbeat`, `ack` and `fail`. */
+  readonly receipt: string
+}
+
+/** The stored value of a poll row: first the request, and then the response of another member. */
+type PollRecord = { readonly limit: number } | { readonly events: readonly ReceivedEvent[] }
+
+/** A poll that waits on another server. */
+export interface ForeignPoll {
+  readonly row: Comparison
+  readonly limit: number
+}
+
+/** A poll of this server that other members can see. */
+export interface OwnPoll {
+  readonly name: string
+  readonly onResponse: () => void
+  version?: Version
+  /** Empty if the row has expired. */
+  response?: readonly ReceivedEvent[]
+}
+
+/** The operation that responds to a poll. Its commit must compare `poll.row`. */
+export const putResponse = ({ row }: ForeignPoll, events: readonly ReceivedEvent[]): Operation =>
+  putPoll(row.key, { events }, FORWARD_LEASE_MS)
+
+const putPoll = (key: Uint8Array, record: PollRecord, ttlMs: number): Operation => ({
+  kind: 'put',
+  key,
+  value: utf8(JSON.stringify(record)),
+  ttlMs: Math.max(ttlMs, limits.ttlMsMin),
+})
+
+/**
+ * Passes polls between the servers of a group through the store, so that a poll receives the events of every server's
+ * slots, and no slot has to move when a load balancer sends the next poll elsewhere.
+ */
+export class ForwardedPolls {
+  readonly #context: BlockContext
+  readonly #rows: GroupRows
+  readonly #prefix: string
+  readonly #onForeignPoll: () => void
+  readonly #own = new Map<string, OwnPoll>()
+  /** Oldest first. */
+  readonly #foreign = new Map<string, ForeignPoll>()
+  readonly #stopped = new AbortController()
+  #count = 0
+
+  constructor(context: BlockContext, rows: GroupRows, onForeignPoll: () => void) {
+    this.#context = context
+    this.#rows = rows
+    this.#prefix = `${PREFIX}${context.runtime.random.id().toString(36)}-`
+    this.#onForeignPoll = onForeignPoll
+  }
+
+  /** The oldest poll that waits on another server. */
+  get next(): ForeignPoll | undefined {
+    return this.#foreign.values().next().value
+  }
+
+  /** Forgets a foreign poll that has ended, before the watch reports it. */
+  forget({ row }: ForeignPoll): void {
+    this.#foreign.delete(partsOf(row.key)[1]!)
+  }
+
+  /** Shows a poll to the other members for `waitMs`. Call `withdraw` when it ends. */
+  async publish(
+    { limit, waitMs, timeoutMs }: { limit: number; waitMs: number; timeoutMs: number | undefined },
+    onResponse: () => void,
+  ): Promise<OwnPoll> {
+    const poll: OwnPoll = { name: `${this.#prefix}${(this.#count++).toString(36)}`, onResponse }
+    this.#own.set(poll.name, poll)
+    try {
+      const operations = [putPoll(this.#rows.delivery(poll.name), { limit }, waitMs)]
+      const result = await this.#context.store.commit({ operations }, { timeoutMs })
+      if (result.committed) poll.version = result.version
+      return poll
+    } catch (error) {
+      this.#own.delete(poll.name)
+      throw error
+    }
+  }
+
+  /** Deletes the row of a poll, and returns the events that another member has put into it. */
+  async withdraw(poll: OwnPoll): Promise<readonly ReceivedEvent[]> {
+    const { store } = this.#context
+    const key = this.#rows.delivery(poll.name)
+    this.#own.delete(poll.name)
+    if (poll.response !== undefined) return poll.response
+    const comparisons = [{ key, version: poll.version! }]
+    if ((await store.commit({ comparisons, operations: [{ kind: 'delete', key }] })).committed) return []
+    const { value } = await store.get(key)
+    const record = value && decodeDelivery<PollRecord>(key, value)
+    return record !== undefined && 'events' in record ? record.events : []
+  }
+
+  close(): void {
+    this.#stopped.abort()
+  }
+
+  /** Watches the poll rows until `close`. */
+  async follow(): Promise<void> {
+    const { store, runtime } = this.#context
+    const { signal } = this.#stopped
+    const range = this.#rows.deliveries(PREFIX)
+    const task = new BackgroundTask(this.#context, {
+      where: this.#rows.where,
+      action: 'watch the polls of other servers',
+    })
+    while (!signal.aborted) {
+      try {
+        const from = await store.cursor({ signal })
+        this.#foreign.clear()
+        for await (const row of store.range(range, { signal })) this.#apply(row.key, row)
+        task.succeeded()
+        for await (const change of store.watch(range, { from, signal }))
+          this.#apply(change.key, change.kind === 'delete' ? undefined : change)
+      } catch (error) {
+        if (signal.aborted || hasCode(error, 'closed')) break
+        await pause(runtime, task.failed(error), signal)
+      }
+    }
+    task.close()
+  }
+
+  #apply(
+    key: Uint8Array,
+    stored: { readonly value: Uint8Array; readonly version: Version } | undefined,
+  ): void {
+    const name = partsOf(key)[1]!
+    const record = stored === undefined ? { events: [] } : decodeDelivery<PollRecord>(key, stored.value)
+    if ('events' in record) {
+      this.#foreign.delete(name)
+      const own = this.#own.get(name)
+      if (own === undefined) return
+      own.response ??= record.events
+      own.onResponse()
+    } else if (!name.startsWith(this.#prefix)) {
+      this.#foreign.set(name, { row: { key, version: stored!.version }, limit: record.limit })
+      this.#onForeignPoll()
+    }
+  }
+}
