@@ -263,18 +263,23 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     expect((await run(...args, '--allow-connected')).stderr).toContain('verified  2 rows')
   })
 
-  test('a restore into PostgreSQL pauses the outbox, and a copy does not', async () => {
+  test('a restore into PostgreSQL recovers a running job and pauses the outbox, which a copy does not', async () => {
     const [from, file] = [join(root, 'drill'), join(root, 'drill.dure')]
     const seeded = await using({ directory: from }, async (dure) => {
       const [key, value] = [Buffer.from('+topic\0+mails\0'), Buffer.from('{}')]
       await dure.store.commit({ operations: [{ kind: 'append', key, value }] })
       const written = await seed(dure)
-      await dure.backup(file)
+      await dure.queue('held').add(1)
+      // The backup is taken while a worker holds the job.
+      await new Promise((resolve) => dure.queue('held').work(() => dure.backup(file).then(resolve)))
       return written
     })
     const { stdout } = await run('restore', file, '--into', server.url, '--to-schema', 'drill', '--json')
     expect(JSON.parse(stdout)).toMatchObject({ complete: true, paused: [{ kind: 'outbox' }] })
-    await using(inSchema('drill'), (dure) => expectSeeded(dure, seeded))
+    await using(inSchema('drill'), async (dure) => {
+      await expectSeeded(dure, seeded)
+      await new Promise((resolve) => dure.queue('held').work(resolve))
+    })
     expect((await copy(from, server.url, '--to-schema', 'moved')).paused).toEqual([])
   })
 })

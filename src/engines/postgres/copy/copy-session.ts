@@ -9,6 +9,12 @@ import { openServers, type Row, type Server } from '../server.ts'
 
 const PAGE_ROWS = 2_000
 const PAGE_BYTES = 4 << 20
+/**
+ * A copy may take long, and its snapshot is idle while the other store is written. A table that was just filled has no
+ * statistics, and the planner would sort all of it for each page.
+ */
+const SETTINGS = `set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;
+  set enable_seqscan = off; set enable_bitmapscan = off; set enable_sort = off; set jit = off`
 
 export interface SchemaAddress {
   readonly url: string
@@ -41,9 +47,8 @@ export class CopySession {
         client = await server.connect()
         // The next statement reports a broken connection.
         client.on('error', () => {})
-        // A copy may take long, and its snapshot is idle while the other store is written.
-        const { rows } = await client.query(`select pg_is_in_recovery() as is_replica,
-          set_config('statement_timeout', '0', false), set_config('idle_in_transaction_session_timeout', '0', false)`)
+        await client.query(SETTINGS)
+        const { rows } = await client.query('select pg_is_in_recovery() as is_replica')
         if (!rows[0].is_replica) return new CopySession(client, servers, address)
         cause = new Error('this server is a replica: name the primary')
       } catch (error) {
