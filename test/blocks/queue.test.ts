@@ -50,6 +50,19 @@ describe('on a cluster', PATIENT, () => {
   describe('job control', () => jobControlSuite(() => clients))
   describe('remote workers', () => remoteWorkerSuite(() => clients))
   sagaSuite(() => clients)
+
+  test('indexes and createKeyspace exclude each other', async () => {
+    const [dure] = clients
+    const put = (name: string) =>
+      dure.keyspace<number>(name, { indexes: { n: { by: (n) => n } } }).put('a', 1)
+    await dure.createKeyspace('ix-split', { split: 'ring', partitions: 2 })
+    await expect(put('ix-split')).rejects.toThrow('is a split keyspace')
+    await dure.createKeyspace('ix-leaderless')
+    await expect(put('ix-leaderless')).rejects.toThrow('is a leaderless keyspace')
+    await put('ix-plain')
+    await dure.keyspace('ix-plain').delete('a')
+    await expect(dure.createKeyspace('ix-plain')).rejects.toThrow('has indexes')
+  })
 })
 
 test(

@@ -2,6 +2,7 @@ import { equalBytes, text } from '../../foundation/bytes.ts'
 import { checkNames, type Misplaced, type Names } from '../../foundation/check-names.ts'
 import { described } from '../../foundation/described.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { IndexKeys } from '../../ports/key-value/change-marks.ts'
 import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
 import { decodeRemoval, describeRemoval, removalKey } from '../../ports/key-value/keyspace-removal.ts'
 import {
@@ -267,13 +268,23 @@ async function writeSettings(
   try {
     const result = await store.commit(
       {
-        comparisons: [{ key, version: absent }],
+        comparisons: [
+          { key, version: absent },
+          { key: new IndexKeys(name).definitions, version: absent },
+        ],
         ranges: [{ from: keyspacePrefix(name), to: keyspaceEnd(name), rows: [] }],
         operations: [{ kind: 'put', key, value }],
       },
       options,
     )
     if (result.committed) return
+    if (result.found[1] !== absent) {
+      const advice = 'choose another name, or remove them with dropIndex'
+      throw new DureError(
+        'invalid',
+        `the keyspace ${name} has indexes, which this kind cannot have: ${advice}`,
+      )
+    }
   } catch (error) {
     // A permanent `unsupported` means that another client has partitioned the keyspace in the meantime, so one commit
     // cannot cover both its keys and its settings. A retryable one means that a node has not been upgraded yet.
