@@ -40,6 +40,7 @@ declare
   part_value bytea;
   part_version bigint;
   part_due timestamptz;
+  written_at timestamptz;
   lease_id bigint;
   number bigint;
   operation_keys bytea[];

@@ -82,6 +82,8 @@ const rowByRowSql = (schema: string): string => `
         place := 0;
         existed := '{}';
         numbers := '{}';
+        -- One time for all operations, so that a row and its index entries expire together.
+        written_at := clock_timestamp();
         for i in 0 .. jsonb_array_length(parts) - 1 loop
           part := parts->i;
           part_key := decode(part->>'key', 'base64');
@@ -101,7 +103,7 @@ const rowByRowSql = (schema: string): string => `
               part_key := part_key || convert_to(lpad(number::text, 16, '0'), 'utf8');
             end if;
             place := place + 1;
-            part_due := clock_timestamp() + (part->>'ttl')::float8 * interval '1 millisecond';
+            part_due := written_at + (part->>'ttl')::float8 * interval '1 millisecond';
             lease_id := part->>'lease';
             -- xmax is set if the row existed, because the update has locked it.
             insert into ${schema}.entry values (part_key, part_value, at_commit, part_due, lease_id)
