@@ -24,6 +24,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
     async () => (await import('./import/import-command.ts')).addImportCommand,
     async () => (await import('./export/export-command.ts')).addExportCommand,
     async () => (await import('./keyspace/keyspace-commands.ts')).addKeyspaceCommands,
+    async () => (await import('./index/index-commands.ts')).addIndexCommands,
   ],
   'Locks, elections and rate limits:': [
     async () => (await import('./lock/lock-commands.ts')).addLockCommands,

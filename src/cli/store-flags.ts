@@ -105,7 +105,7 @@ export const rules: Readonly<Record<string, RuleOf>> = {
     user add, user change, user renew, user remove, user list, outbox resume, database pending, service list, service run,
     keyspace create, keyspace add, keyspace take, keyspace list, keyspace lost, keyspace clear, keyspace delete,
     queue list, queue pause, queue resume, queue run, schedule list, schedule remove,
-    schedule pause, schedule resume, schedule run-now, limiter list, limiter reset,
+    schedule pause, schedule resume, schedule run-now, limiter list, limiter reset, index list, index drop,
     queue activity, queue clear, queue remove, job list, job show, job cancel, job retry,
     dead-letter list, dead-letter replay, dead-letter discard, dead-letter discard-all,
     saga list, saga show, saga retry, saga skip, saga undo`,

@@ -59,9 +59,11 @@ export class Catalog {
 
 export async function readCatalog(space: IndexedKeyspace, call: IndexCall): Promise<Catalog> {
   const stored: Stored = await space.context.store.get(space.layout.definitions, call.options())
-  const indexes = stored.exists ? (JSON.parse(text(stored.value)) as { indexes: StoredIndex[] }).indexes : []
-  return new Catalog(space, indexes, stored.version)
+  return new Catalog(space, decodeIndexes(stored), stored.version)
 }
+
+export const decodeIndexes = (stored: Stored): readonly StoredIndex[] =>
+  stored.exists ? (JSON.parse(text(stored.value)) as { indexes: StoredIndex[] }).indexes : []
 
 /** Replaces the definitions, and resets the build progress of `changed`. Returns false after a conflict. */
 export async function writeCatalog(

@@ -1,0 +1,77 @@
+import type { Command } from 'commander'
+import { listIndexes } from '../../blocks/keyspace/indexes/inspect.ts'
+import { dropUndeclaredIndex } from '../../blocks/keyspace/indexes/open-indexes.ts'
+import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
+import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { nodeTime } from '../../runtime/node/node-time.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { confirmRemoval } from '../confirm-removal.ts'
+import type { GlobalOptions } from '../options.ts'
+import { withExamples } from '../output/examples.ts'
+import { formatCount } from '../output/format.ts'
+import { printable } from '../output/style.ts'
+import { type Cell, renderTable } from '../output/table.ts'
+
+export function addIndexCommands(program: Command, context: CommandContext): void {
+  const index = withExamples(program.command('index'), [
+    ['dure index list users', 'the indexes of a keyspace, and whether they are ready'],
+    ['dure index drop users email', 'deletes an index that no program declares any more'],
+  ]).description('secondary indexes: list, drop')
+  index
+    .command('list [keyspace]')
+    .description('list the stored indexes, and the progress of their builds')
+    .action((keyspace, _own, command) => list(context, keyspace, command.optsWithGlobals()))
+  index
+    .command('drop <keyspace> <index>')
+    .description('delete an index, but no rows; a program that still declares it builds it again')
+    .option('--yes', 'do not ask for confirmation')
+    .action((keyspace, name, _own, command) => drop(context, keyspace, name, command.optsWithGlobals()))
+}
+
+async function list(context: CommandContext, only: string | undefined, options: GlobalOptions): Promise<void> {
+  if (only !== undefined) checkKeyspace(only)
+  const found = await withStore(context, options, 'index list', (store) =>
+    listIndexes(store, only, { timeoutMs: options.timeoutMs }),
+  )
+  if (options.json) {
+    for (const index of found) await writeJson(context, index)
+    return
+  }
+  if (found.length === 0)
+    return say(context, `${only === undefined ? 'no keyspace has indexes' : `${only} has no indexes`}`)
+  const columns = ['KEYSPACE', 'INDEX', 'UNIQUE', 'VERSION', 'STATE'].map((title) => ({ title, align: 'left' as const }))
+  const rows = found.map(({ keyspace, name, unique, version, state, scannedRows }): Cell[] => [
+    { text: printable(keyspace) },
+    { text: printable(name) },
+    { text: unique ? 'yes' : 'no' },
+    { text: `${version}` },
+    {
+      text: scannedRows === undefined ? state : `${state}, ${formatCount(scannedRows)} rows scanned`,
+      tone: state === 'ready' ? 'plain' : 'warn',
+    },
+  ])
+  await writeData(context, renderTable(columns, rows, context.styles.stdout))
+}
+
+async function drop(
+  context: CommandContext,
+  keyspace: string,
+  name: string,
+  options: GlobalOptions & { readonly yes?: boolean },
+): Promise<void> {
+  checkKeyspace(keyspace)
+  const subject = `the index ${printable(name)} of ${keyspace}`
+  await withStore(context, options, 'index drop', async (store) => {
+    const stored = await listIndexes(store, keyspace, { timeoutMs: options.timeoutMs })
+    if (!stored.some((index) => index.name === name)) {
+      const names = stored.map((index) => index.name).join(', ')
+      refuseArgument(`${subject} does not exist`, names === '' ? 'see dure index list' : `use one of ${names}`)
+    }
+    await confirmRemoval(context, { name, effect: `deletes ${subject}`, yes: options.yes })
+    // A large index takes many commits, so the drop as a whole has no timeout.
+    const target = { context: { store, runtime: nodeTime }, keyspace, set: undefined }
+    await dropUndeclaredIndex(target, name, { signal: context.shell.interrupted })
+  })
+  if (options.json) await writeJson(context, { keyspace, name, dropped: true })
+  else say(context, `dropped ${subject}`)
+}
