@@ -18,6 +18,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['events', async () => (await import('./events.ts')).events],
   ['kafka', async () => (await import('./kafka.ts')).kafka],
   ['decide', async () => (await import('./decide.ts')).decide],
+  ['indexes', async () => (await import('./indexes.ts')).indexes],
   ['partitions', async () => (await import('./partitions.ts')).partitions],
   ['cassandra', async () => (await import('./cassandra.ts')).cassandra],
   ['failover', async () => (await import('./failover.ts')).failover],
