@@ -51,16 +51,18 @@ export async function indexes(settings: Settings): Promise<Report> {
   return { benchmark: 'indexes', data: figures, text: formatFigures(figures) }
 }
 
-const stores: Readonly<Record<string, (cleanup: AsyncDisposableStack, directory: string) => Promise<Dure>>> = {
-  directory: (_, directory) => open({ directory }),
-  async 'three nodes'(cleanup, directory) {
-    const cluster = new DureContender({ directory })
-    cleanup.defer(() => cluster.stop())
-    await cluster.start()
-    return open({ connect: cluster.target.addresses })
-  },
-  PostgreSQL: async (cleanup) => open({ engine: postgres({ url: cleanup.use(await startPostgres()).urls[0]! }) }),
-}
+const stores: Readonly<Record<string, (cleanup: AsyncDisposableStack, directory: string) => Promise<Dure>>> =
+  {
+    directory: (_, directory) => open({ directory }),
+    async 'three nodes'(cleanup, directory) {
+      const cluster = new DureContender({ directory })
+      cleanup.defer(() => cluster.stop())
+      await cluster.start()
+      return open({ connect: cluster.target.addresses })
+    },
+    PostgreSQL: async (cleanup) =>
+      open({ engine: postgres({ url: cleanup.use(await startPostgres()).urls[0]! }) }),
+  }
 
 async function measurePages(dure: Dure, settings: Settings): Promise<Omit<Figure, 'store'>[]> {
   const sizes = settings.mode === 'quick' ? [500, 5_000] : [10_000, 1_000_000]
@@ -93,7 +95,9 @@ async function measurePuts(dure: Dure, settings: Settings): Promise<Omit<Figure,
         if (kind === 'update') await fill(users, UPDATED_ROWS)
         // Every put changes both index values.
         let next = UPDATED_ROWS
-        puts.push(() => users.put(`${kind === 'update' ? next % UPDATED_ROWS : next}`, userOf(next++), patient))
+        puts.push(() =>
+          users.put(`${kind === 'update' ? next % UPDATED_ROWS : next}`, userOf(next++), patient),
+        )
       }
       const measured = `${kind} with two indexes${unique ? ', one unique' : ''}`
       settings.progress(`indexes: ${measured}`)
@@ -126,7 +130,10 @@ async function fill(users: Keyspace<User>, rows: number): Promise<void> {
 
 function formatFigures(figures: readonly Figure[]): string {
   const left = ['store', 'call', 'baseline'].map((title) => ({ title, align: 'left' as const }))
-  const right = ['in flight', 'ms', 'baseline ms', 'ratio', 'goal'].map((title) => ({ title, align: 'right' as const }))
+  const right = ['in flight', 'ms', 'baseline ms', 'ratio', 'goal'].map((title) => ({
+    title,
+    align: 'right' as const,
+  }))
   const rows = figures.map(({ store, measured, baseline, inFlight, milliseconds, median, goal }) => [
     ...[store, measured, baseline],
     ...[inFlight, milliseconds[1], milliseconds[0], median].map(formatNumber),

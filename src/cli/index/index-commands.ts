@@ -28,7 +28,11 @@ export function addIndexCommands(program: Command, context: CommandContext): voi
     .action((keyspace, name, _own, command) => drop(context, keyspace, name, command.optsWithGlobals()))
 }
 
-async function list(context: CommandContext, only: string | undefined, options: GlobalOptions): Promise<void> {
+async function list(
+  context: CommandContext,
+  only: string | undefined,
+  options: GlobalOptions,
+): Promise<void> {
   if (only !== undefined) checkKeyspace(only)
   const found = await withStore(context, options, 'index list', (store) =>
     listIndexes(store, only, { timeoutMs: options.timeoutMs }),
@@ -39,7 +43,10 @@ async function list(context: CommandContext, only: string | undefined, options: 
   }
   if (found.length === 0)
     return say(context, `${only === undefined ? 'no keyspace has indexes' : `${only} has no indexes`}`)
-  const columns = ['KEYSPACE', 'INDEX', 'UNIQUE', 'VERSION', 'STATE'].map((title) => ({ title, align: 'left' as const }))
+  const columns = ['KEYSPACE', 'INDEX', 'UNIQUE', 'VERSION', 'STATE'].map((title) => ({
+    title,
+    align: 'left' as const,
+  }))
   const rows = found.map(({ keyspace, name, unique, version, state, scannedRows }): Cell[] => [
     { text: printable(keyspace) },
     { text: printable(name) },
@@ -65,7 +72,10 @@ async function drop(
     const stored = await listIndexes(store, keyspace, { timeoutMs: options.timeoutMs })
     if (!stored.some((index) => index.name === name)) {
       const names = stored.map((index) => index.name).join(', ')
-      refuseArgument(`${subject} does not exist`, names === '' ? 'see dure index list' : `use one of ${names}`)
+      refuseArgument(
+        `${subject} does not exist`,
+        names === '' ? 'see dure index list' : `use one of ${names}`,
+      )
     }
     await confirmRemoval(context, { name, effect: `deletes ${subject}`, yes: options.yes })
     // A large index takes many commits, so the drop as a whole has no timeout.

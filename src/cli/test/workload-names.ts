@@ -32,6 +32,7 @@ export const workloadNames = [
   'remote-jobs',
   'event-store',
   'projections',
+  'indexes',
   'overlap',
   'convergence',
   'additions',

@@ -7,12 +7,18 @@ import type {
 } from '../../cluster/wire/command/command.ts'
 import type { WireChange } from '../../cluster/wire/envelope/change-batch.ts'
 import { unreachable } from '../../foundation/assert.ts'
-import { concatBytes, equalBytes, text } from '../../foundation/bytes.ts'
+import { concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 
 /** A run does not wait for the expiry of rows that live this long, such as results and cancellation notices of jobs. */
 const LONG_TTL_MS = 5 * 60_000
+
+/** The key as a string. Index entries are not UTF-8, and decoding them as such would give different keys the same string. */
+export function keyText(key: Uint8Array): string {
+  const decoded = text(key)
+  return decoded.includes('\ufffd') ? `${decoded} (${key.join(' ')})` : decoded
+}
 
 export interface ExpectedRow {
   readonly version: number
@@ -79,7 +85,8 @@ export class ExpectedState {
     if (command.logTimeMs > this.logTimeMs) this.logTimeMs = command.logTimeMs
     const happened = command.kind === 'commit' && result.kind === 'committed' && result.version === index
     const all = happened ? this.#numbered(index, command, result) : []
-    const operations = happened ? effective(all, result) : []
+    const own = happened ? effective(all, result) : []
+    const operations = [...own, ...this.#changeMarks(all, own)]
     const removedCount = changes.length - operations.length
     if (removedCount < 0) throw new UnexpectedStep(`entry ${index} reported too few changes`)
     for (const [i, { ordinal, version }] of changes.entries()) {
@@ -98,6 +105,17 @@ export class ExpectedState {
     return held !== undefined && this.logTimeMs <= held.expiresAtMs
   }
 
+  /** The marks for the foreign writes among the `changing` operations of a commit. Workloads write no key too long for its mark. */
+  #changeMarks(all: readonly CommandOperation[], changing: readonly CommandOperation[]): CommandOperation[] {
+    return changing.flatMap(({ key }): CommandOperation[] => {
+      const [, keyspace, rest] = /^([^+\0][^\0]*)\0(.*)$/s.exec(text(key)) ?? []
+      if (keyspace === undefined || !this.rows.has(`+index\0${keyspace}\0defs`)) return []
+      const [record, mark] = ['row', 'dirty'].map((part) => utf8(`+index\0${keyspace}\0${part}\0${rest}`))
+      const isForeign = !all.some((other) => equalBytes(other.key, record!) || equalBytes(other.key, mark!))
+      return isForeign ? [{ kind: 'put', key: mark!, value: new Uint8Array(0) }] : []
+    })
+  }
+
   /** Checks a claim as the commit that moves the rows of its result. The conformance cases check which rows it chooses. */
   #claim(
     index: number,
@@ -110,9 +128,9 @@ export class ExpectedState {
         const source = command.selections[at]!.sources.find(({ prefix }) =>
           equalBytes(prefix, key.subarray(0, prefix.length)),
         )
-        if (source === undefined || this.rows.get(text(key))?.value !== text(value))
+        if (source === undefined || this.rows.get(keyText(key))?.value !== text(value))
           throw new UnexpectedStep(
-            `entry ${index} claimed ${text(key)}, which its sources do not have with that value`,
+            `entry ${index} claimed ${keyText(key)}, which its sources do not have with that value`,
           )
         const moved = concatBytes([source.into, key.subarray(source.prefix.length)])
         return [
@@ -121,8 +139,8 @@ export class ExpectedState {
         ]
       }),
     )
-    const expired = new Set(changes.slice(0, changes.length - operations.length).map(({ key }) => text(key)))
-    const existed = operations.map(({ key }) => this.rows.has(text(key)) && !expired.has(text(key)))
+    const expired = new Set(changes.slice(0, changes.length - operations.length).map(({ key }) => keyText(key)))
+    const existed = operations.map(({ key }) => this.rows.has(keyText(key)) && !expired.has(keyText(key)))
     const commit = { ...command, kind: 'commit', idempotencyKey: '', operations } as const
     this.step(index, commit, { kind: 'committed', version, existed }, changes)
   }
@@ -135,7 +153,7 @@ export class ExpectedState {
     }
     let expired = 0
     for (const change of removed) {
-      const key = text(change.key)
+      const key = keyText(change.key)
       const row = this.rows.get(key)
       if (change.value !== undefined || row === undefined)
         throw new UnexpectedStep(`entry ${index} changed ${key} without a command`)
@@ -181,7 +199,7 @@ export class ExpectedState {
     return operations.map((operation, i) => {
       if (operation.kind !== 'append') return operation
       const { key, count = 1, ...rest } = operation
-      const sequence = text(key)
+      const sequence = keyText(key)
       const last = (this.#counts.get(sequence) ?? 0) + count
       if (numbers?.[i] !== last)
         throw new UnexpectedStep(
@@ -200,23 +218,23 @@ export class ExpectedState {
     changes: readonly WireChange[],
   ): void {
     for (const { key, version } of comparisons) {
-      if ((this.rows.get(text(key))?.version ?? 0) !== version)
+      if ((this.rows.get(keyText(key))?.version ?? 0) !== version)
         throw new UnexpectedStep(
-          `entry ${index} was applied although ${text(key)} does not have version ${version}`,
+          `entry ${index} was applied although ${keyText(key)} does not have version ${version}`,
         )
     }
     for (const [i, operation] of all.entries()) {
-      const existed = this.rows.has(text(operation.key))
+      const existed = this.rows.has(keyText(operation.key))
       if (result.existed[i] !== existed)
         throw new UnexpectedStep(
-          `entry ${index} wrongly reported existed = ${!existed} for ${text(operation.key)}`,
+          `entry ${index} wrongly reported existed = ${!existed} for ${keyText(operation.key)}`,
         )
     }
     for (const [i, operation] of operations.entries()) {
-      const key = text(operation.key)
+      const key = keyText(operation.key)
       const change = changes[i]!
       const row = this.rows.get(key)
-      if (text(change.key) !== key || (change.value === undefined) !== (operation.kind === 'delete'))
+      if (keyText(change.key) !== key || (change.value === undefined) !== (operation.kind === 'delete'))
         throw new UnexpectedStep(`entry ${index} did not report its change to ${key}`)
       if (operation.kind === 'delete') {
         if (row !== undefined) this.#drop(key, row)

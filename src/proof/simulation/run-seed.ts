@@ -8,6 +8,7 @@ import { SimulationError } from '../../runtime/simulated/simulation-error.ts'
 import type { Workload } from '../workloads/workload.ts'
 import { Churn, type ChurnCounts } from './churn/churn.ts'
 import { describeMessage } from './describe-message.ts'
+import { keyText } from './expected-state.ts'
 import { HandoverPartition } from './handover-partition.ts'
 import { Hardware } from './hardware.ts'
 import { BoundedPipeline } from './invariants/bounded-pipeline.ts'
@@ -303,9 +304,9 @@ function compareStates(world: Simulation, cluster: SimulatedCluster, { truth, wr
       world.failure(new BrokenInvariant('convergence', `on node ${id} ${what}`))
     let count = 0
     for (const row of table.scan(userRowKey(utf8('')), undefined)) {
-      const key = text(row.key.subarray(1))
+      const key = keyText(row.key.subarray(1))
       const expected = rows.get(key)
-      const { value, version } = stateMachine.get(utf8(key))
+      const { value, version } = stateMachine.get(row.key.subarray(1))
       const found = `${value === undefined ? 'absent' : text(value)} (version ${version})`
       if (expected?.version !== version || expected.value !== text(value!))
         throw differs(`${key} is ${found}, committed was ${expected?.value} (version ${expected?.version})`)

@@ -6,6 +6,7 @@ import { counter } from './counter/counter.ts'
 import { databases } from './databases/databases.ts'
 import { eventStore } from './event-store/event-store.ts'
 import { flows } from './flows/flows.ts'
+import { indexes } from './indexes/indexes.ts'
 import { jobControl, remoteJobs } from './job-control/job-control.ts'
 import { jobs } from './jobs/jobs.ts'
 import { additions } from './leaderless/additions.ts'
@@ -71,6 +72,7 @@ export const workloads: readonly Workload[] = [
   remoteJobs,
   eventStore,
   projections,
+  indexes,
   overlap,
   convergence,
   additions,

@@ -18,7 +18,9 @@ export async function listIndexes(
   options: CallOptions,
 ): Promise<ListedIndex[]> {
   const listed: ListedIndex[] = []
-  for await (const keyspace of only === undefined ? listNames(store, `${INDEX_KEYSPACE}\0`, options) : [only]) {
+  for await (const keyspace of only === undefined
+    ? listNames(store, `${INDEX_KEYSPACE}\0`, options)
+    : [only]) {
     const layout = new IndexLayout(keyspace)
     for (const index of decodeIndexes(await store.get(layout.definitions, options))) {
       const progress = index.state === 'building' && (await store.get(layout.progress(index.name), options))

@@ -1,0 +1,198 @@
+import type { BlockContext } from '../../../blocks/core/block-context.ts'
+import { Monitor } from '../../../blocks/core/monitor.ts'
+import { Keyspace } from '../../../blocks/keyspace/keyspace.ts'
+import { DureError } from '../../../foundation/errors.ts'
+import { NAME_CHARACTERS_MAX } from '../../../foundation/resource-name.ts'
+import { AnomalyList, conclude, counted } from '../../verify/checks/anomaly-list.ts'
+import { operationsOf, spentOn } from '../../verify/checks/client-operations.ts'
+import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
+import type { CheckResult } from '../../verify/verdict/verdict.ts'
+import { fail, ok } from '../client.ts'
+import { limit, mix, repeat, retried } from '../generator/combinators.ts'
+import { type Answer, PREPARE_TIMEOUT_MS, type Workload } from '../workload.ts'
+import {
+  compareWithScans,
+  type Difference,
+  differenceKinds,
+  findDuplicates,
+  type Item,
+  type Row,
+} from './compare-with-scan.ts'
+
+/** The load writes these rows. Their keys start with `hot`, and their `n` is below `VALUES`. */
+const HOT_ROWS = 12
+const VALUES = 8
+const CODES = 6
+/** Rows that are written only at first, so that a build takes many commits and stores its progress. */
+const COLD_ROWS = 350
+const TTL_MS = 150
+/** The number of calls between releases of the program. Each release rebuilds the index `late`. */
+const CALLS_PER_RELEASE = 80
+/** Errors that no fault of the store can explain. */
+const UNEXPECTED: readonly string[] = ['invalid', 'corrupt', 'internal']
+
+/**
+ * Processes write rows with and without declaring the indexes, some with a TTL, while they upgrade one by one to releases
+ * that add and then rebuild an index. Every index read must agree with full scans before and after it.
+ */
+export const indexes: Workload = {
+  name: 'indexes',
+  description: 'writes rows with and without their indexes, during online builds; index reads agree with full scans',
+  // The indexes need an upgraded cluster too.
+  appends: true,
+  plan({ prefix }) {
+    const name = `indexes-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
+    let calls = 0
+    const write = (f: string) =>
+      repeat(({ random }) => {
+        const [key, n, code, kind] = [HOT_ROWS, VALUES, 2 * CODES, 5].map((count) => random.integer(0, count - 1))
+        return { f, value: [key!, n!, code! < CODES ? code! : null, ['delete', 'expiring'][kind!] ?? 'put'] }
+      })
+    const compare = repeat(({ random }) => {
+      const index = ['late', 'code', 'code'][random.integer(0, 7)] ?? 'n'
+      return { f: 'compare', value: [index, random.integer(0, VALUES / 2), random.integer(0, 3)] }
+    })
+    const last = repeat(() => ({ f: 'compare-all', value: null }))
+    return {
+      load: mix([write('write'), write('write'), write('write-foreign'), compare]),
+      finalReads: retried(limit(1, last)),
+      atLeast: { write: 10, 'write-foreign': 5, compare: 5, 'compare-all': 1 },
+      prepare: (store, runtime) => new Program({ store, runtime }, name).prepare(),
+      open({ store, runtime }) {
+        const program = new Program({ store, runtime }, name)
+        return {
+          async invoke({ f, value }, { timeoutMs }) {
+            const release = 1 + Math.floor(calls++ / CALLS_PER_RELEASE)
+            try {
+              if (f === 'compare') return ok(await program.compare(value as ReadRequest, release, timeoutMs))
+              if (f === 'compare-all') return ok(await program.compareAll(timeoutMs))
+              await program.write(value as WriteRequest, f === 'write-foreign', timeoutMs)
+              return ok([])
+            } catch (error) {
+              return answerTo(error)
+            }
+          },
+        }
+      },
+      check: checkIndexes,
+    }
+  },
+}
+
+type WriteRequest = readonly [key: number, n: number, code: number | null, kind: 'put' | 'expiring' | 'delete']
+/** Bit 0 of `style` reverses the order, and bit 1 makes the pages small. */
+type ReadRequest = readonly [index: 'n' | 'code' | 'late', from: number, style: number]
+
+function answerTo(error: unknown): Answer {
+  if (!(error instanceof DureError)) throw error
+  if (error.code === 'not-unique') return fail(error.code)
+  if (UNEXPECTED.includes(error.code)) return ok([['index-error', error.message]])
+  throw error
+}
+
+/** One process. It upgrades only when it reads the index `late`, so several releases write at the same time. */
+class Program {
+  readonly #context: BlockContext
+  readonly #plain: Keyspace<Item>
+  #indexed!: Keyspace<Item>
+  #release = -1
+
+  constructor(context: BlockContext, name: string) {
+    // Foreign duplicates and undeclared indexes are intended here.
+    this.#context = { ...context, monitor: new Monitor(undefined) }
+    this.#plain = new Keyspace<Item>(context.store, name)
+    this.#upgrade(0)
+  }
+
+  /** The first indexes are declared on the empty keyspace, so the unique one is enforced from the start. */
+  async prepare(): Promise<void> {
+    const options = { timeoutMs: PREPARE_TIMEOUT_MS }
+    await this.#indexed.index('code').ready(options)
+    for (let first = 0; first < COLD_ROWS; first += 25) {
+      const put = (i: number) => ({ kind: 'put', key: `cold${i}`, value: { n: VALUES + (i % 50), isForeign: false } }) as const
+      await this.#indexed.commit({ operations: Array.from({ length: 25 }, (_, i) => put(first + i)) }, options)
+    }
+  }
+
+  async write([key, n, code, kind]: WriteRequest, isForeign: boolean, timeoutMs: number): Promise<void> {
+    const keyspace = isForeign ? this.#plain : this.#indexed
+    if (kind === 'delete') return void (await keyspace.delete(`hot${key}`, { timeoutMs }))
+    const item = { n, isForeign, ...(code !== null && { code }) }
+    await keyspace.put(`hot${key}`, item, { timeoutMs, ...(kind === 'expiring' && { ttlMs: TTL_MS }) })
+  }
+
+  async compare([index, from, style]: ReadRequest, release: number, timeoutMs: number): Promise<Difference[]> {
+    if (index === 'late') this.#upgrade(release)
+    const by = this.#definitions[index].by
+    // Only `late` is read beyond the values of the hot rows, and in large pages.
+    const [to, prefix] = index === 'late' ? [Number.MAX_SAFE_INTEGER, ''] : [VALUES, 'hot']
+    const range = { from, to, reverse: style % 2 === 1, limit: style < 2 || index === 'late' ? 1_000 : 3 }
+    const before = await this.#scan(prefix, timeoutMs)
+    const pages: (readonly Row[])[] = []
+    let next: string | undefined
+    do {
+      const page = await this.#indexed.index(index).list({ ...range, after: next, timeoutMs })
+      pages.push(page.entries)
+      next = page.next
+    } while (next !== undefined)
+    const after = await this.#scan(prefix, timeoutMs)
+    const selects = (item: Item): number | undefined => {
+      const value = by(item)
+      return value !== undefined && value >= from && value < to ? value : undefined
+    }
+    return [
+      ...compareWithScans({ index, selects, reverse: range.reverse, before, pages, after }),
+      ...findDuplicates(after, this.#context.store.guarantees.changeTracking === true),
+    ]
+  }
+
+  /** Reads every index, as a release that is newer than all others. */
+  async compareAll(timeoutMs: number): Promise<Difference[]> {
+    const differences: Difference[] = []
+    for (const index of ['n', 'code', 'late'] as const)
+      differences.push(...(await this.compare([index, 0, 0], 1_000_000, timeoutMs)))
+    return differences
+  }
+
+  get #definitions() {
+    const version = this.#release
+    return {
+      n: { by: ({ n }: Item) => n },
+      code: { by: ({ code }: Item) => code, unique: true },
+      // Each version orders the rows differently, so an entry of an older one is noticed.
+      late: { by: ({ n }: Item) => (n + version) % 13, version },
+    }
+  }
+
+  #upgrade(release: number): void {
+    if (release <= this.#release) return
+    this.#release = release
+    const { late, ...first } = this.#definitions
+    const indexes = release === 0 ? first : { ...first, late }
+    this.#indexed = new Keyspace<Item>(this.#context.store, this.#plain.name, { indexes }, this.#context)
+  }
+
+  async #scan(prefix: string, timeoutMs: number): Promise<Row[]> {
+    const rows: Row[] = []
+    for await (const row of this.#plain.list({ prefix, timeoutMs })) rows.push(row)
+    return rows
+  }
+}
+
+/** The clients compare, because the scans would make the history too large. Each answer lists its differences. */
+function checkIndexes(history: RecordedHistory): CheckResult {
+  const anomalies = new AnomalyList(differenceKinds, {})
+  const calls = operationsOf(history, ['write', 'write-foreign', 'compare', 'compare-all'])
+  const answered = calls.filter(({ outcome }) => outcome === 'ok')
+  for (const { answer, call } of answered) {
+    for (const [kind, explanation] of answer as readonly Difference[])
+      anomalies.add(kind, () => ({ explanation, events: [call] }))
+  }
+  const reads = operationsOf(history, ['compare', 'compare-all']).filter(({ outcome }) => outcome === 'ok')
+  return conclude(anomalies, {
+    subject: 'The indexes',
+    unknown: undefined,
+    valid: `${counted(reads.length, 'index read')}, all of which agree with full scans.`,
+    spent: spentOn(calls.length, HOT_ROWS),
+  })
+}
