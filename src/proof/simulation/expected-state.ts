@@ -139,7 +139,9 @@ export class ExpectedState {
         ]
       }),
     )
-    const expired = new Set(changes.slice(0, changes.length - operations.length).map(({ key }) => keyText(key)))
+    const expired = new Set(
+      changes.slice(0, changes.length - operations.length).map(({ key }) => keyText(key)),
+    )
     const existed = operations.map(({ key }) => this.rows.has(keyText(key)) && !expired.has(keyText(key)))
     const commit = { ...command, kind: 'commit', idempotencyKey: '', operations } as const
     this.step(index, commit, { kind: 'committed', version, existed }, changes)

@@ -84,7 +84,12 @@ const mistakes: Readonly<Record<string, readonly Defect[]>> = {
 }
 
 /** Milliseconds between calls, for workloads whose background work takes longer than the calls. */
-const unhurried: Readonly<Record<string, number>> = { topics: 20, 'event-store': 10, projections: 20, indexes: 10 }
+const unhurried: Readonly<Record<string, number>> = {
+  topics: 20,
+  'event-store': 10,
+  projections: 20,
+  indexes: 10,
+}
 
 /** The run length that these workloads need before some call is certain to have an unknown outcome. */
 const fewCalls: Readonly<Record<string, number>> = {

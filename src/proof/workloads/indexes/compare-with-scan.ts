@@ -32,11 +32,21 @@ export interface Observation {
 }
 
 /** A row with the same version in both scans did not change during the read, so the index must return it exactly once. */
-export function compareWithScans({ index, selects, reverse, before, pages, after }: Observation): Difference[] {
+export function compareWithScans({
+  index,
+  selects,
+  reverse,
+  before,
+  pages,
+  after,
+}: Observation): Difference[] {
   const differences: Difference[] = []
   const listed = pages.flat()
   const report = (kind: Difference[0], { key, version, value }: Row, problem: string): void => {
-    differences.push([kind, `The index ${index} ${problem}: ${key} = ${JSON.stringify(value)} (version ${version}).`])
+    differences.push([
+      kind,
+      `The index ${index} ${problem}: ${key} = ${JSON.stringify(value)} (version ${version}).`,
+    ])
   }
   const versionsBefore = new Map(before.map(({ key, version }) => [key, version]))
   const listings = groupBy(listed, ({ key }) => key)

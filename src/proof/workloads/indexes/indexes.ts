@@ -37,7 +37,8 @@ const UNEXPECTED: readonly string[] = ['invalid', 'corrupt', 'internal']
  */
 export const indexes: Workload = {
   name: 'indexes',
-  description: 'writes rows with and without their indexes, during online builds; index reads agree with full scans',
+  description:
+    'writes rows with and without their indexes, during online builds; index reads agree with full scans',
   // The indexes need an upgraded cluster too.
   appends: true,
   plan({ prefix }) {
@@ -45,7 +46,9 @@ export const indexes: Workload = {
     let calls = 0
     const write = (f: string) =>
       repeat(({ random }) => {
-        const [key, n, code, kind] = [HOT_ROWS, VALUES, 2 * CODES, 5].map((count) => random.integer(0, count - 1))
+        const [key, n, code, kind] = [HOT_ROWS, VALUES, 2 * CODES, 5].map((count) =>
+          random.integer(0, count - 1),
+        )
         return { f, value: [key!, n!, code! < CODES ? code! : null, ['delete', 'expiring'][kind!] ?? 'put'] }
       })
     const compare = repeat(({ random }) => {
@@ -79,7 +82,12 @@ export const indexes: Workload = {
   },
 }
 
-type WriteRequest = readonly [key: number, n: number, code: number | null, kind: 'put' | 'expiring' | 'delete']
+type WriteRequest = readonly [
+  key: number,
+  n: number,
+  code: number | null,
+  kind: 'put' | 'expiring' | 'delete',
+]
 /** Bit 0 of `style` reverses the order, and bit 1 makes the pages small. */
 type ReadRequest = readonly [index: 'n' | 'code' | 'late', from: number, style: number]
 
@@ -109,8 +117,12 @@ class Program {
     const options = { timeoutMs: PREPARE_TIMEOUT_MS }
     await this.#indexed.index('code').ready(options)
     for (let first = 0; first < COLD_ROWS; first += 25) {
-      const put = (i: number) => ({ kind: 'put', key: `cold${i}`, value: { n: VALUES + (i % 50), isForeign: false } }) as const
-      await this.#indexed.commit({ operations: Array.from({ length: 25 }, (_, i) => put(first + i)) }, options)
+      const put = (i: number) =>
+        ({ kind: 'put', key: `cold${i}`, value: { n: VALUES + (i % 50), isForeign: false } }) as const
+      await this.#indexed.commit(
+        { operations: Array.from({ length: 25 }, (_, i) => put(first + i)) },
+        options,
+      )
     }
   }
 
@@ -121,7 +133,11 @@ class Program {
     await keyspace.put(`hot${key}`, item, { timeoutMs, ...(kind === 'expiring' && { ttlMs: TTL_MS }) })
   }
 
-  async compare([index, from, style]: ReadRequest, release: number, timeoutMs: number): Promise<Difference[]> {
+  async compare(
+    [index, from, style]: ReadRequest,
+    release: number,
+    timeoutMs: number,
+  ): Promise<Difference[]> {
     if (index === 'late') this.#upgrade(release)
     const by = this.#definitions[index].by
     // Only `late` is read beyond the values of the hot rows, and in large pages.
