@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
-import { listIndexes } from '../../blocks/keyspace/indexes/inspect.ts'
-import { dropUndeclaredIndex } from '../../blocks/keyspace/indexes/open-indexes.ts'
+import { listIndexes } from '../../blocks/keyspace/inspect.ts'
 import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
+import { Keyspace } from '../../blocks/keyspace/keyspace.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
@@ -79,8 +79,8 @@ async function drop(
     }
     await confirmRemoval(context, { name, effect: `deletes ${subject}`, yes: options.yes })
     // A large index takes many commits, so the drop as a whole has no timeout.
-    const target = { context: { store, runtime: nodeTime }, keyspace, set: undefined }
-    await dropUndeclaredIndex(target, name, { signal: context.shell.interrupted })
+    const rows = new Keyspace(store, keyspace, {}, { store, runtime: nodeTime })
+    await rows.dropIndex(name, { signal: context.shell.interrupted })
   })
   if (options.json) await writeJson(context, { keyspace, name, dropped: true })
   else say(context, `dropped ${subject}`)

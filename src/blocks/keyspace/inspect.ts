@@ -1,9 +1,9 @@
-import { INDEX_KEYSPACE } from '../../../ports/key-value/change-marks.ts'
-import type { CallOptions, KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
-import { listNames } from '../../core/rows/list-names.ts'
-import { progressOf } from './build.ts'
-import { decodeIndexes, type StoredIndex } from './catalog.ts'
-import { IndexLayout } from './index-layout.ts'
+import { INDEX_KEYSPACE } from '../../ports/key-value/change-marks.ts'
+import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import { listNames } from '../core/rows/list-names.ts'
+import { progressOf } from './indexes/build.ts'
+import { decodeIndexes, type StoredIndex } from './indexes/catalog.ts'
+import { IndexLayout } from './indexes/index-layout.ts'
 
 export interface ListedIndex extends StoredIndex {
   readonly keyspace: string
