@@ -141,12 +141,7 @@ export class Dure implements AsyncDisposable {
   /**
    * Creates a keyspace with its own replication or partitioning. Open it with `keyspace`, like any other. Calling it again with the same
    * options does nothing. A leaderless keyspace can stay available during a network partition; `split` shares the load among the nodes.
-   *
-   * ```ts
-   * await dure.createKeyspace('likes', { type: 'counter' })
-   * await dure.keyspace<number>('likes').update('post-7', (count) => count.add(1))
-   * await dure.createKeyspace('visits', { split: 'ring', partitions: 8 })
-   * ```
+   * Examples of options: `{ type: 'counter' }`, `{ copy: 'primary' }`, `{ split: 'ring', partitions: 8 }`.
    *
    * Errors: `invalid` when the keyspace already has keys or was created with other options; `unsupported` outside Dure's engine.
    */

@@ -232,3 +232,41 @@ test.each(SEEDS)(
       expect(left).toEqual(expect.arrayContaining(acknowledged))
     }),
 )
+
+test('a delete ends when a dead member is removed, and the name works on other members', () =>
+  simulate(1, 3, async ({ operator, connect, pause }) => {
+    const application = await connect()
+    const kind = kinds.find(({ name }) => name === 'newest')!
+    await fill(application, kind, 'carts', OLD)
+    await pause(5_000)
+    const deleted = application.dure.deleteKeyspace('carts')
+    await untilStarted(application, 'carts')
+    await operator.kill(3)
+    await expect(deleted).rejects.toThrow('node 3 does not respond')
+    await operator.replace(3, 4)
+    await application.dure.deleteKeyspace('carts', call)
+    for (const node of [5, 6]) await operator.add(node)
+    for (const node of [1, 2]) await operator.remove(node)
+    const later = await connect()
+    await fill(later, kind, 'carts', NEW)
+    await expectOnlyNew(later, kind, 'carts')
+  }))
+
+test.each(SEEDS)('a keyspace is deleted in the middle of a split (seed %i)', (seed) =>
+  simulate(seed, 3, async ({ operator, connect, pause }) => {
+    const application = await connect()
+    const { dure, runtime } = application
+    const kind = kinds.find(({ name }) => name === 'ring')!
+    await fill(application, kind, 'visits', OLD)
+    const deleted = dure.deleteKeyspace('visits', call)
+    await pause(runtime.random.integer(0, 500))
+    // The split may lose the race, in which case it fails.
+    const split = dure.splitKeyspace('visits', { partition: 1 }).catch(() => undefined)
+    await Promise.all([deleted, split])
+    await pause(2_000)
+    expect(operator.storedKeys(/^visits\0/)).toEqual([])
+    await fill(application, kind, 'visits', NEW)
+    await operator.restart()
+    await expectOnlyNew(application, kind, 'visits')
+  }),
+)
