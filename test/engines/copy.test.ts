@@ -44,6 +44,9 @@ const sagaOf = (dure: Dure) => dure.saga<number, unknown>('trip', async (steps) 
 const streamsOf = (dure: Dure) =>
   dure.eventStore<number, number>('sums', { initial: 0, evolve: (sum, add) => sum + add })
 
+const usersOf = (dure: Dure) =>
+  dure.keyspace<string>('users', { indexes: { email: { by: (email) => email, unique: true } } })
+
 /** The highest fencing token or version that the store issues now. */
 async function tokenOf(dure: Dure, above = 0): Promise<number> {
   const lease = await dure.lease({ ttlMs: 10_000 })
@@ -56,6 +59,9 @@ async function tokenOf(dure: Dure, above = 0): Promise<number> {
 async function seed(dure: Dure) {
   const { version } = await dure.keyspace('cities').put('서울', { people: 9_602_000 })
   await dure.keyspace('cache').put('long', 1, { ttlMs: DAY_MS })
+  await usersOf(dure).put('ann', 'ann@example.com')
+  // This writer does not know the index.
+  await dure.keyspace('users').put('bob', 'bob@example.com')
   await dure.queue('mails').add('hello')
   await dure.topic('clicks').publish(1)
   await streamsOf(dure).decide('a', () => [2, 3])
@@ -67,6 +73,8 @@ async function expectSeeded(dure: Dure, { version, token }: Awaited<ReturnType<t
   await tokenOf(dure, token)
   expect(await dure.keyspace('cities').get('서울')).toMatchObject({ value: { people: 9_602_000 }, version })
   expect((await dure.keyspace('cache').get('long')).value).toBe(1)
+  for (const name of ['ann', 'bob'])
+    expect(await usersOf(dure).index('email').get(`${name}@example.com`)).toMatchObject({ key: name })
   const seen: unknown[] = []
   await dure.topic('clicks').publish(2)
   await using _group = await dure.topic('clicks').subscribe('seen', ({ data }) => void seen.push(data))

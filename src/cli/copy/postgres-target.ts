@@ -47,7 +47,7 @@ function obstaclesIn({ spaces, distributedKeyspaces }: Survey): Obstacle[] {
   const found = distributedKeyspaces.map((name) => ({
     name: `keyspace:${name}`,
     what: `the keyspace ${name}, which is split, leaderless or primary`,
-    advice: 'to keep its keys, first move them into a plain keyspace',
+    advice: `to keep its keys, first run dure copy --keyspace ${name} --to-keyspace NEW on the source`,
   }))
   const [users, links] = [spaces.get('+user'), spaces.get('+link')]
   if (users) found.push({ name: 'users', what: `users (${users})`, advice: 'use PostgreSQL roles instead' })

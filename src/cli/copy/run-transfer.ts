@@ -160,7 +160,11 @@ class Report {
     }
     if (resumedRows > 0)
       this.line('good', 'resumed', `after the ${formatCount(resumedRows)} rows of an interrupted attempt`)
-    this.line('good', 'verified', `${formatCount(rows)} rows, ${formatBytes(sizeBytes)}, SHA-256 ${sha256}`)
+    this.line(
+      'good',
+      'verified',
+      `${formatCount(rows)} ${rows === 1 ? 'row' : 'rows'}, ${formatBytes(sizeBytes)}, SHA-256 ${sha256}`,
+    )
     for (const what of leftBehind) this.line('warn', 'omitted', what)
     this.line('good', verb, `${from} to ${target.name}, in ${formatDuration(tookMs)}`)
     this.line('quiet', 'next', next)

@@ -5,6 +5,7 @@ import { rowOfGroup } from '../../cluster/storage/snapshot/partition-rows.ts'
 import type { Row } from '../../cluster/storage/table/table.ts'
 import { text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
+import { keyspaceOfRemoval } from '../../ports/key-value/keyspace-removal.ts'
 import { keyspaceOfSettings } from '../../ports/key-value/keyspace-settings.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { Checksum } from './checksum.ts'
@@ -88,7 +89,8 @@ export class Survey {
     if (name === undefined) return requireWithinLimits(key.subarray(1), rowContent(value))
     this.spaces.set(name, (this.spaces.get(name) ?? 0) + 1)
     const keyspace = keyspaceOfSettings(key.subarray(1))
-    if (keyspace !== undefined) this.distributedKeyspaces.push(keyspace)
+    if (keyspace !== undefined && keyspaceOfRemoval(key.subarray(1)) === undefined)
+      this.distributedKeyspaces.push(keyspace)
   }
 }
 
