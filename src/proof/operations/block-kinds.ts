@@ -176,6 +176,19 @@ const timeToLive: DataKind = {
   has: async ({ dure }, name, id) => (await dure.keyspace(name).get(`${id}`)).exists === (id % 2 === 0),
 }
 
+const indexedOf = (dure: Dure, name: string) =>
+  dure.keyspace<number>(name, { indexes: { id: { by: (id) => id, unique: true } } })
+
+/** Every second write bypasses the index, so its change mark has to survive the operation too. */
+const secondaryIndex: DataKind = {
+  name: 'indexed',
+  title: 'secondary index',
+  create: ({ dure }, name) => indexedOf(dure, name).index('id').ready({ timeoutMs: WAIT_MS }),
+  write: ({ dure }, name, id) =>
+    (id % 2 === 0 ? indexedOf(dure, name) : dure.keyspace<number>(name)).put(`${id}`, id),
+  has: async ({ dure }, name, id) => (await indexedOf(dure, name).index('id').get(id)).key === `${id}`,
+}
+
 /** Each token must exceed all earlier ones, including those that were issued after the backup that was restored. */
 function fencingTokens(): DataKind {
   let highest = 0
@@ -218,5 +231,5 @@ const idempotencyKeys: DataKind = {
 /** For one run: the kinds remember what they have seen. */
 export const blockKinds = (): readonly DataKind[] => [
   ...[queue, topic, saga, schedule, storedSchedule, limiter, eventStore, projection, reservation],
-  ...[timeToLive, fencingTokens(), idempotencyKeys],
+  ...[timeToLive, fencingTokens(), idempotencyKeys, secondaryIndex],
 ]
