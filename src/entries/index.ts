@@ -55,7 +55,7 @@ export {
   type KeyspaceTransaction,
 } from '../blocks/keyspace/keyspace.ts'
 export type { KeyspaceGuarantees } from '../blocks/keyspace/keyspace-guarantees.ts'
-export type { KeyspaceOptions } from '../blocks/keyspace/keyspace-options.ts'
+export type { KeyspaceJoinOptions, KeyspaceOptions } from '../blocks/keyspace/keyspace-options.ts'
 export {
   type KeyspaceChange,
   KeyspaceWatch,

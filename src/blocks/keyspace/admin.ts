@@ -20,6 +20,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { LINKS } from '../../ports/key-value/restore-markers.ts'
 import { type BlockContext, sleep } from '../core/block-context.ts'
 import { hasCode } from '../core/classify-error.ts'
+import { errorText } from '../core/error-text.ts'
 import { type AnyKeyspaceSettings, settingsOf } from './create-keyspace.ts'
 import { checkKeyspace, keyspacePrefix } from './key-codec.ts'
 
@@ -222,9 +223,11 @@ async function removeOnNodes(
     )
   const { version } = await store.get(settingsKey(name), call)
   for (let attempt = 0; attempt < START_ATTEMPTS_MAX; attempt++) {
-    const { isStarted, unreachable } = await store.removeKeyspace({ keyspace: name, action, version }, call)
+    const { isStarted, unreachable } = await store
+      .removeKeyspace({ keyspace: name, action, version }, call)
+      .catch(explainSilence(name, action))
     // An earlier attempt whose response was lost, or another caller, may have started it.
-    const finished = await finishPending(context, name, call)
+    const finished = await finishPending(context, name, call, isStarted ? action : undefined)
     if (isStarted || finished === action || (await store.get(settingsKey(name), call)).version !== version)
       return
     if (unreachable.length > 0) {
@@ -248,23 +251,38 @@ async function removeOnNodes(
 
 const START_OR_REMOVE = 'start each such node, or remove it with dure member remove'
 
+/** Adds to a timeout that a removal may go on without the caller. `action` is undefined if none is known to have been requested. */
+const explainSilence =
+  (name: string, action: Action | undefined) =>
+  (error: unknown): never => {
+    if (action === undefined || !hasCode(error, 'timeout')) throw error
+    throw new DureError(
+      'timeout',
+      `the keyspace ${name} may not be ${action === 'clear' ? 'cleared' : 'deleted'} yet: ${errorText(error)}. If the nodes have started, they finish by themselves: ${action} it again to wait for the end`,
+      { retryable: true, outcome: 'unknown', cause: error },
+    )
+  }
+
 /** Waits for the removal that the nodes are working on, if any, and returns its action. */
 async function finishPending(
   { store, runtime }: BlockContext,
   name: string,
   call: CallOptions,
+  started?: Action,
 ): Promise<Action | undefined> {
   const startedMs = runtime.clock.monotonicMs()
-  let [checkedMs, action] = [startedMs, undefined as Action | undefined]
+  let [checkedMs, action] = [startedMs, started]
   for (; store.removeKeyspace !== undefined; await sleep(runtime, POLL_MS, call.signal)) {
-    const { value } = await store.get(removalKey(name), call)
+    const { value } = await store.get(removalKey(name), call).catch(explainSilence(name, action))
     const record = value && decodeRemoval(value)
     if (record === undefined) break
     action = record.action
     const nowMs = runtime.clock.monotonicMs()
     if (nowMs - checkedMs < Math.max(SILENT_MS_MAX, call.timeoutMs ?? 0)) continue
     checkedMs = nowMs
-    const { unreachable } = await store.removeKeyspace({ keyspace: name, action: 'check' }, call)
+    const { unreachable } = await store
+      .removeKeyspace({ keyspace: name, action: 'check' }, call)
+      .catch(explainSilence(name, action))
     if (unreachable.length === 0 && nowMs - startedMs < WAIT_MS_MAX) continue
     const reason =
       unreachable.length > 0

@@ -4,12 +4,22 @@ import { DureError } from '../../foundation/errors.ts'
 import type { NotInferred } from '../../foundation/not-inferred.ts'
 import type { ReadLevel } from '../../ports/key-value/key-value-store.ts'
 import { notInWatches, rangeNames, watchNames } from '../../ports/key-value/names.ts'
+import type { OpenTransaction } from '../transaction/open-transaction.ts'
 import type { IndexDefinitions } from './indexes/index-definition.ts'
 import type { IndexValue } from './indexes/index-value.ts'
 import type { KeyspaceWatchOptions } from './keyspace-watch.ts'
 import type { ListOptions } from './list-options.ts'
 import type { StandardSchema } from './standard-schema.ts'
 import { jsonCodec, type ValueCodec, withOwnBytes } from './value-codec.ts'
+
+/** The option by which `put`, `delete` and `commit` join an SQL transaction. */
+export interface KeyspaceJoinOptions {
+  /**
+   * An open SQL transaction in the store's PostgreSQL database. The write commits or rolls back with it, and other writers
+   * wait until it ends. In `dure.transact`, use `tx.put` or `tx.delete` instead.
+   */
+  readonly tx?: OpenTransaction | undefined
+}
 
 export interface KeyspaceOptions<Value, Indexes = Record<string, IndexValue>> {
   /**

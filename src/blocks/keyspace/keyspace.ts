@@ -27,7 +27,6 @@ import type { Version } from '../../ports/key-value/version.ts'
 import type { Change } from '../../ports/key-value/watch.ts'
 import { inSpan, inSpanOfLoop } from '../../tracing/in-span.ts'
 import type { BlockContext } from '../core/block-context.ts'
-import type { OpenTransaction } from '../transaction/open-transaction.ts'
 import { isDureTx, sqlTransactionOf } from '../transaction/open-transaction.ts'
 import { settingsOf } from './create-keyspace.ts'
 import type { IndexSet } from './indexes/index-set.ts'
@@ -40,6 +39,7 @@ import { type KeyspaceGuarantees, keyspaceGuarantees } from './keyspace-guarante
 import {
   checkWatchRange,
   codecOf,
+  type KeyspaceJoinOptions,
   type KeyspaceOptions,
   keyspaceWatchNames,
   listNames,
@@ -161,7 +161,7 @@ export class Keyspace<Value, Indexes = any> {
   }
 
   /** Writes a value. With `ttlMs` or a `lease` the entry expires; otherwise it is permanent. */
-  async put(key: string, value: Value, options?: PutOptions): Promise<Written> {
+  async put(key: string, value: Value, options?: PutOptions & KeyspaceJoinOptions): Promise<Written> {
     const stored = this.#key(key)
     const call = this.#writeOptions(options)
     const bytes = await this.#codec.encode(value)
@@ -203,7 +203,7 @@ export class Keyspace<Value, Indexes = any> {
     )
   }
 
-  async delete(key: string, options?: WriteOptions): Promise<Deleted> {
+  async delete(key: string, options?: WriteOptions & KeyspaceJoinOptions): Promise<Deleted> {
     return this.#inSpan('delete', () => this.#writes.delete(this.#key(key), this.#writeOptions(options)))
   }
 
@@ -326,7 +326,7 @@ export class Keyspace<Value, Indexes = any> {
   }
 
   /** Applies several changes atomically, with the guarantees of `KeyValueStore.commit`. */
-  async commit(changes: KeyspaceTransaction<Value>, options?: SessionOptions) {
+  async commit(changes: KeyspaceTransaction<Value>, options?: SessionOptions & KeyspaceJoinOptions) {
     validateTransactionShape(changes)
     if ((changes as Pick<Transaction, 'ranges'>).ranges !== undefined) {
       throw new DureError('invalid', 'keyspace.commit cannot compare ranges: use `dure.store.commit`')
@@ -360,7 +360,7 @@ export class Keyspace<Value, Indexes = any> {
   #writeOptions<Options extends object>(options: Options | undefined): Options | undefined {
     // The store rejects options that are not an object.
     if (typeof options !== 'object' || options === null || Array.isArray(options)) return options
-    const { tx } = options as { readonly tx?: OpenTransaction }
+    const { tx } = options as KeyspaceJoinOptions
     if (typeof tx !== 'object' || tx === null) return { ...options }
     if (isDureTx(tx))
       refuseArgument('a keyspace was given the tx of dure.transact', 'use tx.put or tx.delete')

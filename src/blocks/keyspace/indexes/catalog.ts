@@ -128,7 +128,7 @@ function isNew({ where }: IndexedKeyspace, own: DeclaredIndex, stored: StoredInd
   )
 }
 
-async function requirePlainKeyspace(
+export async function requirePlainKeyspace(
   { context, name, where }: IndexedKeyspace,
   call: IndexCall,
 ): Promise<void> {

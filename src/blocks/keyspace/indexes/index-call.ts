@@ -14,6 +14,7 @@ export class IndexCall {
   readonly #context: BlockContext
   readonly #where: string
   readonly #options: SqlCallOptions
+  readonly #timeoutMs: number | undefined
   readonly #deadlineMs: number
   /** The probable cause, if the call times out now. */
   obstacle = 'the store was too slow'
@@ -22,6 +23,7 @@ export class IndexCall {
   constructor(context: BlockContext, where: string, { signal, timeoutMs, tx }: SqlCallOptions) {
     this.#context = context
     this.#where = where
+    this.#timeoutMs = timeoutMs
     this.#options = tx === undefined ? { signal } : { signal, tx }
     this.#deadlineMs = context.runtime.clock.monotonicMs() + (timeoutMs ?? Number.POSITIVE_INFINITY)
   }
@@ -42,6 +44,18 @@ export class IndexCall {
     throw new DureError('timeout', `${this.#where}: the call timed out: ${this.obstacle}`, {
       retryable: true,
     })
+  }
+
+  /** Runs reads. The store's timeout names only the time that was left for one request, so this adds that of the call. */
+  async reading<Result>(read: () => Promise<Result>): Promise<Result> {
+    try {
+      return await read()
+    } catch (cause) {
+      if (!(cause instanceof DureError) || cause.code !== 'timeout') throw cause
+      if (this.#timeoutMs === undefined || cause.message.startsWith(this.#where)) throw cause
+      const message = `${this.#where}: an index read did not finish within its timeout of ${Math.round(this.#timeoutMs)} ms; its last request failed with: ${cause.message}`
+      throw new DureError('timeout', message, { retryable: true, cause })
+    }
   }
 
   /** Reads any number of keys. Up to `limits.commitOperationsMax` of them come from one snapshot. */

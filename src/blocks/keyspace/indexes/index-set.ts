@@ -1,6 +1,7 @@
 import { DureError } from '../../../foundation/errors.ts'
 import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { SqlCallOptions } from '../../../ports/key-value/sql-transaction.ts'
+import type { Version } from '../../../ports/key-value/version.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { aborted, unlessAborted } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
@@ -20,6 +21,10 @@ export class IndexSet {
   #firstLoad: Promise<Catalog> | undefined
   /** Whether the latest write found new rows and unused values. The next one then assumes the same, and skips its reads. */
   expectsInsert = true
+  /** The version of the definitions at which a write found too many rows to check a unique value by a scan. */
+  tooLargeToScanAt: Version | undefined
+  /** The indexes in which an empty read has already been checked for a value of the wrong shape. */
+  readonly shapeChecked = new Set<string>()
 
   constructor(space: IndexedKeyspace) {
     this.space = space

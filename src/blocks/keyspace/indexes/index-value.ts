@@ -52,6 +52,9 @@ export function encodeIndexPrefix(prefix: unknown, subject: string): Binary {
   )
 }
 
+/** Whether an encoded value is an array. Arrays sort after all other values. */
+export const isCompound = (encoded: Binary): boolean => encoded.startsWith(ARRAY)
+
 /** Returns the offset just after the encoded value that starts at `start`. */
 export function endOfValue(encoded: Binary, start = 0): number {
   const tag = encoded[start]

@@ -22,6 +22,7 @@ import {
 } from '../../../ports/key-value/validation.ts'
 import { absent } from '../../../ports/key-value/version.ts'
 import { hasCode } from '../../core/classify-error.ts'
+import { requirePlainKeyspace } from './catalog.ts'
 import type { IndexCall } from './index-call.ts'
 import type { IndexSet } from './index-set.ts'
 import { binaryOfText, toBinary } from './index-value.ts'
@@ -74,9 +75,23 @@ export class IndexedWrites {
 
   async #commit(transaction: Transaction, options: SessionOptions = {}): Promise<CommitResult> {
     validateTransaction(transaction, anyLease)
+    const call = this.#set.call(options)
+    try {
+      return await this.#commitWithEntries(transaction, options, call)
+    } catch (error) {
+      // The name may have been created again as another kind, whose refusal would not mention the indexes.
+      if (hasCode(error, 'unsupported')) await requirePlainKeyspace(this.#set.space, call)
+      throw error
+    }
+  }
+
+  async #commitWithEntries(
+    transaction: Transaction,
+    options: SessionOptions,
+    call: IndexCall,
+  ): Promise<CommitResult> {
     const { comparisons = [], operations, idempotencyKey } = transaction
     const set = this.#set
-    const call = set.call(options)
     const planner = await WritePlanner.of(set, operations, call)
     const receipt = idempotencyKey === undefined ? undefined : new Receipt(set, idempotencyKey, transaction)
     const assumesInsert = set.expectsInsert && operations.every(({ kind }) => kind === 'put')

@@ -2,7 +2,9 @@ import { expect, expectTypeOf, onTestFinished, test } from 'vitest'
 import { z } from 'zod'
 import { Dure, DureError, type Keyspace, type KeyValueStore } from '../../../entries/index.ts'
 import { testDure } from '../../../entries/testing.ts'
-import { text } from '../../../foundation/bytes.ts'
+import { text, utf8 } from '../../../foundation/bytes.ts'
+import { settingsKey } from '../../../ports/key-value/keyspace-settings.ts'
+import { absent } from '../../../ports/key-value/version.ts'
 
 interface Item {
   readonly n: number
@@ -126,6 +128,79 @@ test('a unique index on a small keyspace is enforced by the first write, and rep
   await expect(items.put('c', { n: 1, code: 'x' })).rejects.toMatchObject({ code: 'not-unique' })
   expect(events).toEqual(['not-unique'])
   await items.put('a', { n: 2, code: 'x' })
+})
+
+test('an open handle enforces a unique index on few rows, although its new build makes no progress', async () => {
+  const { dure, plain } = await setUp()
+  const items = clientWith(dure, {
+    commit: (transaction, options) =>
+      transaction.operations.some(({ key }) => /^\+index.*\0old$/s.test(text(key))) &&
+      !transaction.operations.some(({ key }) => text(key).startsWith('items'))
+        ? Promise.reject(new DureError('closed', 'the build has stopped'))
+        : dure.store.commit(transaction, options),
+  }).keyspace<Item>('items', { indexes })
+  await items.put('a', { n: 1 })
+  await dure.deleteKeyspace('items')
+  await plain.put('old', { n: 1, code: 'x' })
+  for (const key of ['b', 'c'])
+    await expect(items.put(key, { n: 1, code: 'x' })).rejects.toMatchObject({ code: 'not-unique' })
+  await items.put('b', { n: 1, code: 'y' })
+  expect(await items.index('code').state()).toMatchObject({ state: 'building' })
+  await items.put('old', { n: 2, code: 'x' })
+})
+
+test('an empty read with a value of the wrong shape is reported', async () => {
+  const { dure, events } = await setUp()
+  const pairs = dure.keyspace<Item>('pairs', {
+    indexes: { n: indexes.n, pair: { by: ({ n }) => ['a', n] } },
+  })
+  await pairs.put('a', { n: 1 })
+  await pairs.index('pair').list({ prefix: ['b'] })
+  await pairs.index('n').list({ equals: 2 })
+  expect(events).toEqual([])
+  await pairs.index('pair').list({ prefix: 'a' })
+  expect(events).toEqual(['index-lookup-shape'])
+})
+
+test('a write names the indexes after the keyspace was created again as another kind', async () => {
+  const { dure, items } = await setUp()
+  await items.put('a', { n: 1 })
+  let isPrimary = false
+  const stale = clientWith(dure, {
+    commit: (transaction, options) =>
+      isPrimary
+        ? Promise.reject(new DureError('unsupported', 'it has its own primary'))
+        : dure.store.commit(transaction, options),
+    get: async (key, options) =>
+      isPrimary && text(key) === text(settingsKey('items'))
+        ? { exists: true, value: utf8('{"copy":"primary","copies":3,"acknowledge":2}'), version: absent }
+        : dure.store.get(key, options),
+  }).keyspace<Item>('items', { indexes })
+  await stale.put('b', { n: 2 })
+  isPrimary = true
+  await expect(stale.put('c', { n: 3 })).rejects.toThrow('cannot write a row and its index entries')
+})
+
+test('a timeout of a read or a removal names the keyspace', async () => {
+  const { dure } = await setUp()
+  const timeOut = () => Promise.reject(new DureError('timeout', 'the node did not respond in time'))
+  const items = clientWith(dure, { get: timeOut }).keyspace<Item>('items', { indexes })
+  await expect(items.index('n').state()).rejects.toThrow(/keyspace items: .* timeout of 5000 ms/)
+  const value = utf8('{"copy":"primary","copies":3,"acknowledge":2}')
+  const slow = clientWith(dure, {
+    removeKeyspace: timeOut,
+    get: async (key, options) =>
+      text(key) === text(settingsKey('items'))
+        ? { exists: true, value, version: absent }
+        : dure.store.get(key, options),
+  })
+  await expect(slow.deleteKeyspace('items')).rejects.toThrow('the keyspace items may not be deleted yet')
+})
+
+test('the writes of a keyspace accept an SQL transaction', () => {
+  type Options<Name extends 'put' | 'delete' | 'commit'> = Required<Parameters<Keyspace<Item>[Name]>>
+  expectTypeOf<NonNullable<Options<'put'>[2]>>().toHaveProperty('tx')
+  expectTypeOf<NonNullable<Options<'delete' | 'commit'>[1]>>().toHaveProperty('tx')
 })
 
 test('a foreign row that cannot be indexed is reported, and blocks nothing', async () => {

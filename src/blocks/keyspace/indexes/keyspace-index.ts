@@ -20,6 +20,7 @@ import { restOf, SKIPPED, slotOf } from './index-layout.ts'
 import { boundsOf, type IndexRange, indexRangeNames, tokenOf } from './index-range.ts'
 import type { IndexSet } from './index-set.ts'
 import { type IndexValue, textOfBinary } from './index-value.ts'
+import { warnOfWrongShape } from './lookup-shape.ts'
 import { type Hit, IndexRead, type ReadRequest, type TransactionReads } from './read-index.ts'
 import { Repair } from './repair.ts'
 
@@ -116,8 +117,9 @@ export class KeyspaceIndex<Value, By = IndexValue> {
         `${where}: get needs a unique index, and ${this.name} is not`,
         'use list({ equals: value })',
       )
-    const bounds = boundsOf(this.name, { equals: value as IndexValue })
-    const [first, second] = await this.#read('get', { bounds, count: 2 }, options)
+    const range = { equals: value as IndexValue }
+    const bounds = boundsOf(this.name, range)
+    const [first, second] = await this.#read('get', range, { bounds, count: 2 }, options)
     if (first === undefined) return { exists: false, key: undefined, value: undefined, version: absent }
     if (second === undefined) return { exists: true, ...(first.entry as ListedEntry<Value>) }
     const keys = [first, second].map(({ entry }) => JSON.stringify(entry.key)).join(' and ')
@@ -133,8 +135,9 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     const { limit = 100, after, onUnreadable } = options
     checkPageSize(limit)
     checkOnUnreadable(onUnreadable)
-    const bounds = boundsOf(this.name, options as IndexRange, after)
-    const hits = await this.#read('list', { bounds, count: limit + 1, onUnreadable }, options)
+    const range = options as IndexRange
+    const bounds = boundsOf(this.name, range, after)
+    const hits = await this.#read('list', range, { bounds, count: limit + 1, onUnreadable }, options)
     return {
       entries: hits.slice(0, limit).map(({ entry }) => entry as ListedEntry<Value>),
       next: hits.length > limit ? tokenOf(this.name, bounds, hits[limit - 1]!.position) : undefined,
@@ -144,8 +147,12 @@ export class KeyspaceIndex<Value, By = IndexValue> {
   /** Reports whether the index is complete. Like every use of the index, it starts or continues the build. */
   async state(options?: CallOptions): Promise<IndexState> {
     validateCallOptions(options)
-    const { layout } = this.#set.space
     const call = this.#set.call(options)
+    return call.reading(() => this.#state(call))
+  }
+
+  async #state(call: IndexCall): Promise<IndexState> {
+    const { layout } = this.#set.space
     const catalog = await this.#set.load(call)
     const state = catalog.unknown.includes(this.name)
       ? 'outdated'
@@ -173,6 +180,7 @@ export class KeyspaceIndex<Value, By = IndexValue> {
 
   #read(
     verb: 'get' | 'list',
+    range: IndexRange,
     request: ReadRequest,
     { tx, signal, timeoutMs }: IndexReadOptions,
   ): Promise<Hit[]> {
@@ -180,18 +188,20 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     validateCallOptions({ signal, timeoutMs })
     const { call, reads } =
       tx === undefined ? { call: set.call({ signal, timeoutMs }), reads: undefined } : join(tx, set)
-    return inSpan({}, { name: `${verb} ${set.space.name}.${this.name}` }, async () => {
+    const readHits = async (): Promise<Hit[]> => {
       let catalog =
         set.cached?.isReady(this.#index) && reads === undefined ? set.cached : await this.#readyCatalog(call)
       for (let attempt = 1; ; attempt++) {
         const read = new IndexRead(set.space, this.#index, catalog, call, reads)
         const hits = await read.run(request)
+        if (hits.length === 0) await warnOfWrongShape(set, this.name, range, call)
         if (reads !== undefined) return hits
         if (!(await isCurrent(catalog, call))) catalog = await this.#readyCatalog(call)
         else if (verb === 'list' || hits.length > 0 || !read.sawStaleEntry || attempt >= GET_ATTEMPTS)
           return hits
       }
-    })
+    }
+    return inSpan({}, { name: `${verb} ${set.space.name}.${this.name}` }, () => call.reading(readHits))
   }
 
   async #readyCatalog(call: IndexCall): Promise<Catalog> {

@@ -40,8 +40,10 @@ interface UniqueClaim {
   readonly write: RowWrite
 }
 
-/** The first write waits this long for the build of a unique index, so that a small keyspace enforces it at once. */
+/** The first write waits this long for the build of a unique index, which usually makes a scan unnecessary. */
 const UNIQUE_BUILD_WAIT_MS = 1_000
+/** While a unique index is being built, a write checks its values against the rows, if there are at most this many. */
+const UNIQUE_SCAN_ROWS_MAX = 1_000
 
 /** Plans the index changes for puts and deletes of one keyspace. */
 export class WritePlanner {
@@ -86,6 +88,7 @@ export class WritePlanner {
     const catalog = await this.#catalog()
     const { layout } = this.#space
     const { slots, claims } = this.#slots(catalog)
+    if (this.#claimsToScan(catalog, claims).length > 0) return this.afterReading(false)
     if (claims.length > 0)
       await this.#space.context.store.syncChangeMarks?.(this.#space.name, this.#call.options())
     const records = this.#writes.map(({ key }) => ({ key: layout.record(key), version: absent }))
@@ -129,6 +132,7 @@ export class WritePlanner {
         repairs = true
         continue
       }
+      await this.#checkUnindexedRows(catalog, claims)
       this.#set.expectsInsert = found.every(({ exists }) => !exists)
       const records = this.#writes.map(({ key }, i) => ({
         key: layout.record(key),
@@ -212,16 +216,52 @@ export class WritePlanner {
     return stale.length === 0
   }
 
+  #claimsToScan(catalog: Catalog, claims: readonly UniqueClaim[]): readonly UniqueClaim[] {
+    if (this.#set.tooLargeToScanAt === catalog.comparison.version) return []
+    return claims.filter(({ index }) => !catalog.isReady(index))
+  }
+
+  /**
+   * Throws `not-unique` if a row that the build may not have reached has a claimed value. A row that is written after
+   * the scan gets an entry, a pending entry or a mark, and the commit compares all three.
+   */
+  async #checkUnindexedRows(catalog: Catalog, all: readonly UniqueClaim[]): Promise<void> {
+    const claims = this.#claimsToScan(catalog, all)
+    if (claims.length === 0) return
+    const range = prefixRange(this.#space.layout.row(''))
+    const keys = await this.#call.range(range, { limit: UNIQUE_SCAN_ROWS_MAX + 1, valueBytesMax: 0 })
+    if (keys.length > UNIQUE_SCAN_ROWS_MAX) {
+      this.#set.tooLargeToScanAt = catalog.comparison.version
+      return
+    }
+    const indexes = new Set(claims.map(({ index }) => index))
+    const holders = new Map<Slot | undefined, Binary[]>(claims.map(({ slot }) => [slot, []]))
+    for await (const row of this.#space.context.store.range(range, this.#call.options())) {
+      const key = restOf(row.key, range.from)
+      for (const index of indexes) holders.get(await this.#slotOfRow(index, key, row.value))?.push(key)
+    }
+    for (const claim of claims) {
+      const found = holders.get(claim.slot)!
+      if (found.includes(claim.write.key)) continue
+      const other = found.find((key) => !this.#writes.some((write) => write.key === key))
+      if (other !== undefined) throw this.#violation(claim, other)
+    }
+  }
+
   async #holds(key: Binary, { index, slot }: UniqueClaim): Promise<boolean> {
+    const { context, layout } = this.#space
+    const row = await context.store.get(layout.row(key), this.#call.options())
+    return row.exists && (await this.#slotOfRow(index, key, row.value)) === slot
+  }
+
+  async #slotOfRow(index: DeclaredIndex, key: Binary, bytes: Uint8Array): Promise<Slot | undefined> {
     const space = this.#space
-    const row = await space.context.store.get(space.layout.row(key), this.#call.options())
-    if (!row.exists) return false
     try {
-      const value = indexValueOf(space, index, key, await space.read(textOfBinary(key), row.value))
-      return value !== undefined && slotOf(index.name, value) === slot
+      const value = indexValueOf(space, index, key, await space.read(textOfBinary(key), bytes))
+      return value === undefined ? undefined : slotOf(index.name, value)
     } catch {
-      // The row cannot be indexed. The repair that follows reports it.
-      return false
+      // The row cannot be indexed. The repair or the build reports it.
+      return undefined
     }
   }
 

@@ -9,6 +9,7 @@ import { boundsOf, indexRangeNames, isWithin, tokenOf } from './index-range.ts'
 import type { IndexSet } from './index-set.ts'
 import { binaryOfText } from './index-value.ts'
 import { isCurrent } from './keyspace-index.ts'
+import { warnOfWrongShape } from './lookup-shape.ts'
 import { type Hit, hitOf, IndexRead, sortHits } from './read-index.ts'
 
 /** Runs a query in the order of an index. While the index is incomplete, a scan gives the same pages and tokens. */
@@ -44,6 +45,7 @@ export async function queryIndex<Value>(
   for (; catalog.isReady(index); catalog = await set.load(call)) {
     const request = { bounds, count: limit + 1, where: isWanted, onUnreadable }
     const hits = await new IndexRead(set.space, index, catalog, call).run(request)
+    if (hits.length === 0) await warnOfWrongShape(set, index.name, range, call)
     if (await isCurrent(catalog, call)) return { ...pageOf(hits), index: index.name }
   }
 
