@@ -292,6 +292,16 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
   })
 })
 
+test('a source without data is refused', async () => {
+  const [from, to] = [join(root, 'empty'), join(root, 'empty-again')]
+  await using({ directory: from }, async () => {})
+  expect(await run('copy', '--from', from, '--to', to)).toMatchObject({
+    code: 64,
+    stderr: expect.stringContaining('has no data'),
+  })
+  expect(existsSync(to)).toBe(false)
+})
+
 test('a copy replaces what a killed copy left in a directory, and nothing else', async () => {
   const [from, to] = [join(root, 'plain'), join(root, 'plain-again')]
   const seeded = await using({ directory: from }, async (dure) => {
@@ -317,11 +327,22 @@ test.runIf(requireEtcd())(
     await source.keyspace('cache').put('leased', 1, { lease: await source.lease({ ttlMs: 60_000 }) })
     await source.keyspace('cache').put('short', 1, { ttlMs: 2_000 })
     const to = join(root, 'from-etcd')
+    const args = ['copy', '--from', `etcd://${cluster.endpoints}`, '--embedded', '--allow-connected']
+    for (const [flags, message] of [
+      [['--from-prefix', 'other/'], 'has no data: check that --from-prefix (now "other/")'],
+      [['--from-prefix', 'shop'], 'use --from-prefix "shop/"'],
+      [[], 'use --from-prefix "shop/"'],
+    ] as const)
+      expect(await run(...args, '--to', to, ...flags)).toMatchObject({
+        code: 64,
+        stderr: expect.stringContaining(message),
+      })
     await copy(`etcd://${cluster.endpoints}`, to, '--from-prefix', 'shop/', '--embedded', '--allow-connected')
     await using({ directory: to }, async (dure) => {
       await expectSeeded(dure, seeded)
       await expect.poll(async () => (await all(dure.keyspace('cache').list())).length, SOON).toBe(1)
     })
+    expect((await run(...args, '--to', join(root, 'nested'), '--allow-nested')).stderr).toContain('verified')
   },
   60_000,
 )

@@ -179,7 +179,7 @@ export function requireEmpty(into: string, purpose: Purpose): void {
   const some = names.slice(0, 3).join(', ') + (names.length > 3 ? ', …' : '')
   throw new DureError(
     'invalid',
-    `${into} is not empty (${some}): a ${purpose} creates a new cluster and never overwrites one; name a directory that is empty or does not exist`,
+    `${into} is not empty (${some}): a ${purpose} creates a new store and never overwrites one; name a directory that is empty or does not exist`,
   )
 }
 

@@ -13,6 +13,7 @@ interface CopyCommandOptions extends GlobalOptions, TargetOptions {
   readonly to?: string
   readonly fromSchema?: string
   readonly fromPrefix?: string
+  readonly allowNested?: boolean
   readonly waitMs: number
   readonly allowConnected?: boolean
 }
@@ -32,6 +33,7 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
   withTargetOptions(command)
     .option('--from-schema <name>', 'schema of a PostgreSQL source (default: dure)')
     .option('--from-prefix <prefix>', 'keyPrefix of an etcd source')
+    .option('--allow-nested', 'copy from etcd although another store has a longer keyPrefix')
     .option(
       '--wait-ms <ms>',
       'how long to wait for the leases of stopped programs to expire',

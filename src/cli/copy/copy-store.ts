@@ -10,6 +10,8 @@ const QUIET_MS = 500
 export interface CopyOptions {
   /** The source, for messages. */
   readonly name: string
+  /** What to check if the source has no rows. */
+  readonly emptyAdvice: string
   /** How long to wait for the leases of stopped programs to expire. */
   readonly waitMs: number
   readonly allowConnected: boolean
@@ -26,7 +28,7 @@ export interface CopyOptions {
  * 3. Compares that snapshot with a later one, which is then written to the sink and read back.
  * 4. Compares it with a last snapshot. Only then can the target be opened.
  *
- * Errors: `comparison-failed` if the source is in use; those of the source and the sink.
+ * Errors: `comparison-failed` if the source is in use; `invalid` if it has no rows; those of the source and the sink.
  */
 export async function copyStore(source: Source, sink: Sink, options: CopyOptions): Promise<Transferred> {
   const { name, signal, onProgress } = options
@@ -37,6 +39,8 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
     })
   let snapshot = await idleSnapshot(source, options)
   let survey = await surveyOf(snapshot, 'reading')
+  if (survey.rows === 0)
+    throw new DureError('invalid', `${name} has no data: ${options.emptyAdvice}. Nothing was copied`)
   sink.check(survey)
 
   const requireUnchanged = async (when: string): Promise<void> => {

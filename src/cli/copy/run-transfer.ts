@@ -11,11 +11,11 @@ import { copyStore } from './copy-store.ts'
 import { openDirectoryTarget } from './directory-target.ts'
 import { openPostgresTarget } from './postgres-target.ts'
 import type { Sink, Transferred } from './sink.ts'
-import { openSource, type SourceOptions } from './sources.ts'
+import { emptySourceAdvice, openSource, type SourceOptions } from './sources.ts'
 import { Survey } from './survey.ts'
 import { nextStep, type PostgresTarget, type Target } from './target-options.ts'
 
-interface RunOptions extends GlobalOptions, Pick<SourceOptions, 'fromSchema' | 'fromPrefix'> {
+interface RunOptions extends GlobalOptions, Pick<SourceOptions, 'fromSchema' | 'fromPrefix' | 'allowNested'> {
   readonly waitMs: number
   readonly allowConnected?: boolean
 }
@@ -34,6 +34,7 @@ export async function runCopy(
     try {
       return await copyStore(source, sink, {
         name: from.name,
+        emptyAdvice: emptySourceAdvice(from, options),
         waitMs: options.waitMs,
         allowConnected: options.allowConnected === true,
         signal,

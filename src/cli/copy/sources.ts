@@ -48,6 +48,7 @@ export interface Source {
 export interface SourceOptions {
   readonly fromSchema?: string
   readonly fromPrefix?: string
+  readonly allowNested?: boolean
   readonly certificates?: string
   readonly timeoutMs: number
   readonly env: NodeJS.ProcessEnv
@@ -62,6 +63,8 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
     throw new DureError('invalid', '--from-schema applies only to a PostgreSQL source: omit it')
   if (fromPrefix !== undefined && address.kind !== 'etcd')
     throw new DureError('invalid', '--from-prefix applies only to an etcd source: omit it')
+  if (options.allowNested && address.kind !== 'etcd')
+    throw new DureError('invalid', '--allow-nested applies only to an etcd source: omit it')
   if ((certificates !== undefined) !== (address.kind === 'cluster' && address.isSecure))
     throw new DureError('invalid', '--certificates and --from https://… go together: use both, or neither')
   switch (address.kind) {
@@ -69,9 +72,9 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
       return converted(await openPostgresSource({ url: address.url, schema: fromSchema ?? 'dure' }))
     case 'etcd': {
       const endpoints = address.hosts.map((host) => (address.isSecure ? `https://${host}` : host))
-      return converted(
-        new EtcdSource({ endpoints, keyPrefix: fromPrefix ?? '', ...etcdLogin(env) }, timeoutMs),
-      )
+      const keyPrefix = fromPrefix ?? ''
+      const onNested = options.allowNested ? undefined : (found: string) => refuseNested(keyPrefix, found)
+      return converted(new EtcdSource({ endpoints, keyPrefix, ...etcdLogin(env) }, timeoutMs, onNested))
     }
     case 'cluster':
       return clusterSource(
@@ -81,6 +84,33 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
       )
     case 'directory':
       return sourceIn(address.path, options)
+  }
+}
+
+/** The keys of such a store would keep a part of their prefix, so its programs would find no data in the target. */
+function refuseNested(keyPrefix: string, nestedPrefix: string): never {
+  const [asked, found] = [JSON.stringify(keyPrefix), JSON.stringify(nestedPrefix)]
+  const advice = `to copy that store, use --from-prefix ${found}. If your programs do use ${asked}, add --allow-nested`
+  throw new DureError(
+    'invalid',
+    `asked to copy the etcd keys with the prefix ${asked}, but they include a store with the keyPrefix ${found}: ${advice}. Nothing was copied`,
+  )
+}
+
+/** What to check if the source has no rows. */
+export function emptySourceAdvice(
+  { kind }: StoreAddress,
+  options: Pick<SourceOptions, 'fromSchema' | 'fromPrefix'>,
+): string {
+  switch (kind) {
+    case 'etcd':
+      return `check that --from-prefix (now ${JSON.stringify(options.fromPrefix ?? '')}) is the keyPrefix of your programs`
+    case 'postgres':
+      return `check that the database and --from-schema (now ${JSON.stringify(options.fromSchema ?? 'dure')}) are those of your programs`
+    case 'cluster':
+      return 'check that --from names the cluster of your programs'
+    case 'directory':
+      return 'check that --from names the directory of your programs; a relative path depends on where they were started'
   }
 }
 

@@ -19,6 +19,7 @@ import { Call } from '../core/call.ts'
 import { Connections } from './connection/connections.ts'
 import { EtcdStore } from './etcd-store.ts'
 import { type EtcdRange, Keys } from './keys.ts'
+import { NestedStores } from './nested-stores.ts'
 import type { EtcdOptions } from './options.ts'
 import { Rpc } from './rpc.ts'
 import { decodeKeyValue, decodeRange, encodeRange, type KeyValue } from './wire/key-value-messages.ts'
@@ -42,8 +43,11 @@ export class EtcdSource implements RecordSource {
   readonly #rpc: Rpc
   readonly #store: KeyValueStore
   readonly #timeoutMs: number
+  readonly #onNestedStore: ((keyPrefix: string) => void) | undefined
 
-  constructor(options: EtcdOptions, timeoutMs: number) {
+  /** `onNestedStore` is called for each row that belongs to a store with a longer `keyPrefix`. It may throw to end the read. */
+  constructor(options: EtcdOptions, timeoutMs: number, onNestedStore?: (keyPrefix: string) => void) {
+    this.#onNestedStore = onNestedStore
     this.#keys = new Keys(options.keyPrefix ?? '')
     this.#rpc = new Rpc(new Connections(options, this.#keys))
     this.#store = new EtcdStore(options)
@@ -104,10 +108,13 @@ export class EtcdSource implements RecordSource {
         last: Number(text(value)),
       }))
     }
+    const nested = new NestedStores()
     for (const range of keys.withoutReserved(keys.toEtcdRange(NOTHING, undefined)!)) {
       for await (const pairs of this.#pages(range, revision)) {
         const rows: StoreRecord[] = []
         for (const { key, value, modRevision, lease } of pairs) {
+          const nestedPrefix = nested.prefixOf(key)
+          if (nestedPrefix !== undefined) this.#onNestedStore?.(nestedPrefix)
           if (lease !== 0n && !ttlsMs.has(lease)) ttlsMs.set(lease, await this.#timeToLiveMs(lease))
           const ttlMs = ttlsMs.get(lease)
           if (ttlMs === 0 || isSyncedKey(keys.toUserKey(key))) continue

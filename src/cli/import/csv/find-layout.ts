@@ -71,14 +71,15 @@ export async function findLayout(beginning: Uint8Array, source: TableSource): Pr
       titleRows: 0,
     }
   // A title such as "name,Sales report" can contain the key's field too.
-  const wider = readings
-    .flatMap((reading) => reading.rows)
-    .find(
-      (other) =>
-        other.line > row.line && isHeader(other, source, exact.length > 0) && width(other) > width(row),
-    )
-  if (headerLine === undefined && wider !== undefined) {
-    const problem = `the header of ${name} is ambiguous, line ${row.line} or line ${wider.line}`
+  const isCandidate = (other: Row): boolean =>
+    other.line > row.line && isHeader(other, source, exact.length > 0)
+  const rival =
+    rows.find((other) => isCandidate(other) && !repeatsHeader(other, row.cells)) ??
+    readings
+      .flatMap((reading) => reading.rows)
+      .find((other) => isCandidate(other) && width(other) > width(row))
+  if (headerLine === undefined && rival !== undefined) {
+    const problem = `the header of ${name} is ambiguous, line ${row.line} or line ${rival.line}`
     throw new DureError('invalid', `${problem}: name it with --header-line`)
   }
   const isPadded =
@@ -111,6 +112,9 @@ function isHeader({ cells }: Row, { columns, keyFields }: TableSource, matchCase
   const names = cells.map((cell) => columnName(unquoted(cell)))
   return keyFields?.every((field) => columnsNamed(names, field, matchCase).length > 0) === true
 }
+
+export const repeatsHeader = ({ cells }: Row, header: readonly string[]): boolean =>
+  header.every((cell, at) => cell.trim() === cells[at]?.trim())
 
 /** The positions of the columns that a flag names. Case matters only if a column matches exactly, or with `matchCase`. */
 export function columnsNamed(names: readonly string[], given: string, matchCase = false): number[] {

@@ -52,6 +52,12 @@ test('flags match a column in another case, and a total gets a warning', async (
   expect(stderr).toContain('line 3 looks like a total')
 })
 
+test('--header-line accepts a record that looks like a header, and a formula gets a warning', async () => {
+  const { values, stderr } = await imported('id,a\nid,="008"', '--header-line 1')
+  expect(values).toEqual([JSON.stringify({ id: 'id', a: '="008"' })])
+  expect(stderr).toContain('line 2 has the formula ="008"')
+})
+
 test('requested types keep every digit', async () => {
   const text = 'id;n;b;j\n9007199254740993;-1.234,50;TRUE;"[1, 2.0]"\n1;;no;'
   const { values } = await imported(text, '--types id=number,n=number,b=boolean,j=json --decimal comma')
@@ -67,6 +73,8 @@ test.for<readonly [string | Uint8Array, string, string?]>([
   ['ID,Id\n1,2', '--key is ambiguous'],
   ['id,a;id\n1,2;3', 'ambiguous, "," or ";": name it with --separator'],
   ['id,Report\nid,a,b\n1,2,3', 'ambiguous, line 1 or line 2: name it with --header-line'],
+  ['id,May\n\nid,a\n1,2', 'ambiguous, line 1 or line 3'],
+  ['id,May,EUR\nid,a,\n1,2,', 'ambiguous, line 1 or line 2'],
   ['id,id\n1,2', '--key is ambiguous'],
   ['id,a\r\n1,"x\r\ny"\r\n2,3,4', 'line 4 of stdin has 3 cells, but the header has 2'],
   ['id,a\n1,2\nTotal: 1', 'line 3 of stdin has 1 cell'],

@@ -2,7 +2,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { peek } from '../peek.ts'
 import type { FileRecord } from '../read-records.ts'
 import { cellJson } from './cell-types.ts'
-import { columnName, columnsNamed, findLayout, type Layout } from './find-layout.ts'
+import { columnName, columnsNamed, findLayout, type Layout, repeatsHeader } from './find-layout.ts'
 import { type Row, readRows } from './read-rows.ts'
 import type { CellType, TableSource } from './table-options.ts'
 
@@ -41,10 +41,11 @@ export async function* readTable(
   const repeats = { count: 0, firstLine: 0 }
   const cellSource = { ...source, separator: layout.separator }
   let last: Row | undefined
+  let formula: string | undefined
   let number = 0
   for await (const row of readRows(all, name, layout)) {
     if (row.line <= headerLine) continue
-    if (header.every((cell, at) => cell.trim() === row.cells[at]?.trim())) {
+    if (repeatsHeader(row, header)) {
       if (repeats.count++ === 0) repeats.firstLine = row.line
       continue
     }
@@ -54,6 +55,14 @@ export async function* readTable(
       if (!row.cells[at]) continue
       warn(`column ${at + 1} has no name in the header, so it is imported as "${column.name}"`)
       unnamed.delete(column)
+    }
+    if (formula === undefined) {
+      // Some programs write `="007"` so that a spreadsheet keeps the zeros.
+      formula = row.cells.find((cell) => /^=".*"$/.test(cell))
+      if (formula !== undefined)
+        warn(
+          `line ${row.line} has the formula ${formula.slice(0, 60)}; such cells are imported as written, with the = and the quotation marks`,
+        )
     }
     last = row
     yield toRecord(row, ++number, columns, cellSource)
