@@ -205,17 +205,28 @@ export async function createKeyspace(
   await refuseDuringRemoval(store, name, options)
   if (!(await existsWithSettings(store, name, value, options)))
     await writeSettings(store, name, value, options)
+  const explain = (cause: unknown): never => {
+    if (!(cause instanceof DureError)) throw cause
+    // The failed request changed nothing, but the call has.
+    const reason = cause.message.replace('. Nothing was changed', '')
+    const { code, retryable, retryAfterMs } = cause
+    throw new DureError(
+      code,
+      `the settings of the keyspace ${name} are stored, but it may not be ready: ${reason}. Create it again with the same settings`,
+      { outcome: 'unknown', retryable, cause, ...(retryAfterMs !== undefined && { retryAfterMs }) },
+    )
+  }
   const isServed = { consensus: hasPartitions, quorum: isLeaderless, primary: hasPrimary }[copy]
   const electionMs = Math.max(PRIMARY_ELECTION_MS_MAX, options.timeoutMs ?? 0)
   const untilMs = runtime.clock.monotonicMs() + (copy === 'primary' ? electionMs : PROPAGATION_MS_MAX)
-  while (!(await isServed(store, name, options))) {
+  while (!(await isServed(store, name, options).catch(explain))) {
     if (runtime.clock.monotonicMs() > untilMs) {
-      await deleteSettings(store, name, options)
+      await deleteSettings(store, name, options).catch(explain)
       throw unsupportedError(copy)
     }
     await sleep(runtime, POLL_MS)
   }
-  const weakened = await underReplicationOf(store, name, settings, options)
+  const weakened = await underReplicationOf(store, name, settings, options).catch(explain)
   if (weakened !== undefined) {
     const { keyspace, replicas, warning } = weakened
     logOf(context).warn({ event: 'too-few-replicas', where: `keyspace ${keyspace}`, replicas }, warning)

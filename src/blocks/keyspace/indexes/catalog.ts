@@ -9,6 +9,8 @@ import type {
 import { refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import { settingsOf } from '../create-keyspace.ts'
 import type { IndexCall } from './index-call.ts'
@@ -84,6 +86,9 @@ export async function writeCatalog(
   return (await context.store.commit(transaction, call.options())).committed
 }
 
+/** A user without write access has declared an index that no writer has stored. */
+export class IndexNotStoredError extends DureError {}
+
 /** Reads the definitions, after storing the declared indexes that are new or have a higher version. */
 export async function declareIndexes(space: IndexedKeyspace, call: IndexCall): Promise<Catalog> {
   for (;;) {
@@ -113,7 +118,14 @@ export async function declareIndexes(space: IndexedKeyspace, call: IndexCall): P
       catalog,
       { indexes, changed, ranges: isEmpty ? [{ ...rows, rows: [] }] : [] },
       call,
-    )
+    ).catch((cause: unknown) => {
+      if (!hasCode(cause, 'forbidden')) throw cause
+      throw new IndexNotStoredError(
+        'forbidden',
+        `${space.where} has no stored definition of the index ${changed[0]} as declared here, and this user cannot store it: a program with write access must use the index first (${errorText(cause)})`,
+        { cause },
+      )
+    })
   }
 }
 

@@ -122,6 +122,17 @@ test('a reader without write access merges foreign writes in memory', async () =
   expect(entries.map(({ key }) => key)).toEqual(['k0', 'k2', 'k3'])
 })
 
+test('a reader scans, or names the cause, until a writer has stored the index', async () => {
+  const { dure, plain } = await setUp()
+  for (const n of [1, 2]) await plain.put(`k${n}`, { n: -n })
+  const commit = () => Promise.reject(new DureError('forbidden', 'read-only'))
+  const reader = clientWith(dure, { commit }).keyspace<Item>('items', { indexes })
+  expect((await reader.query({ index: 'n' })).entries).toMatchObject([{ key: 'k2' }, { key: 'k1' }])
+  await expect(reader.index('n').list()).rejects.toThrow(
+    'a program with write access must use the index first',
+  )
+})
+
 test('a unique index on a small keyspace is enforced by the first write, and reports existing duplicates', async () => {
   const { events, items, plain } = await setUp()
   for (const key of ['a', 'b']) await plain.put(key, { n: 1, code: 'x' })

@@ -4,6 +4,7 @@ import { validateReadOptions } from '../../../ports/key-value/validation.ts'
 import type { ListedEntry, ListOptions } from '../list-options.ts'
 import { type AnyQuery, checkQuery, isMatch, type QueryPage, selected } from '../query/query.ts'
 import { checkOnUnreadable } from '../unreadable-entry.ts'
+import { type Catalog, IndexNotStoredError } from './catalog.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import { boundsOf, indexRangeNames, isWithin, tokenOf } from './index-range.ts'
 import type { IndexSet } from './index-set.ts'
@@ -41,8 +42,14 @@ export async function queryIndex<Value>(
   })
 
   const call = set.call(reading)
-  let catalog = set.cached?.isReady(index) ? set.cached : await set.load(call)
-  for (; catalog.isReady(index); catalog = await set.load(call)) {
+  const load = (): Promise<Catalog | undefined> =>
+    set.load(call).catch((error: unknown) => {
+      // A reader scans until a writer has stored the index, as it does during the build.
+      if (error instanceof IndexNotStoredError) return undefined
+      throw error
+    })
+  let catalog = set.cached?.isReady(index) ? set.cached : await load()
+  for (; catalog?.isReady(index); catalog = await load()) {
     const request = { bounds, count: limit + 1, where: isWanted, onUnreadable }
     const hits = await new IndexRead(set.space, index, catalog, call).run(request)
     if (hits.length === 0) await warnOfWrongShape(set, index.name, range, call)
