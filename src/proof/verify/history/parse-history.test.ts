@@ -196,7 +196,7 @@ describe('the form of a history', () => {
 
   it('is refused when it is none that is known', () => {
     expect(() => parseHistory('[]', { format: 'yaml' as HistoryFormat })).toThrow(
-      'The format "yaml" is not known. Name one of: dure (our JSON lines',
+      'The format "yaml" is not known. Name one of: dure (Dure’s JSON Lines',
     )
   })
 })
