@@ -7,6 +7,10 @@ export interface Item {
   readonly code?: number
   /** Whether the writer declared no indexes. */
   readonly isForeign: boolean
+  /** Whether the row had this code already. Such a write adds no duplicate, so the unique index accepts it. */
+  readonly keptCode?: boolean
+  /** Whether it has a TTL. Once that has passed, its entries may be removed before the row is. */
+  readonly expires?: boolean
 }
 
 export type Row = ListedEntry<Item>
@@ -53,7 +57,7 @@ export function compareWithScans({
   for (const row of after) {
     if (versionsBefore.get(row.key) !== row.version || selects(row.value) === undefined) continue
     const count = listings.get(row.key)?.length ?? 0
-    if (count === 0) report('missing-row', row, 'omitted a row that did not change')
+    if (count === 0 && !row.value.expires) report('missing-row', row, 'omitted a row that did not change')
     if (count > 1) report('wrong-row', row, 'repeated a row that did not change')
   }
   const newestBefore = Math.max(0, ...versionsBefore.values())
@@ -79,13 +83,13 @@ export function compareWithScans({
  * when the newer was written. Without change tracking, a foreign row can slip in just before a write, so it is exempt.
  */
 export function findDuplicates(snapshot: readonly Row[], hasChangeTracking: boolean): Difference[] {
-  const holders = snapshot.filter(({ value }) => value.code !== undefined)
+  const holders = snapshot.filter(({ value }) => value.code !== undefined && !value.expires)
   return holders.flatMap((row): Difference[] => {
     const older = holders.find(
       ({ value, version }) =>
         value.code === row.value.code && version < row.version && (hasChangeTracking || !value.isForeign),
     )
-    if (row.value.isForeign || older === undefined) return []
+    if (row.value.isForeign || row.value.keptCode || older === undefined) return []
     const explanation = `The unique index let ${row.key} take the code ${row.value.code} at version ${row.version}, which ${older.key} has had since version ${older.version}.`
     return [['duplicate-value', explanation]]
   })

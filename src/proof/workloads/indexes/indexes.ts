@@ -93,7 +93,7 @@ type ReadRequest = readonly [index: 'n' | 'code' | 'late', from: number, style: 
 
 function answerTo(error: unknown): Answer {
   if (!(error instanceof DureError)) throw error
-  if (error.code === 'not-unique') return fail(error.code)
+  if (error.code === 'not-unique' || error.code === 'comparison-failed') return fail(error.code)
   if (UNEXPECTED.includes(error.code)) return ok([['index-error', error.message]])
   throw error
 }
@@ -129,8 +129,13 @@ class Program {
   async write([key, n, code, kind]: WriteRequest, isForeign: boolean, timeoutMs: number): Promise<void> {
     const keyspace = isForeign ? this.#plain : this.#indexed
     if (kind === 'delete') return void (await keyspace.delete(`hot${key}`, { timeoutMs }))
-    const item = { n, isForeign, ...(code !== null && { code }) }
-    await keyspace.put(`hot${key}`, item, { timeoutMs, ...(kind === 'expiring' && { ttlMs: TTL_MS }) })
+    const expires = kind === 'expiring'
+    const item = { n, isForeign, expires, ...(code !== null && { code }) }
+    const options = { timeoutMs, ...(expires && { ttlMs: TTL_MS }) }
+    if (isForeign || code === null) return void (await keyspace.put(`hot${key}`, item, options))
+    const { value, version } = await keyspace.get(`hot${key}`, { timeoutMs })
+    const keptCode = value?.code === code
+    await keyspace.put(`hot${key}`, { ...item, keptCode }, { ...options, ifVersion: version })
   }
 
   async compare(
