@@ -150,12 +150,13 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
  * cannot be checked.
  */
 const FEED_BYTES_MIN = 8_192
-/** The `flows` workload fills whole commits with jobs. */
-const FLOWS_FEED_BYTES_MIN = 49_152
+/** The workloads `flows` and `indexes` fill whole commits, with jobs and with index entries. */
+const FULL_COMMITS_FEED_BYTES_MIN = 49_152
 
 /** Often small enough to be reached, because log time does not jump with a clock and a run lasts only minutes. */
 function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateMachineBounds {
-  const bytesMin = workload === 'flows' ? FLOWS_FEED_BYTES_MIN : FEED_BYTES_MIN
+  const bytesMin =
+    workload === 'flows' || workload === 'indexes' ? FULL_COMMITS_FEED_BYTES_MIN : FEED_BYTES_MIN
   const hasSmallFeed = random.next() < 0.7
   return {
     feed: {
