@@ -76,6 +76,8 @@ const programSuites: readonly Suite[] = [
       'test/application/saas.test.ts',
       'test/application/shared-suites.test.ts',
       'test/conformance/remote-engine.test.ts',
+      'test/http/authorization.test.ts',
+      'test/http/properties.test.ts',
       'test/launch',
       'test/pages/api-page.test.ts',
       'test/pages/getting-started.test.ts',
@@ -101,6 +103,7 @@ const mysql: Suite = { name: 'mysql', paths: ['test/mysql'] }
 const SLOW_SIMULATIONS = [
   'src/proof/maelstrom/node/dure-node.test.ts',
   'src/proof/operations/run-operations-seed.test.ts',
+  'src/proof/simulation/workload-seeds.test.ts',
   'src/proof/workloads/workloads.test.ts',
 ]
 
