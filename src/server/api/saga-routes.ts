@@ -86,13 +86,10 @@ const step = z.object({
   ended_at_ms: z.number().optional(),
   due_at_ms: z.number().optional().meta({ description: 'When the step is retried, or its wait ends.' }),
   failures: z.int(),
-  compensation_failures: z
-    .int()
-    .optional()
-    .meta({
-      description:
-        'Set while the compensation of the step fails: its failed attempts. `error` is then the error of the last one.',
-    }),
+  compensation_failures: z.int().optional().meta({
+    description:
+      'Set while the compensation of the step fails: its failed attempts. `error` is then the error of the last one.',
+  }),
   error: z.string().optional(),
   error_details: errorDetails.optional(),
   jobs: z.object({ queue: z.string(), count: z.int(), ended: z.int().optional() }).optional(),
