@@ -27,7 +27,7 @@ export interface Suite {
 const programSuites: readonly Suite[] = [
   {
     name: 'installation',
-    paths: ['test/package/package.test.ts', 'test/stack', 'test/deploy/namespaces.test.ts'],
+    paths: ['test/package/package.test.ts', 'test/stack'],
   },
   {
     name: 'engines',
@@ -96,6 +96,9 @@ const installMethods: Suite = {
   isBackground: true,
 }
 
+/** The deployment guide, on nodes in separate network namespaces. */
+const deployment: Suite = { name: 'deployment', paths: ['test/deploy/namespaces.test.ts'] }
+
 /** Needs a MySQL server in the directory `MYSQL`, and is skipped without one. */
 const mysql: Suite = { name: 'mysql', paths: ['test/mysql'] }
 
@@ -115,7 +118,7 @@ const ALSO_QUICK = ['test/engines/postgres-conformance.test.ts']
 
 /** The test files that `npm test` leaves out. */
 export function slowFiles(): string[] {
-  const patterns = [...programSuites, mysql, installMethods]
+  const patterns = [...programSuites, deployment, mysql, installMethods]
     .flatMap(({ paths }) => paths)
     .concat(SLOW_SIMULATIONS, RUN_BY_CHECK)
     .map((path) => (path.endsWith('.ts') ? path : `${path}/**/*.test.ts`))
@@ -193,6 +196,7 @@ export const tiers: Readonly<Record<string, readonly Suite[]>> = {
   ci: [...programSuites, seeds('2', 100), bruteForce(10_000)],
   long: [
     chaos,
+    deployment,
     mysql,
     kafkaCluster,
     stacks,
