@@ -22,7 +22,7 @@ await logs[1]!.note('test-1', { text: 'evaluated', after: 'run-1' })
 console.log(`log: two servers wrote, and the third reads: ${(await logs[2]!.lineage('test-1')).join(' → ')}`)
 
 let computations = 0
-/** Stands in for a slow model. */
+/** Simulates a slow model. */
 async function isSpam({ input }: { readonly input: string }): Promise<boolean> {
   computations++
   await cluster.sleep(500)

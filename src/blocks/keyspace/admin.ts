@@ -125,7 +125,7 @@ export async function refuseIfLinked(
 ): Promise<void> {
   checkKeyspace(name)
   const isLinked = await hasKeys(store, utf8(`${LINKS}${name}\0`), call).catch(async (error: unknown) => {
-    // A writer may not read the link's configuration, but a node tells it whether there is one.
+    // A writer lacks permission to read the link's configuration, but the node reports whether a link exists.
     if (!hasCode(error, 'forbidden') || store.removeKeyspace === undefined) throw error
     return (await store.removeKeyspace({ keyspace: name, action: 'check' }, call)).isLinked
   })
@@ -251,7 +251,7 @@ async function removeOnNodes(
 
 const START_OR_REMOVE = 'start each such node, or remove it with dure member remove'
 
-/** Adds to a timeout that a removal may go on without the caller. `action` is undefined if none is known to have been requested. */
+/** Extends a timeout's message to say that the removal may continue. `action` is undefined if no removal is known to have been requested. */
 const explainSilence =
   (name: string, action: Action | undefined) =>
   (error: unknown): never => {

@@ -25,6 +25,7 @@ export async function topicMetrics(
   rowsMax = ROWS_MAX,
 ): Promise<Metric[]> {
   const limits = { groupsMax: GROUPS_MAX, rowsMax, rowsPerGroupMax: ROWS_MAX_EACH }
+  // A failed read omits only its own series. The scrape must still return the node's other metrics during an outage.
   const groups = await sampleGroups(store, new StoredEventLog(store, READING), limits, READING).catch(
     () => [],
   )

@@ -36,7 +36,7 @@ export class IndexSet {
     return new IndexCall(this.space.context, this.space.where, { signal, timeoutMs, tx })
   }
 
-  /** The definitions as they were last read. Whoever uses them must compare or reread their version. */
+  /** The definitions as they were last read. The caller must compare or reread their version. */
   get cached(): Catalog | undefined {
     return this.#catalog
   }

@@ -20,7 +20,7 @@ const PAGE_ROWS = BATCH_ROWS * PARALLEL_BATCHES
 
 /**
  * Why rows are repaired. A `build` checks for duplicates at its end instead of for each row. A `verify` has no marks to
- * tell it which rows were written.
+ * identify the rows that were written.
  */
 type Purpose = 'repair' | 'build' | 'verify'
 
