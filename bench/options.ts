@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util'
-import { type Settings, WORKER_ROWS } from './benchmarks/benchmark.ts'
+import { INDEX_PARTS, INDEX_STORES, type Settings, WORKER_ROWS } from './benchmarks/benchmark.ts'
 
 export const HELP = `npm run bench                              writes and strong reads, alternating etcd and Dure
 npm run bench -- --quick                   the same in a minute, one round each
@@ -45,6 +45,7 @@ Options
   --in-flight 1,64         calls in flight, for speed
   --operations put,get     kinds of call, for speed
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
+  --rows directory,puts    stores and parts of indexes: ${INDEX_STORES.join(', ')}; ${INDEX_PARTS.join(', ')} (all)
   --rounds N               rounds of each (speed, watch, leases, coordination, queue, workers, postgres, events, verify), kills (failover), seeds (simulator)
   --seconds N              length of a round (speed, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
@@ -74,7 +75,7 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
       only: { type: 'string' },
       'in-flight': { type: 'string', default: '1,64,256,1000' },
       operations: { type: 'string', default: 'put,get' },
-      rows: { type: 'string', default: WORKER_ROWS.join() },
+      rows: { type: 'string' },
       rounds: { type: 'string' },
       seconds: { type: 'string' },
       'etcd-connections': { type: 'string', default: '1' },
@@ -88,6 +89,7 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
   const named = positionals.length === 0 ? ['speed'] : positionals
   const benchmarks = named.includes('all') ? known : named
   for (const name of benchmarks) oneOf('benchmark', name, known)
+  const rows = readRows(values.rows, benchmarks)
   return {
     help: values.help,
     benchmarks,
@@ -100,12 +102,29 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
         values.only === undefined ? ['etcd', 'dure'] : [oneOf('--only', values.only, ['etcd', 'dure'])],
       inFlight: values['in-flight'].split(',').map((text) => wholeNumber('--in-flight', text)),
       operations: values.operations.split(',').map((text) => oneOf('--operations', text, ['put', 'get'])),
-      rows: values.rows.split(',').map((text) => oneOf('--rows', text, WORKER_ROWS)),
+      rows: selected(rows, WORKER_ROWS),
+      indexStores: selected(rows, INDEX_STORES),
+      indexParts: selected(rows, INDEX_PARTS),
       rounds: values.rounds === undefined ? undefined : wholeNumber('--rounds', values.rounds),
       seconds: values.seconds === undefined ? undefined : wholeNumber('--seconds', values.seconds),
       etcdConnections: wholeNumber('--etcd-connections', values['etcd-connections']),
     },
   }
+}
+
+/** Accepts the names of the chosen benchmarks, so that a name of another one does not silently select everything. */
+function readRows(text: string | undefined, benchmarks: readonly string[]): readonly string[] {
+  const known = new Set<string>([
+    ...(benchmarks.includes('workers') || !benchmarks.includes('indexes') ? WORKER_ROWS : []),
+    ...(benchmarks.includes('indexes') ? [...INDEX_STORES, ...INDEX_PARTS] : []),
+  ])
+  return text?.split(',').map((name) => oneOf('--rows', name, [...known])) ?? []
+}
+
+/** The members of `group` that are named, or all of them if none is. */
+function selected<Name extends string>(names: readonly string[], group: readonly Name[]): readonly Name[] {
+  const named = names.filter((name): name is Name => group.includes(name as Name))
+  return named.length > 0 ? named : group
 }
 
 function oneOf<Name extends string>(what: string, found: string, known: readonly Name[]): Name {

@@ -2,6 +2,10 @@
 export const WORKER_ROWS = ['postgres', 'scaling', 'slow-jobs', 'cluster', 'backlog', 'keys', 'http'] as const
 export type WorkerRow = (typeof WORKER_ROWS)[number]
 
+/** The stores and the parts of the `indexes` benchmark. */
+export const INDEX_STORES = ['directory', 'cluster', 'postgres'] as const
+export const INDEX_PARTS = ['puts', 'pages'] as const
+
 /** The settings passed to every benchmark. */
 export interface Settings {
   /** The parent of all data directories. It is removed at the end. */
@@ -12,6 +16,8 @@ export interface Settings {
   readonly inFlight: readonly number[]
   readonly operations: readonly ('put' | 'get')[]
   readonly rows: readonly WorkerRow[]
+  readonly indexStores: readonly (typeof INDEX_STORES)[number][]
+  readonly indexParts: readonly (typeof INDEX_PARTS)[number][]
   readonly rounds: number | undefined
   readonly seconds: number | undefined
   readonly etcdConnections: number
