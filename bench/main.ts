@@ -59,6 +59,9 @@ function progress(line: string): void {
 
 function describe(error: unknown): string {
   if (!(error instanceof Error)) return String(error)
+  // An `await using` whose clean-up fails wraps both errors in a SuppressedError.
+  if ('suppressed' in error && 'error' in error)
+    return `${describe(error.suppressed)}\nand then, during the clean-up: ${describe(error.error)}`
   const cause = error.cause === undefined ? '' : `\ncaused by: ${describe(error.cause)}`
   return `${error.stack ?? error.message}${cause}`
 }

@@ -17,6 +17,16 @@ test('all stands for every benchmark', () => {
   expect(readOptions(['all'], known).benchmarks).toEqual(known)
 })
 
+test('--rows selects the stores and the parts of indexes independently', () => {
+  const read = (rows: string) => readOptions(['indexes', '--rows', rows], ['indexes']).settings
+  expect(read('postgres')).toMatchObject({ indexStores: ['postgres'], indexParts: ['puts', 'pages'] })
+  expect(read('puts')).toMatchObject({
+    indexStores: ['directory', 'cluster', 'postgres'],
+    indexParts: ['puts'],
+  })
+  expect(() => read('scaling')).toThrow("--rows 'scaling' is not known; it can be directory")
+})
+
 test('what is not known is refused, naming what is', () => {
   expect(() => readOptions(['sped'], known)).toThrow(
     "benchmark 'sped' is not known; it can be speed, failover",

@@ -80,7 +80,8 @@ const stores: Readonly<Record<Settings['indexStores'][number], Store>> = {
   },
   postgres: {
     store: 'PostgreSQL',
-    start: async (cleanup) => open({ engine: postgres({ url: cleanup.use(await startPostgres()).urls[0]! }) }),
+    start: async (cleanup) =>
+      open({ engine: postgres({ url: cleanup.use(await startPostgres()).urls[0]! }) }),
   },
 }
 
