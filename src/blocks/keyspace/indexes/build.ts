@@ -2,6 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { Operation, Stored } from '../../../ports/key-value/key-value-store.ts'
 import { limits } from '../../../ports/key-value/limits.ts'
 import { type Catalog, readCatalog, writeCatalog } from './catalog.ts'
+import { Duplicates } from './duplicates.ts'
 import { chunksOf, type IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import { slotOf } from './index-layout.ts'
@@ -51,7 +52,7 @@ export async function continueBuild(
     if (!result.committed) return
     version = result.version
   }
-  if (index.unique) await reportDuplicates(space, repair, index)
+  if (index.unique) await reportDuplicates(space, repair, index, call)
   const indexes = catalog.stored.map((one) =>
     one.name === index.name ? { ...one, state: 'ready' as const } : one,
   )
@@ -59,38 +60,57 @@ export async function continueBuild(
 }
 
 async function reportDuplicates(
-  { layout }: IndexedKeyspace,
+  space: IndexedKeyspace,
   repair: Repair,
   index: DeclaredIndex,
+  call: IndexCall,
 ): Promise<void> {
-  let previous = { value: '', key: '' }
-  for await (const positions of repair.keysUnder(layout.entry(slotOf(index.name, '')))) {
+  const duplicates = new Duplicates(space, index, call)
+  let [previous, checked] = ['', '']
+  for await (const positions of repair.keysUnder(space.layout.entry(slotOf(index.name, '')))) {
+    const repeated: Binary[] = []
     for (const position of positions) {
       if (position < VALUES_FROM) continue
-      const end = endOfValue(position)
-      const current = { value: position.slice(0, end), key: position.slice(end) }
-      if (current.value === previous.value) await repair.reportDuplicates(index, [previous.key, current.key])
-      previous = current
+      const value = position.slice(0, endOfValue(position))
+      if (value === previous && value !== checked) {
+        repeated.push(value)
+        checked = value
+      }
+      previous = value
     }
+    await Promise.all(repeated.map((value) => duplicates.check(value)))
   }
 }
 
 /** Deletes an index and its entries. Returns whether it existed. An interrupted drop is continued by calling this again. */
 export async function dropIndex(space: IndexedKeyspace, name: string, call: IndexCall): Promise<boolean> {
-  const { layout } = space
   for (let existed = false; ; existed = true) {
     const catalog = await readCatalog(space, call)
     const stored = catalog.find(name)
     if (stored === undefined) return existed
-    const others = catalog.stored.filter((index) => index !== stored)
-    if (stored.state !== 'dropping') {
-      const indexes = [...others, { ...stored, state: 'dropping' as const }]
-      await writeCatalog(space, catalog, { indexes, changed: [name] }, call)
-      continue
-    }
+    const indexes = catalog.stored.map((one) =>
+      one === stored ? { ...one, state: 'dropping' as const } : one,
+    )
+    if (
+      stored.state === 'dropping' ||
+      (await writeCatalog(space, catalog, { indexes, changed: [name] }, call))
+    )
+      break
+  }
+  await finishDrop(space, name, call)
+  return true
+}
+
+/** Returns once the index is no longer `dropping`. If another process has created it again by then, it stays. */
+export async function finishDrop(space: IndexedKeyspace, name: string, call: IndexCall): Promise<void> {
+  const { layout } = space
+  for (;;) {
+    const catalog = await readCatalog(space, call)
+    if (catalog.find(name)?.state !== 'dropping') return
+    const others = catalog.stored.filter((index) => index.name !== name)
     const shared = others.length === 0 ? [layout.record(''), layout.mark('')] : []
     if (!(await deleteUnder(space, catalog, [layout.entry(slotOf(name, '')), ...shared], call))) continue
-    if (await writeCatalog(space, catalog, { indexes: others, changed: [name] }, call)) return true
+    if (await writeCatalog(space, catalog, { indexes: others, changed: [name] }, call)) return
   }
 }
 

@@ -7,6 +7,8 @@ import { type Binary, bytesOf, toBinary } from './index-value.ts'
 export const PENDING = '\x02'
 /** In place of a value: the row cannot be indexed. */
 export const SKIPPED = '\x03'
+/** Before a value, and without a key: several rows were found to have this value in a unique index. */
+export const DUPLICATE = '\x04'
 
 /** An entry without the key of its row: the name of the index, a zero byte, and the encoded value. */
 export type Slot = Binary

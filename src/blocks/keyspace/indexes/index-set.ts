@@ -5,7 +5,7 @@ import type { Version } from '../../../ports/key-value/version.ts'
 import { BackgroundTask } from '../../core/background-task.ts'
 import { aborted, unlessAborted } from '../../core/block-context.ts'
 import { hasCode, isTransient } from '../../core/classify-error.ts'
-import { continueBuild, dropIndex } from './build.ts'
+import { continueBuild, finishDrop } from './build.ts'
 import { type Catalog, declareIndexes } from './catalog.ts'
 import { IndexCall, TIMEOUT_MS } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
@@ -112,7 +112,7 @@ export class IndexSet {
     const step = async (): Promise<boolean> => {
       const catalog = await declareIndexes(space, call)
       const dropping = this.#dropping(catalog)
-      if (dropping !== undefined) await dropIndex(space, dropping, call)
+      if (dropping !== undefined) await finishDrop(space, dropping, call)
       else if (catalog.building.length > 0) await continueBuild(space, catalog, catalog.building[0]!, call)
       return this.#hasWork(catalog)
     }

@@ -160,6 +160,68 @@ test('an open handle enforces a unique index on few rows, although its new build
   await items.put('old', { n: 2, code: 'x' })
 })
 
+test('a unique index on many rows is enforced against those indexed so far, and names the duplicates at its end', async () => {
+  const { dure, events, items, plain } = await setUp()
+  await fill(plain, 1_100)
+  await plain.put('early', { n: 1, code: 'indexed' })
+  await plain.put('late', { n: 1, code: 'unindexed' })
+  const stalled = clientWith(dure, {
+    commit: (transaction, options) =>
+      text(transaction.operations[0]!.key).includes('\0build\0')
+        ? Promise.reject(new DureError('closed', 'the build has stopped'))
+        : dure.store.commit(transaction, options),
+  }).keyspace<Item>('items', { indexes: { code: indexes.code } })
+  await expect(stalled.index('code').ready()).rejects.toThrow('has stopped')
+  await expect(stalled.put('a', { n: 1, code: 'indexed' })).rejects.toThrow('"early" already has')
+  await stalled.put('a', { n: 1, code: 'unindexed' })
+  await expect(stalled.put('b', { n: 1, code: 'unindexed' })).rejects.toThrow('"a" already has')
+
+  await expect(items.index('code').ready()).rejects.toThrow('the keys "a" and "late" have the same value')
+  expect(events).toEqual(['not-unique'])
+  // Another process learns of them too.
+  expect(await stalled.index('code').state()).toMatchObject({ state: 'ready', duplicates: [['a', 'late']] })
+  await plain.delete('a')
+  await items.index('code').ready()
+  expect((await items.index('code').state()).duplicates).toEqual([])
+  await plain.put('c', { n: 1, code: 'indexed' })
+  await expect(items.index('code').ready()).rejects.toMatchObject({ code: 'not-unique' })
+})
+
+test('a unique index on few rows stays enforced while it is being dropped', async () => {
+  const { dure, items } = await setUp()
+  await items.put('a', { n: 1, code: 'x' })
+  const dropper = clientWith(dure, {
+    commit: (transaction, options) =>
+      transaction.operations[0]!.kind === 'delete'
+        ? Promise.reject(new DureError('closed', 'the drop has stopped'))
+        : dure.store.commit(transaction, options),
+  })
+  await expect(dropper.keyspace('items').dropIndex('code')).rejects.toThrow('has stopped')
+  await expect(items.put('b', { n: 1, code: 'x' })).rejects.toMatchObject({ code: 'not-unique' })
+  await items.put('b', { n: 1, code: 'y' })
+  await items.index('code').ready()
+})
+
+test('an update with a unique index takes one read and one commit', async () => {
+  const { dure } = await setUp()
+  const requests: string[] = []
+  const counted = (name: 'get' | 'getMany' | 'range' | 'commit') => [
+    name,
+    (...args: unknown[]) => {
+      requests.push(name)
+      return Reflect.apply(dure.store[name]!, dure.store, args)
+    },
+  ]
+  const members = Object.fromEntries((['get', 'getMany', 'range', 'commit'] as const).map(counted))
+  const items = clientWith(dure, members).keyspace<Item>('items', { indexes })
+  for (const n of [1, 2]) await items.put('a', { n, code: 'x' })
+  for (const code of ['x', 'y']) {
+    requests.length = 0
+    await items.put('a', { n: 3, code })
+    expect(requests).toEqual(['getMany', 'commit'])
+  }
+})
+
 test('an empty read with a value of the wrong shape is reported', async () => {
   const { dure, events } = await setUp()
   const pairs = dure.keyspace<Item>('pairs', {

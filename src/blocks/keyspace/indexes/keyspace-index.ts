@@ -14,6 +14,7 @@ import { checkPageSize } from '../query/query.ts'
 import { checkOnUnreadable, type OnUnreadable } from '../unreadable-entry.ts'
 import { progressOf } from './build.ts'
 import type { Catalog } from './catalog.ts'
+import { Duplicates } from './duplicates.ts'
 import { IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import { restOf, SKIPPED, slotOf } from './index-layout.ts'
@@ -59,6 +60,8 @@ export interface IndexState {
   readonly scannedRows: number | undefined
   /** The keys of up to 100 rows that were written without the index and cannot be added to it. The log has the reasons. */
   readonly skipped: readonly string[]
+  /** For up to 100 values that several rows have in a ready unique index, the keys of up to 10 of those rows. */
+  readonly duplicates: readonly (readonly string[])[]
 }
 
 /** How an index joins an attempt of `dure.transact`. The attempt holds this as its `[internal]` member. */
@@ -125,7 +128,7 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     const keys = [first, second].map(({ entry }) => JSON.stringify(entry.key)).join(' and ')
     throw new DureError(
       'not-unique',
-      `${where}: the keys ${keys} both have the value ${JSON.stringify(value)} in the unique index ${this.name}, because one was written without it: change or delete one of them`,
+      `${where}: the keys ${keys} both have the value ${JSON.stringify(value)} in the unique index ${this.name}, because one was written without it or before it was complete: change or delete one of them`,
     )
   }
 
@@ -167,15 +170,23 @@ export class KeyspaceIndex<Value, By = IndexValue> {
       state,
       scannedRows: state === 'building' ? progressOf(progress!).rows : undefined,
       skipped: skipped.map(({ key }) => textOfBinary(restOf(key, prefix))),
+      duplicates:
+        state === 'ready' && this.#index.unique
+          ? await new Duplicates(this.#set.space, this.#index, call).list()
+          : [],
     }
   }
 
-  /** Waits until the index is built, and includes all earlier writes of other programs. It has no timeout by default. */
+  /**
+   * Waits until the index is built, and includes all earlier writes of other programs. It has no timeout by default.
+   * Throws `not-unique` while several rows have the same value in a unique index; the index is usable nevertheless.
+   */
   async ready(options: CallOptions = {}): Promise<void> {
     validateCallOptions(options)
     const { space } = this.#set
     const call = new IndexCall(space.context, space.where, options)
     await new Repair(space, await this.#readyCatalog(call), call).foreignWrites([this.#index])
+    if (this.#index.unique) await new Duplicates(space, this.#index, call).requireNone()
   }
 
   #read(

@@ -7,11 +7,20 @@ import type {
 } from '../../../ports/key-value/key-value-store.ts'
 import { limits, refuseArgument } from '../../../ports/key-value/limits.ts'
 import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
-import { absent } from '../../../ports/key-value/version.ts'
+import { absent, type Version } from '../../../ports/key-value/version.ts'
+import { finishDrop } from './build.ts'
 import type { Catalog } from './catalog.ts'
 import type { IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
-import { decodeRecord, NO_RECORD, PENDING, restOf, type Slot, slotOf } from './index-layout.ts'
+import {
+  decodeRecord,
+  NO_RECORD,
+  PENDING,
+  type RowRecord,
+  restOf,
+  type Slot,
+  slotOf,
+} from './index-layout.ts'
 import type { IndexSet } from './index-set.ts'
 import { type Binary, textOfBinary } from './index-value.ts'
 import { type IndexedKeyspace, indexValueOf, quotedKey } from './indexed-keyspace.ts'
@@ -40,10 +49,28 @@ interface UniqueClaim {
   readonly write: RowWrite
 }
 
+/** The entries of each written row after the commit, and the unique values among them. */
+interface Slots {
+  readonly slots: readonly Slot[][]
+  readonly claims: readonly UniqueClaim[]
+}
+
+/** What a row has before the commit. `version` is that of its record. */
+interface RowState {
+  readonly record: RowRecord
+  readonly version: Version
+  readonly isMarked: boolean
+}
+
+const NEW_ROW: RowState = { record: NO_RECORD, version: absent, isMarked: false }
+
 /** The first write waits this long for the build of a unique index, which usually makes a scan unnecessary. */
 const UNIQUE_BUILD_WAIT_MS = 1_000
 /** While a unique index is being built, a write checks its values against the rows, if there are at most this many. */
 const UNIQUE_SCAN_ROWS_MAX = 1_000
+
+/** A range read with a small limit shares its request with others on some engines. */
+const USUAL_HOLDERS_MAX = 4
 
 /** Plans the index changes for puts and deletes of one keyspace. */
 export class WritePlanner {
@@ -86,73 +113,89 @@ export class WritePlanner {
   /** Plans without reading, on the assumption that the rows are new and their unique values are free. */
   async assumingInsert(): Promise<IndexChanges> {
     const catalog = await this.#catalog()
-    const { layout } = this.#space
     const { slots, claims } = this.#slots(catalog)
-    if (this.#claimsToScan(catalog, claims).length > 0) return this.afterReading(false)
+    if (this.#claimsToScan(catalog, claims).length > 0 || this.#droppingUnique(catalog) !== undefined)
+      return this.afterReading(false)
     if (claims.length > 0)
       await this.#space.context.store.syncChangeMarks?.(this.#space.name, this.#call.options())
-    const records = this.#writes.map(({ key }) => ({ key: layout.record(key), version: absent }))
-    return {
-      comparisons: [catalog.comparison, ...records],
-      ranges: [...this.#noForeignWrites(claims), ...claims.map(({ slot }) => emptyRange(layout.entry(slot)))],
-      operations: this.#writes.flatMap((write, i) =>
-        rowOperations(layout, catalog, {
-          ...write,
-          slots: slots[i]!,
-          before: NO_RECORD,
-          isWritten: true,
-          isMarked: false,
-        }),
-      ),
-    }
+    return this.#changes(
+      catalog,
+      { slots, claims },
+      this.#writes.map(() => NEW_ROW),
+    )
   }
 
   /**
-   * Reads the current entries, and plans. Throws `not-unique`. Unless `repairsFirst`, it assumes that no foreign write
-   * awaits its repair; the commit fails if one does.
+   * Reads the records of the rows, and plans. Throws `not-unique`. Unless `repairsFirst`, it assumes that no foreign write
+   * awaits its repair, and that no other row has a claimed value; the commit fails otherwise.
    */
   async afterReading(repairsFirst: boolean): Promise<IndexChanges> {
     const { context, layout, name } = this.#space
-    for (let catalog = await this.#catalog(), repairs = repairsFirst; ; ) {
+    for (let catalog = await this.#catalog(); ; ) {
+      const dropping = this.#droppingUnique(catalog)
+      if (dropping !== undefined && (await this.#isSmall(catalog))) {
+        // The index has no entries to compare until it is created again.
+        await finishDrop(this.#space, dropping, this.#call)
+        catalog = await this.#set.load(this.#call)
+        continue
+      }
       const { slots, claims } = this.#slots(catalog)
       const repair = new Repair(this.#space, catalog, this.#call)
-      if (claims.length > 0 && repairs)
+      if (claims.length > 0 && repairsFirst)
         await repair.foreignWrites([...new Set(claims.map(({ index }) => index))])
       else if (claims.length > 0) await context.store.syncChangeMarks?.(name, this.#call.options())
       const keys = this.#writes.flatMap(({ key }) => [layout.record(key), layout.mark(key)])
-      const [[definitions, ...found], ranges] = await Promise.all([
+      const [[definitions, ...found], holders] = await Promise.all([
         this.#call.get([layout.definitions, ...keys]),
-        Promise.all(claims.map(({ slot }) => this.#holders(slot))),
+        repairsFirst ? Promise.all(claims.map(({ slot }) => this.#holders(slot))) : undefined,
       ])
       if (definitions!.version !== catalog.comparison.version) {
         catalog = await this.#set.load(this.#call)
         continue
       }
-      if (!(await this.#areFree(claims, ranges, repair))) {
-        repairs = true
-        continue
-      }
+      if (holders !== undefined && !(await this.#areFree(claims, holders, repair))) continue
       await this.#checkUnindexedRows(catalog, claims)
       this.#set.expectsInsert = found.every(({ exists }) => !exists)
-      const records = this.#writes.map(({ key }, i) => ({
-        key: layout.record(key),
+      const rows = this.#writes.map((_, i) => ({
+        record: decodeRecord(found[2 * i]!),
         version: found[2 * i]!.version,
+        isMarked: found[2 * i + 1]!.exists,
       }))
-      return {
-        comparisons: [catalog.comparison, ...records],
-        ranges: [...this.#noForeignWrites(claims), ...ranges],
-        operations: this.#writes.flatMap((write, i) => {
-          const [before, isMarked] = [decodeRecord(found[2 * i]!), found[2 * i + 1]!.exists]
-          return rowOperations(layout, catalog, {
-            ...write,
-            slots: slots[i]!,
-            before,
-            isWritten: true,
-            isMarked,
-          })
-        }),
-      }
+      return this.#changes(catalog, { slots, claims }, rows, holders)
     }
+  }
+
+  #changes(
+    catalog: Catalog,
+    { slots, claims }: Slots,
+    rows: readonly RowState[],
+    holders: readonly RangeComparison[] = claims.map(({ slot }) => this.#assumedHolders(slot, rows)),
+  ): IndexChanges {
+    const { layout } = this.#space
+    const comparisons = [catalog.comparison]
+    const operations: Operation[] = []
+    for (const [i, { key, bytes, expiry }] of this.#writes.entries()) {
+      const { record: before, version, isMarked } = rows[i]!
+      comparisons.push({ key: layout.record(key), version })
+      const change = { key, bytes, expiry, slots: slots[i]!, before, isWritten: true, isMarked }
+      operations.push(...rowOperations(layout, catalog, change))
+    }
+    return { comparisons, ranges: [...this.#noForeignWrites(claims), ...holders], operations }
+  }
+
+  /** Assumes that at most one of the written rows has the value. Its entry usually has the version of its record. */
+  #assumedHolders(slot: Slot, rows: readonly RowState[]): RangeComparison {
+    const { layout } = this.#space
+    const i = rows.findIndex(({ record }) => record.slots.includes(slot))
+    const held =
+      i === -1 ? [] : [{ key: layout.entry(slot, this.#writes[i]!.key), version: rows[i]!.version }]
+    return { ...prefixRange(layout.entry(slot)), rows: held }
+  }
+
+  /** A unique index that this process declares, although it is being dropped. */
+  #droppingUnique({ stored }: Catalog): string | undefined {
+    const { declared } = this.#space
+    return stored.find(({ name, state }) => state === 'dropping' && declared.get(name)?.unique)?.name
   }
 
   #catalog(): Catalog | Promise<Catalog> {
@@ -161,7 +204,7 @@ export class WritePlanner {
     return this.#set.loadBuilt(unique, Math.min(UNIQUE_BUILD_WAIT_MS, this.#call.leftMs / 2), this.#call)
   }
 
-  #slots(catalog: Catalog): { readonly slots: Slot[][]; readonly claims: UniqueClaim[] } {
+  #slots(catalog: Catalog): Slots {
     const claims = new Map<Slot, UniqueClaim>()
     const slots = this.#writes.map((write) => {
       if (write.bytes === undefined) return []
@@ -188,7 +231,8 @@ export class WritePlanner {
 
   async #holders(slot: Slot): Promise<RangeComparison> {
     const range = prefixRange(this.#space.layout.entry(slot))
-    const rows = await this.#call.range(range)
+    let rows = await this.#call.range(range, { limit: USUAL_HOLDERS_MAX + 1 })
+    if (rows.length > USUAL_HOLDERS_MAX) rows = await this.#call.range(range)
     return { ...range, rows: rows.map(({ key, version }) => ({ key, version })) }
   }
 
@@ -227,13 +271,8 @@ export class WritePlanner {
    */
   async #checkUnindexedRows(catalog: Catalog, all: readonly UniqueClaim[]): Promise<void> {
     const claims = this.#claimsToScan(catalog, all)
-    if (claims.length === 0) return
+    if (claims.length === 0 || !(await this.#isSmall(catalog))) return
     const range = prefixRange(this.#space.layout.row(''))
-    const keys = await this.#call.range(range, { limit: UNIQUE_SCAN_ROWS_MAX + 1, valueBytesMax: 0 })
-    if (keys.length > UNIQUE_SCAN_ROWS_MAX) {
-      this.#set.tooLargeToScanAt = catalog.comparison.version
-      return
-    }
     const indexes = new Set(claims.map(({ index }) => index))
     const holders = new Map<Slot | undefined, Binary[]>(claims.map(({ slot }) => [slot, []]))
     for await (const row of this.#space.context.store.range(range, this.#call.options())) {
@@ -246,6 +285,15 @@ export class WritePlanner {
       const other = found.find((key) => !this.#writes.some((write) => write.key === key))
       if (other !== undefined) throw this.#violation(claim, other)
     }
+  }
+
+  /** Whether the keyspace has few enough rows to scan them for each write. */
+  async #isSmall({ comparison }: Catalog): Promise<boolean> {
+    if (this.#set.tooLargeToScanAt === comparison.version) return false
+    const range = prefixRange(this.#space.layout.row(''))
+    const keys = await this.#call.range(range, { limit: UNIQUE_SCAN_ROWS_MAX + 1, valueBytesMax: 0 })
+    if (keys.length > UNIQUE_SCAN_ROWS_MAX) this.#set.tooLargeToScanAt = comparison.version
+    return keys.length <= UNIQUE_SCAN_ROWS_MAX
   }
 
   async #holds(key: Binary, { index, slot }: UniqueClaim): Promise<boolean> {

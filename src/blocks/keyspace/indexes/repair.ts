@@ -6,6 +6,7 @@ import { hasCode } from '../../core/classify-error.ts'
 import { errorText } from '../../core/error-text.ts'
 import { logOf } from '../../core/monitor.ts'
 import type { Catalog } from './catalog.ts'
+import { Duplicates } from './duplicates.ts'
 import { chunksOf, type IndexCall } from './index-call.ts'
 import type { DeclaredIndex } from './index-definition.ts'
 import { decodeRecord, PENDING, restOf, SKIPPED, type Slot, slotOf } from './index-layout.ts'
@@ -110,18 +111,6 @@ export class Repair {
     }
   }
 
-  /** Logs that several rows have one value of a unique index, unless at most one of them still exists. */
-  async reportDuplicates(index: DeclaredIndex, keys: readonly Binary[]): Promise<void> {
-    const { context, layout, where } = this.#space
-    const rows = await this.#call.get(keys.map((key) => layout.row(key)))
-    const existing = keys.filter((_, i) => rows[i]!.exists)
-    if (existing.length < 2) return
-    logOf(context).error(
-      { event: 'not-unique', where, index: index.name, keys: existing.map(textOfBinary) },
-      `${where}: the keys ${existing.map(quotedKey).join(' and ')} have the same value in the unique index ${index.name}, because they were written without it: change or delete one of them`,
-    )
-  }
-
   /** Handles the mark without a key, which means that any row may have been written. */
   async #verifyAll(left: Set<Binary>): Promise<void> {
     const { context, layout } = this.#space
@@ -178,7 +167,8 @@ export class Repair {
     const result = await this.#space.context.store.commit({ comparisons, operations }, this.#call.options())
     if (result.committed) {
       for (const { claimed } of repairs)
-        for (const { index, value } of claimed) await this.#checkUnique(index, value)
+        for (const { index, value } of claimed)
+          await new Duplicates(this.#space, index, this.#call).check(value)
       return []
     }
     const failed = new Set(comparisons.filter(({ version }, i) => result.found[i] !== version))
@@ -189,16 +179,6 @@ export class Repair {
       ...repairs.filter((repair) => !rest.includes(repair)).map(({ key }) => key),
       ...(await this.#commit(rest)),
     ]
-  }
-
-  async #checkUnique(index: DeclaredIndex, value: Binary): Promise<void> {
-    const prefix = this.#space.layout.entry(slotOf(index.name, value))
-    const holders = await this.#call.range(prefixRange(prefix), { limit: 10 })
-    if (holders.length > 1)
-      await this.reportDuplicates(
-        index,
-        holders.map(({ key }) => restOf(key, prefix)),
-      )
   }
 
   async #plan(key: Binary, found: readonly Stored[], purpose: Purpose): Promise<RowRepair> {

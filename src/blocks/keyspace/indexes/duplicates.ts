@@ -1,0 +1,101 @@
+import { DureError } from '../../../foundation/errors.ts'
+import type { StoredRow } from '../../../ports/key-value/key-value-store.ts'
+import { limits } from '../../../ports/key-value/limits.ts'
+import { prefixRange } from '../../../ports/key-value/prefix-range.ts'
+import { hasCode } from '../../core/classify-error.ts'
+import { logOf } from '../../core/monitor.ts'
+import type { IndexCall } from './index-call.ts'
+import type { DeclaredIndex } from './index-definition.ts'
+import { DUPLICATE, restOf, slotOf } from './index-layout.ts'
+import { type Binary, bytesOf, textOfBinary, toBinary } from './index-value.ts'
+import type { IndexedKeyspace } from './indexed-keyspace.ts'
+
+/** The most values that `list` returns, and the most keys for each of them. */
+const VALUES_MAX = 100
+const KEYS_MAX = 10
+
+const joined = (keys: readonly string[]): string => keys.map((key) => JSON.stringify(key)).join(' and ')
+
+/** The values that several rows have in a unique index. They are stored, so that every process can report them. */
+export class Duplicates {
+  readonly #space: IndexedKeyspace
+  readonly #index: DeclaredIndex
+  readonly #call: IndexCall
+
+  constructor(space: IndexedKeyspace, index: DeclaredIndex, call: IndexCall) {
+    this.#space = space
+    this.#index = index
+    this.#call = call
+  }
+
+  /** Logs and stores a value, if several rows have it. */
+  async check(value: Binary): Promise<void> {
+    const { context, where } = this.#space
+    const keys = await this.#holders(value)
+    if (keys.length < 2) return
+    logOf(context).error({ event: 'not-unique', where, index: this.#index.name, keys }, this.#describe(keys))
+    // It fits, because it is no longer than the entry of a row with a key of one byte.
+    const key = this.#entry(DUPLICATE + value)
+    const operations = [{ kind: 'put' as const, key, value: new Uint8Array() }]
+    await context.store.commit({ operations }, this.#call.options())
+  }
+
+  /** Returns the keys of the rows that share each value, and forgets the values that are unique again. */
+  async list(): Promise<string[][]> {
+    const found: string[][] = []
+    const prefix = this.#entry(DUPLICATE)
+    for (let range = prefixRange(prefix); ; ) {
+      const page = await this.#call.range(range, { limit: limits.commitOperationsMax })
+      const holders = await Promise.all(page.map(({ key }) => this.#holders(restOf(key, prefix))))
+      found.push(...holders.filter((keys) => keys.length > 1))
+      await this.#forget(page.filter((_, i) => holders[i]!.length < 2))
+      if (page.length < limits.commitOperationsMax || found.length >= VALUES_MAX)
+        return found.slice(0, VALUES_MAX)
+      range = { ...range, from: bytesOf(`${toBinary(page.at(-1)!.key)}\0`) }
+    }
+  }
+
+  /** Throws `not-unique` if there are any. */
+  async requireNone(): Promise<void> {
+    const [first, ...others] = await this.list()
+    if (first === undefined) return
+    const more = `; other values have duplicates too, and index('${this.#index.name}').state() lists them`
+    throw new DureError('not-unique', this.#describe(first) + (others.length > 0 ? more : ''))
+  }
+
+  #describe(keys: readonly string[]): string {
+    return `${this.#space.where}: the keys ${joined(keys)} have the same value in the unique index ${this.#index.name}, because they were written without it or before it was complete: change or delete one of them`
+  }
+
+  #entry(position: Binary): Uint8Array {
+    return this.#space.layout.entry(slotOf(this.#index.name, position))
+  }
+
+  /** An entry may outlive its row, so any number of entries may precede those of existing rows. */
+  async #holders(value: Binary): Promise<string[]> {
+    const prefix = this.#entry(value)
+    const holders: string[] = []
+    for (let range = prefixRange(prefix); ; ) {
+      const entries = await this.#call.range(range, { limit: KEYS_MAX })
+      if (holders.length + entries.length < 2) return []
+      const keys = entries.map(({ key }) => restOf(key, prefix))
+      const rows = await this.#call.get(keys.map((key) => this.#space.layout.row(key)))
+      holders.push(...keys.filter((_, i) => rows[i]!.exists).map(textOfBinary))
+      if (holders.length > 1 || entries.length < KEYS_MAX) return holders.slice(0, KEYS_MAX)
+      range = { ...range, from: bytesOf(`${toBinary(entries.at(-1)!.key)}\0`) }
+    }
+  }
+
+  /** The comparisons keep a value that another process has just found again. */
+  async #forget(resolved: readonly StoredRow[]): Promise<void> {
+    if (resolved.length === 0) return
+    const comparisons = resolved.map(({ key, version }) => ({ key, version }))
+    const operations = resolved.map(({ key }) => ({ kind: 'delete' as const, key }))
+    try {
+      await this.#space.context.store.commit({ comparisons, operations }, this.#call.options())
+    } catch (error) {
+      // A reader without write access leaves the clean-up to a writer.
+      if (!hasCode(error, 'forbidden')) throw error
+    }
+  }
+}
