@@ -302,7 +302,7 @@ test('a source without data is refused', async () => {
   expect(existsSync(to)).toBe(false)
 })
 
-test('a copy replaces what a killed copy left in a directory, and nothing else', async () => {
+test('a copy replaces what it cannot resume in a directory, and nothing else', async () => {
   const [from, to] = [join(root, 'plain'), join(root, 'plain-again')]
   const seeded = await using({ directory: from }, async (dure) => {
     expect((await run('copy', '--from', from, '--to', to)).stderr).toContain('another process is using')

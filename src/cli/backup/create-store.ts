@@ -8,7 +8,6 @@ import {
   readdirSync,
   renameSync,
   rmSync,
-  writeFileSync,
 } from 'node:fs'
 import { cp } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
@@ -33,11 +32,14 @@ import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import { newClusterId, writeClusterFile } from '../cluster/cluster-file.ts'
 import { layoutOf } from '../cluster/layout.ts'
 
+/** After these errors, another attempt could not use the tables, or the disk needs the space. */
+const FINAL_ERRORS: ReadonlySet<string> = new Set(['corrupt', 'comparison-failed', 'disk'])
+
 /** `embedded` for a directory that `open({ directory })` opens; otherwise a cluster for `dure up --directory`. */
 export type StoreShape = 'embedded' | { readonly nodes: number; readonly basePort: number | undefined }
 
 export interface CreateOptions {
-  /** Must be empty or not exist. */
+  /** Must be empty or not exist. With `resume`, it may hold an unfinished attempt. */
   readonly into: string
   readonly shape: StoreShape
   readonly purpose: Purpose
@@ -46,8 +48,13 @@ export interface CreateOptions {
   readonly chunks: (node: RestoreTarget) => AsyncIterable<readonly Row[]>
   readonly lacksExpiryIndex?: boolean
   readonly signal: AbortSignal
-  /** A file to keep in `unfinished-restore`. */
-  readonly note?: { readonly name: string; readonly text: string }
+  /** Keeps the tables after an interruption, and continues in those that an earlier attempt left. */
+  readonly resume?: {
+    /** Called synchronously before anything is written. It must remove the tables that cannot be continued. */
+    readonly prepare: (staging: string, nodes: readonly RestoreTarget[]) => void
+    /** Called for each row that is not written again. */
+    readonly onKept: (row: Row) => void
+  }
   /** Checks the closed tables of a node. */
   readonly verify?: (node: RestoreTarget, tables: string, abort: (error: Error) => void) => Promise<void>
   /** The last step before the directory can be opened. */
@@ -67,16 +74,16 @@ export interface CreatedStore {
  * the nodes, clients and cursors of the original.
  *
  * 1. `unfinished-restore` is created in the directory. No node starts on the directory while it exists.
- * 2. The log, identity and tables of each node are created inside it.
+ * 2. The tables of each node are created inside it. Once all are verified, each node gets its log and identity.
  * 3. The nodes' directories are moved into place, `cluster.json` is written, and `unfinished-restore` is removed.
  *
- * Errors: `disk`, `aborted`, and those of the callbacks. An error leaves nothing behind. After a crash, every later
- * start is refused with a message that names the unfinished restore.
+ * Errors: `disk`, `aborted`, and those of the callbacks. An error leaves nothing behind, unless `resume` can continue
+ * after it. Until then, and after a crash, every start is refused with a message that names the unfinished restore.
  */
 export async function createStore(options: CreateOptions): Promise<CreatedStore> {
   const { into } = options
   // The caller's check may have been long ago, and an error below removes everything in the directory.
-  requireEmpty(into, options.purpose)
+  if (options.resume === undefined) requireEmpty(into, options.purpose)
   const isNew = !existsSync(into)
   // An error on the table's thread has no caller to reject, so clean up and let the process exit.
   const abort = (error: Error): void => {
@@ -86,25 +93,26 @@ export async function createStore(options: CreateOptions): Promise<CreatedStore>
   try {
     return await create(options, abort)
   } catch (error) {
-    cleanUp(into, isNew)
+    const isFinal = error instanceof DureError && FINAL_ERRORS.has(error.code)
+    if (options.resume === undefined || isFinal) cleanUp(into, isNew)
     throw error
   }
 }
 
 async function create(options: CreateOptions, abort: (error: Error) => void): Promise<CreatedStore> {
-  const { into, shape, header, signal, note } = options
+  const { into, shape, header, signal } = options
   const clusterId = shape === 'embedded' ? embeddedClusterId(newClusterId()) : newClusterId()
   const ids = Array.from({ length: shape === 'embedded' ? 1 : shape.nodes }, (_, i) => nodeId(i + 1))
   const staging = makeStaging(into)
-  if (note !== undefined) writeFileSync(join(staging, note.name), note.text, { flush: true })
+  const targets = ids.map((node): RestoreTarget => ({ header, clusterId, nodes: ids, node }))
+  const tablesOf = (id: NodeId): string => join(staging, `tables-${id}`)
+  options.resume?.prepare(staging, targets)
   /** For each set of groups, the directory in which its tables were first created. */
   const made = new Map<string, string>()
   let paused: Paused | undefined
-  for (const id of ids) {
+  for (const target of targets) {
     signal.throwIfAborted()
-    const directory = join(staging, `node-${id}`, 'tables')
-    await makeNode(dirname(directory), { clusterId, id, places: restoredPositions(header, ids, id) })
-    const target = { header, clusterId, nodes: ids, node: id }
+    const directory = tablesOf(target.node)
     const same = made.get(tablesKey(target))
     // Tables do not record their node, so nodes with the same groups can share a copy.
     if (same !== undefined) await copyTables(same, directory)
@@ -119,6 +127,13 @@ async function create(options: CreateOptions, abort: (error: Error) => void): Pr
     await options.verify?.(target, directory, abort)
   }
   await options.beforeFinish?.()
+  for (const id of ids) {
+    const directory = join(staging, `node-${id}`)
+    rmSync(directory, { recursive: true, force: true })
+    await makeNode(directory, { clusterId, id, places: restoredPositions(header, ids, id) })
+    renameSync(tablesOf(id), join(directory, 'tables'))
+    syncName(directory)
+  }
   if (shape === 'embedded') {
     for (const name of ['log', 'tables', 'identity']) move(join(staging, 'node-1', name), into)
   } else {
@@ -149,6 +164,8 @@ async function makeNode(
 }
 
 async function copyTables(from: string, to: string): Promise<void> {
+  // An interrupted attempt may have left part of a file.
+  rmSync(to, { recursive: true, force: true })
   // Uses copy-on-write where the file system supports it. LMDB's lock file is specific to the processes that have it
   // open.
   await cp(from, to, {
@@ -209,7 +226,7 @@ function finish(staging: string, into: string): void {
 }
 
 /** Safe to delete everything: the directory was empty when the restore started. */
-export function cleanUp(into: string, isNew: boolean): void {
+function cleanUp(into: string, isNew: boolean): void {
   if (isNew) return rmSync(into, { recursive: true, force: true })
   for (const name of readdirSync(into)) rmSync(join(into, name), { recursive: true, force: true })
 }

@@ -14,6 +14,7 @@ interface CopyCommandOptions extends GlobalOptions, TargetOptions {
   readonly fromSchema?: string
   readonly fromPrefix?: string
   readonly allowNested?: boolean
+  readonly dropTtls?: boolean
   readonly waitMs: number
   readonly allowConnected?: boolean
 }
@@ -30,6 +31,7 @@ export function addCopyCommand(program: Command, context: CommandContext): void 
     .option('--from <store>', 'a directory, postgres://…, http://host:port,… or etcd://host:port,…')
     .option('--to <store>', 'an empty directory, or postgres://…')
     .option('--to-keyspace <name>', 'copy --keyspace into this keyspace of the same store')
+    .option('--drop-ttls', 'with --to-keyspace: make every key permanent')
   withTargetOptions(command)
     .option('--from-schema <name>', 'schema of a PostgreSQL source (default: dure)')
     .option('--from-prefix <prefix>', 'keyPrefix of an etcd source')
@@ -51,6 +53,7 @@ async function copy(context: CommandContext, options: CopyCommandOptions): Promi
     const example = 'dure copy --from ./data --to postgres://app@127.0.0.1/shop'
     throw new DureError('invalid', `copy needs both --from and --to, for example: ${example}`)
   }
+  if (options.dropTtls) throw new DureError('invalid', '--drop-ttls applies only to --to-keyspace: omit it')
   const from = parseAddress('--from', options.from)
   const target = targetOf('--to', options.to, options)
   // Imported lazily, because it loads the storage engines.

@@ -1,63 +1,56 @@
-import { existsSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { belongsToLease, internalSpaceOf } from '../../cluster/node/backup/portable-rows.ts'
 import { QUORUM_REPLICAS_GROUP } from '../../cluster/node/backup/recovery/recover.ts'
 import { restoredPositions, tablesKey } from '../../cluster/node/backup/seed-directory.ts'
 import { keepsReplica, type RestoreTarget } from '../../cluster/node/backup/seed-keyspaces.ts'
 import { space, userSpaceEnd } from '../../cluster/node/state-machine/row.ts'
-import { UNFINISHED_RESTORE } from '../../cluster/storage/identity/unfinished-restore.ts'
 import { rowOfGroup } from '../../cluster/storage/snapshot/partition-rows.ts'
 import { openLmdbTables } from '../../cluster/storage/table/lmdb/lmdb-table-store.ts'
 import type { Row, TableStore } from '../../cluster/storage/table/table.ts'
-import { DureError } from '../../foundation/errors.ts'
-import { cleanUp, createStore, requireEmpty } from '../backup/create-store.ts'
+import { createStore } from '../backup/create-store.ts'
 import { Checksum } from './checksum.ts'
 import type { Sink, Transfer, Transferred } from './sink.ts'
 import { isApplicationRow } from './survey.ts'
 import type { DirectoryTarget } from './target-options.ts'
+import { beginAttempt, endAttempt, requireAvailable } from './unfinished-directory.ts'
 
-/** A file in the staging directory, with the id of the copying process. */
-const OWNER_NAME = 'copy.pid'
 /** A long scan lets signals and the progress line through after this many rows. */
 const SCAN_STEP_ROWS = 10_000
 
-/** A directory can hold everything. What a killed copy has left in it is removed. */
+/** A directory can hold everything. The tables that an interrupted copy has left in it are continued. */
 export function openDirectoryTarget(target: DirectoryTarget, onDiskFailure: (error: Error) => void): Sink {
-  const ownerFile = join(target.path, UNFINISHED_RESTORE, OWNER_NAME)
-  if (existsSync(ownerFile)) {
-    const pid = Number(readFileSync(ownerFile, 'utf8'))
-    if (pid > 0 && pid !== process.pid && isRunning(pid))
-      throw new DureError('invalid', `process ${pid} is copying into ${target.name}: wait for it to end`)
-    cleanUp(target.path, false)
-  }
-  requireEmpty(target.path, 'copy')
-  return { check() {}, fill: (transfer) => fill(target, transfer, onDiskFailure), close: async () => {} }
-}
-
-function isRunning(pid: number): boolean {
-  try {
-    return process.kill(pid, 0)
-  } catch (error) {
-    return (error as NodeJS.ErrnoException).code === 'EPERM'
+  requireAvailable(target)
+  return {
+    check() {},
+    fill: (transfer) => fill(target, transfer, onDiskFailure),
+    close: async () => endAttempt(target),
   }
 }
 
 async function fill(
-  { path: into, shape, name }: DirectoryTarget,
+  target: DirectoryTarget,
   transfer: Transfer,
   onDiskFailure: (error: Error) => void,
 ): Promise<Transferred> {
+  const { path: into, shape, name } = target
   const { snapshot, signal, onProgress, purpose, beforeFinish } = transfer
   /** By `tablesKey`. */
   const expected = new Map<string, Checksum>()
   let verified: Checksum | undefined
+  let resumedRows = 0
   const stepOn = (step: string, { node }: RestoreTarget): string =>
     shape === 'embedded' ? step : `${step} node ${node}`
+  // Reading the source may have taken long.
+  requireAvailable(target)
   const { position, paused } = await createStore({
     ...{ into, shape, signal, purpose, onDiskFailure, beforeFinish },
     header: snapshot.header,
     lacksExpiryIndex: snapshot.isConverted,
-    note: { name: OWNER_NAME, text: String(process.pid) },
+    resume: {
+      prepare: beginAttempt,
+      onKept(row) {
+        if (verified === undefined && isVerified(row)) resumedRows++
+      },
+    },
     async *chunks(node) {
       const checksum = new Checksum()
       expected.set(tablesKey(node), checksum)
@@ -83,7 +76,7 @@ async function fill(
       verified ??= found
     },
   })
-  return { verified: verified!, resumedRows: 0, counter: position.index, paused, leftBehind: [] }
+  return { verified: verified!, resumedRows, counter: position.index, paused, leftBehind: [] }
 }
 
 /** `Isolation` drops the registrations of service instances, including those with a TTL. */

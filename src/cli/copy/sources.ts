@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { writeBackupOf } from '../../cluster/node/backup/file/backup-store.ts'
 import { readBackup } from '../../cluster/node/backup/file/read-backup.ts'
 import { headerOfRecords, rowsOfRecords } from '../../cluster/node/backup/portable-rows.ts'
-import { openDirectory } from '../../cluster/node/host/open-directory.ts'
+import { type DirectoryStore, openDirectory } from '../../cluster/node/host/open-directory.ts'
 import { space } from '../../cluster/node/state-machine/row.ts'
 import { IDENTITY_NAME } from '../../cluster/storage/identity/identity-file.ts'
 import type { BackupHeader } from '../../cluster/storage/snapshot/backup-format.ts'
@@ -148,6 +148,12 @@ async function directorySource(directory: string, options: SourceOptions): Promi
     const message = `another process is using ${directory}: stop it, and run the command again`
     throw new DureError('data-directory', message, { cause })
   })
+  const source = embeddedSource(store, options)
+  return { ...source, close: () => source.close().finally(() => store.close()) }
+}
+
+/** Closing this source leaves the store open. */
+export function embeddedSource(store: DirectoryStore, options: SourceOptions): Source {
   const file = new TemporaryBackup(options.signal)
   return {
     isLocked: true,
@@ -155,10 +161,7 @@ async function directorySource(directory: string, options: SourceOptions): Promi
       const { header } = await writeBackupOf(store, { ...options, path: file.path, force: true })
       return file.snapshot(header, [])
     },
-    async close() {
-      file.remove()
-      await store.close()
-    },
+    close: async () => file.remove(),
   }
 }
 

@@ -58,7 +58,8 @@ async function exportKeyspace(
   if (records === 0) warn(context, `keyspace ${keyspace} has no keys; --keyspace selects another one`)
   else if (!isSnapshot)
     say(context, stderr('quiet', 'not a snapshot: writes made during the export may be missing'))
-  else if (mayExpire) say(context, stderr('quiet', 'TTLs are not exported: imported keys do not expire'))
+  if (records > 0 && mayExpire)
+    warn(context, 'TTLs are not exported: imported keys do not expire, unless dure import has --ttl')
   // On stdout, a summary would be read as one more record.
   if (options.json && file !== '-')
     await writeJson(context, { records, snapshot: isSnapshot, took_ms: Math.round(tookMs) })

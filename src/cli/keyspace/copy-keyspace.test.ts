@@ -1,14 +1,19 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { afterAll, expect, test } from 'vitest'
 import { Dure } from '../../app/dure.ts'
 import { openDirectory } from '../../cluster/node/host/open-directory.ts'
+import type { GlobalOptions } from '../options.ts'
+import type { Shell } from '../shell.ts'
 import { runInProcess } from '../testing/run-in-process.ts'
+import { readExpiries } from './keyspace-expiries.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'dure-copy-keyspace-'))
 const store = await openDirectory(directory)
 const dure = new Dure(store)
+const HOUR_MS = 3_600_000
 const call = { timeoutMs: 60_000 }
 /** The commands close their store, and the tests share this one. */
 const shared = new Proxy(store, {
@@ -54,7 +59,6 @@ test('numbers keep their checksum through every kind, and a partial copy is resu
   }
   expect(results.map(({ written }) => written)).toEqual([130, 130, 129, 130, 130, 130])
   expect(new Set(results.map(({ checksum }) => checksum)).size).toBe(1)
-  expect(results[0].warnings[0]).toContain('times to live')
   expect(await read('back', 'k5')).toBe(4)
 })
 
@@ -76,6 +80,53 @@ test('siblings and sets are kept, and what does not fit is named before any writ
   await carts.put('ada', ['tea', 'milk', 7], call)
   expect((await copy('carts', 'tags')).stderr).toContain('tags has 2 keys; count and checksum match')
   expect((await copy('carts', 'carts-2')).stderr).toContain('carts-2 is not empty: its key "ada"')
+})
+
+async function ttlsOf(keyspace: string): Promise<Record<string, number>> {
+  const shell = { env: {}, interrupted: new AbortController().signal } as Shell
+  const [found] = (await readExpiries(store, [keyspace], shell, call as GlobalOptions))!
+  const hours = (deadlineMs: number): number => Math.round((deadlineMs - performance.now()) / HOUR_MS)
+  return Object.fromEntries([...found!.deadlinesMs].map(([key, deadlineMs]) => [key, hours(deadlineMs)]))
+}
+
+test('TTLs are kept through every kind that has them, and their loss is named', {
+  timeout: 60_000,
+}, async () => {
+  await dure.createKeyspace('ttl-split', { split: 'ring', partitions: 2 }, call)
+  await dure.createKeyspace('ttl-primary', { copy: 'primary' }, call)
+  await dure.createKeyspace('ttl-quorum', {}, call)
+  const keys = dure.keyspace('ttl')
+  await keys.put('permanent', 0, call)
+  for (const hours of [1, 2, 3]) await keys.put(`k${hours}`, hours, { ...call, ttlMs: hours * HOUR_MS })
+  // An earlier run left this key without its TTL, and one whose original has expired.
+  await dure.keyspace('ttl-split').put('k1', 1, call)
+  await dure.keyspace('ttl-back').put('gone', 1, { ...call, ttlMs: 59_000 })
+  const names = ['ttl', 'ttl-split', 'ttl-primary', 'ttl-back']
+  for (const [i, to] of names.slice(1).entries()) {
+    const { stdout, stderr } = await copy(names[i]!, to, '--json')
+    expect(stderr).toBe('')
+    expect(JSON.parse(stdout)).toMatchObject({ keys: 4, expiring: 3 })
+    expect(await ttlsOf(to)).toMatchObject({ k1: 1, k2: 2, k3: 3 })
+  }
+  expect((await copy('ttl', 'ttl-quorum', '--json')).stderr).toContain('cannot hold TTLs: it keeps 3 keys')
+  expect((await copy('ttl', 'ttl-none', '--drop-ttls')).code).toBe(0)
+  expect(await ttlsOf('ttl-none')).toEqual({})
+  await using lease = await dure.lease({ ttlMs: 60_000 })
+  await keys.put('leased', 1, { ...call, lease })
+  expect((await copy('ttl', 'ttl-leased')).stderr).toContain('leases are not copied')
+})
+
+test('keys that expire during the copy do not fail it, and expire in the target', {
+  timeout: 60_000,
+}, async () => {
+  const keys = dure.keyspace('brief')
+  await keys.put('permanent', 0, call)
+  await Promise.all(
+    Array.from({ length: 200 }, (_, i) => keys.put(`k${i}`, i, { ...call, ttlMs: 100 + i * 2 })),
+  )
+  expect(await copy('brief', 'brief-2')).toMatchObject({ code: 0 })
+  const count = async () => (await Readable.from(dure.keyspace('brief-2').list()).toArray()).length
+  await expect.poll(count, { timeout: 30_000 }).toBe(1)
 })
 
 test('the flags of the two kinds of copy are not mixed', async () => {

@@ -6,7 +6,7 @@ import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
 import { compareBytes, text } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
-import { refuseArgument } from '../../ports/key-value/limits.ts'
+import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { sayWarning } from '../member/removal.ts'
 import type { GlobalOptions } from '../options.ts'
@@ -21,19 +21,31 @@ import {
   missingParts,
   type Side,
   shapeOf,
+  ttlMsOf,
   writeEntry,
 } from './keyspace-entries.ts'
+import type { Expiries } from './keyspace-expiries.ts'
 
 const CONCURRENT_WRITES = 64
 const NAMED_MAX = 5
+/** A copied key expires later than its original, by less than this. */
+const EXPIRY_LAG_MS_MAX = 60_000
+const NO_DEADLINES: ReadonlyMap<string, number> = new Map()
+
+interface KeyspaceCopyOptions extends GlobalOptions {
+  readonly toKeyspace?: string
+  readonly dropTtls?: boolean
+}
 
 /** The number of keys and their SHA-256 checksum. */
 class Digest {
   keys = 0
   readonly #hash = createHash('sha256')
 
-  add({ key, parts }: Entry): void {
+  /** A key with a TTL may expire at any time, so it is counted, but is not part of the checksum. */
+  add({ key, parts }: Entry, ttlMs: number | undefined): void {
     this.keys++
+    if (ttlMs !== undefined) return
     this.#hash.update(`${parts.length} `)
     for (const bytes of [key, ...parts]) this.#hash.update(`${bytes.length} `).update(bytes)
   }
@@ -52,11 +64,13 @@ export const isKeyspaceCopy = (command: Command): boolean =>
 
 /** `dure copy --keyspace A --to-keyspace B`: copies a keyspace into another one of the same store. */
 export async function copyKeyspace(context: CommandContext, command: Command): Promise<void> {
-  const options = command.optsWithGlobals<GlobalOptions & { readonly toKeyspace?: string }>()
+  const options = command.optsWithGlobals<KeyspaceCopyOptions>()
   const { keyspace: from, toKeyspace: to } = options
   const other = command.options.find(
     (option) =>
-      option.long !== '--to-keyspace' && command.getOptionValueSource(option.attributeName()) === 'cli',
+      option.long !== '--to-keyspace' &&
+      option.long !== '--drop-ttls' &&
+      command.getOptionValueSource(option.attributeName()) === 'cli',
   )
   if (other !== undefined) {
     refuseArgument(
@@ -77,14 +91,22 @@ export async function copyKeyspace(context: CommandContext, command: Command): P
     if (!(await keyspaceExists(store, from, call)))
       refuseArgument(`the keyspace ${from} has no keys and no settings`, 'check its name')
     const [before, after] = [await settingsOf(store, from, call), await settingsOf(store, to, call)]
-    const source = { store, name: from, shape: shapeOf(before), call }
-    const target = { store, name: to, shape: shapeOf(after), call }
+    const mayExpire = before?.copy !== 'quorum' && store.guarantees.leases && !options.dropTtls
+    // Imported lazily, because it loads the storage engines.
+    const { readExpiries } = await import('./keyspace-expiries.ts')
+    const [own, other] = (mayExpire && (await readExpiries(store, [from, to], context.shell, options))) || []
+    const holdsTtls = after?.copy !== 'quorum'
+    const deadlinesMs = (holdsTtls && own?.deadlinesMs) || NO_DEADLINES
+    const source = { store, name: from, shape: shapeOf(before), call, deadlinesMs }
+    const target = {
+      store,
+      name: to,
+      shape: shapeOf(after),
+      call,
+      deadlinesMs: other?.deadlinesMs ?? NO_DEADLINES,
+    }
     const warnings = [
-      ...(before?.copy === 'quorum'
-        ? []
-        : [
-            `times to live and leases are not copied: keys of ${from} that would expire are permanent in ${to}`,
-          ]),
+      ...(mayExpire ? lostExpiries(own, { from, to, holdsTtls }) : []),
       ...((await store.get(new IndexKeys(from).definitions, call)).exists
         ? [
             `the indexes of ${from} are not copied: declare them for ${to}, which must be an ordinary keyspace for that`,
@@ -95,22 +117,44 @@ export async function copyKeyspace(context: CommandContext, command: Command): P
     if (!options.json) {
       const kind = after === undefined ? 'an ordinary keyspace' : describeSettings(after)
       say(context, `copying ${counted(planned.keys)} from ${from} to ${to} (${kind})`)
-      for (const warning of warnings) sayWarning(context, warning)
     }
+    // Also with --json, whose result comes only after the writes.
+    for (const warning of warnings) sayWarning(context, warning)
     const progress = new Progress(context.shell.stderr)
-    const written = await transfer(source, target, (done) => {
+    const { written, expiring } = await transfer(source, target, (done) => {
       if (!options.json) progress.update(() => `${formatCount(done)} of ${counted(planned.keys)}`)
     }).finally(() => progress.abandon())
     await verify(source, target, planned)
     const { keys, checksum } = planned
-    if (options.json) return writeJson(context, { from, to, keys, written, checksum, warnings })
+    if (options.json) return writeJson(context, { from, to, keys, written, expiring, checksum, warnings })
     const resumed = written < keys ? `, of which ${formatCount(keys - written)} were there already` : ''
     say(
       context,
       `${context.styles.stderr('good', 'done')}  ${to} has ${counted(keys)}${resumed}; count and checksum match`,
     )
+    if (expiring > 0) say(context, `      ${counted(expiring)} kept the remaining TTL`)
     say(context, `      when your programs use ${to}, remove the original: dure keyspace delete ${from}`)
   })
+}
+
+/** Describes the keys that would have been removed automatically, and are permanent in the target. */
+function lostExpiries(
+  found: Expiries | undefined,
+  { from, to, holdsTtls }: { readonly from: string; readonly to: string; readonly holdsTtls: boolean },
+): string[] {
+  if (found === undefined)
+    return [
+      `TTLs and leases cannot be read with --connect: keys of ${from} that would expire are permanent in ${to}. To keep TTLs, select a local cluster with --directory`,
+    ]
+  const { size } = found.deadlinesMs
+  return [
+    ...(size > 0 && !holdsTtls
+      ? [`${to} is leaderless, and cannot hold TTLs: it keeps ${counted(size)} of ${from} that would expire`]
+      : []),
+    ...(found.mayHaveLeases
+      ? [`leases are not copied: keys of ${from} on a lease are permanent in ${to}`]
+      : []),
+  ]
 }
 
 const counted = (keys: number): string => `${formatCount(keys)} ${keys === 1 ? 'key' : 'keys'}`
@@ -145,6 +189,9 @@ async function survey(source: Side, target: Side): Promise<Digest> {
   const misfits: string[] = []
   let misfitCount = 0
   for await (const [own, other] of pairs(source, target)) {
+    // An interrupted run copied this key, and its original has expired first.
+    if (own === undefined && (ttlMsOf(target, other!) ?? Number.POSITIVE_INFINITY) < EXPIRY_LAG_MS_MAX)
+      continue
     const entry = own && convert(own, target)
     if (typeof entry === 'string') {
       if (misfitCount++ < NAMED_MAX) misfits.push(`${named(own!)} ${entry}`)
@@ -153,7 +200,7 @@ async function survey(source: Side, target: Side): Promise<Digest> {
         `the keyspace ${target.name} is not empty: its key ${named(other)} is not a copy from ${source.name}`,
         `choose another name, or empty it with dure keyspace clear ${target.name}. Nothing was written`,
       )
-    } else digest.add(entry!)
+    } else digest.add(entry!, ttlMsOf(source, own!))
   }
   if (misfitCount === 0) return digest
   const more = misfitCount > NAMED_MAX ? '; …' : ''
@@ -163,12 +210,18 @@ async function survey(source: Side, target: Side): Promise<Digest> {
   )
 }
 
-/** Writes the keys that the target lacks, and returns their number. */
-async function transfer(source: Side, target: Side, report: (done: number) => void): Promise<number> {
+/** Writes the keys that the target lacks, and counts them and the keys with a TTL. */
+async function transfer(
+  source: Side,
+  target: Side,
+  report: (done: number) => void,
+): Promise<{ readonly written: number; readonly expiring: number }> {
   const batch: Entry[] = []
-  let [done, written] = [0, 0]
+  let [done, written, expiring] = [0, 0, 0]
   const flush = async (): Promise<void> => {
-    const results = await Promise.allSettled(batch.splice(0).map((entry) => writeEntry(target, entry)))
+    const results = await Promise.allSettled(
+      batch.splice(0).map((entry) => writeEntry(target, entry, ttlMsOf(source, entry))),
+    )
     for (const result of results) if (result.status === 'rejected') throw result.reason
     written += results.length
   }
@@ -177,7 +230,11 @@ async function transfer(source: Side, target: Side, report: (done: number) => vo
       const entry = own && convert(own, target)
       // Either keyspace has changed since the survey, which the verification reports.
       if (entry === undefined || typeof entry === 'string') continue
-      if (other === undefined || missingParts(entry, other).length > 0) batch.push(entry)
+      const expires = ttlMsOf(source, entry) !== undefined
+      if (expires) expiring++
+      // The TTL may have been renewed since an earlier run, so such a key is always written.
+      const hasTtl = expires || ttlMsOf(target, entry) !== undefined
+      if (hasTtl || other === undefined || missingParts(entry, other).length > 0) batch.push(entry)
       if (batch.length === CONCURRENT_WRITES) await flush()
       report(++done)
     }
@@ -187,21 +244,27 @@ async function transfer(source: Side, target: Side, report: (done: number) => vo
     const message = `the copy into ${target.name} is incomplete, and the same command resumes it: ${error.message}`
     throw new DureError(error.code, message, { cause: error, outcome: 'unknown', retryable: error.retryable })
   }
-  return written
+  return { written, expiring }
 }
 
 async function verify(source: Side, target: Side, planned: Digest): Promise<void> {
   const [original, copy] = [new Digest(), new Digest()]
+  let isIntact = true
   for await (const [own, other] of pairs(source, target)) {
-    if (own !== undefined) original.add(convertedOrKept(own, target))
-    if (other !== undefined) copy.add(other)
+    const entry = own && convertedOrKept(own, target)
+    const ttlMs = ttlMsOf(source, (own ?? other)!) ?? (own ? undefined : ttlMsOf(target, other!))
+    if (entry !== undefined) original.add(entry, ttlMs)
+    if (other !== undefined) copy.add(other, ttlMs)
+    if (entry === undefined || ttlMs === undefined) continue
+    // Only a key whose time is up may be missing.
+    isIntact &&= other === undefined ? ttlMs <= limits.ttlMsMin : missingParts(entry, other).length === 0
   }
   const again = `run dure keyspace clear ${target.name}, and copy again`
   if (original.checksum !== planned.checksum) {
     const found = `the keyspace ${source.name} changed during the copy, by a write or an expiry`
     throw new DureError('invalid', `${found}: stop its writers, ${again}`, { outcome: 'unknown' })
   }
-  if (copy.checksum === planned.checksum) return
+  if (isIntact && copy.checksum === planned.checksum) return
   const found = `${target.name} differs from ${source.name} after the copy (${counted(copy.keys)} instead of ${formatCount(planned.keys)}, or other values)`
   throw new DureError('corrupt', `${found}: stop all writers of ${target.name}, ${again}`, {
     outcome: 'unknown',

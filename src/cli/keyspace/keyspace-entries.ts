@@ -26,6 +26,8 @@ export interface Side {
   readonly name: string
   readonly shape: Shape
   readonly call: CallOptions
+  /** The keys with a TTL: see `Expiries`. */
+  readonly deadlinesMs: ReadonlyMap<string, number>
 }
 
 /** A key, without its keyspace, and its sorted parts: its value, its siblings, or the elements of its set as JSON. */
@@ -96,10 +98,22 @@ export function missingParts(entry: Entry, other: Entry | undefined): readonly U
   return entry.parts.filter((part) => !held.has(characters(part)))
 }
 
-const characters = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
+/** A distinct string for any bytes. */
+export const characters = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
+
+/** The time that a key has left, within the limits of a TTL. Undefined if it is permanent. */
+export function ttlMsOf({ deadlinesMs }: Side, { key }: Entry): number | undefined {
+  const deadlineMs = deadlinesMs.size === 0 ? undefined : deadlinesMs.get(characters(key))
+  if (deadlineMs === undefined) return undefined
+  return Math.min(limits.ttlMsMax, Math.max(limits.ttlMsMin, Math.ceil(deadlineMs - performance.now())))
+}
 
 /** Writes a converted entry to the target. */
-export async function writeEntry({ store, name, shape, call }: Side, entry: Entry): Promise<void> {
+export async function writeEntry(
+  { store, name, shape, call }: Side,
+  entry: Entry,
+  ttlMs?: number,
+): Promise<void> {
   const key = concatBytes([keyspacePrefix(name), entry.key])
   if (shape === 'counter' || shape === 'set') {
     const changes = entry.parts.map((part): ValueChange => ['add', JSON.parse(text(part))])
@@ -118,5 +132,5 @@ export async function writeEntry({ store, name, shape, call }: Side, entry: Entr
   }
   // Writes that replace the same state become siblings of each other.
   const replaces = entry.parts.length > 1 ? { replaces: await store.get(key, call) } : {}
-  for (const part of entry.parts) await store.put(key, part, { ...call, ...replaces })
+  for (const part of entry.parts) await store.put(key, part, { ...call, ...replaces, ttlMs })
 }

@@ -6,9 +6,8 @@ import { claimDirectory } from '../../storage/identity/claim-directory.ts'
 import type { Log, LogRecord } from '../../storage/log/log.ts'
 import { openLog } from '../../storage/log/open-log.ts'
 import type { BackupHeader } from '../../storage/snapshot/backup-format.ts'
-import { encodeChunk } from '../../storage/snapshot/chunk-codec.ts'
 import { rowOfGroup } from '../../storage/snapshot/partition-rows.ts'
-import type { Row, SnapshotReceiver, TablePosition, TableStore } from '../../storage/table/table.ts'
+import type { Row, TablePosition, TableStore } from '../../storage/table/table.ts'
 import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
 import { rowAttachment, space, systemRowKey } from '../state-machine/row.ts'
 import { Isolation, type Paused, type Purpose } from './isolation.ts'
@@ -21,6 +20,7 @@ import {
   stableMembers,
   withNewPlacements,
 } from './seed-keyspaces.ts'
+import { called, ResumingSeeder, SnapshotSeeder, type TableSeeder } from './seed-table.ts'
 
 const SYSTEM: GroupId = groupId(0)
 
@@ -121,6 +121,8 @@ interface SeedOptions {
   readonly purpose?: Purpose
   /** Builds the index of the rows with a TTL, for rows that come from another engine. */
   readonly lacksExpiryIndex?: boolean
+  /** Continues in the tables of an interrupted attempt. `onKept` is called for each row that is not written again. */
+  readonly resume?: { readonly onKept: (row: Row) => void }
 }
 
 /** Fills new tables with the rows that a restore keeps, and closes them. The tables are durable unless it throws. */
@@ -128,7 +130,7 @@ export async function seedTables(
   openTables: NodeOptions['openTables'],
   target: RestoreTarget,
   chunks: AsyncIterable<readonly Row[]>,
-  { purpose, lacksExpiryIndex }: SeedOptions = {},
+  { purpose, lacksExpiryIndex, resume }: SeedOptions = {},
 ): Promise<Paused> {
   const { header, nodes, node } = target
   const places = restoredPositions(header, nodes, node)
@@ -137,34 +139,34 @@ export async function seedTables(
     openTables((error, tables) => (tables === undefined ? reject(error) : resolve(tables))),
   )
   const replicas = new ReplicaSeeder(target)
-  const receivers = new Map(
-    [...places].map(([group, position]) => {
-      const receiver = tables.open(group, position.membership).receiveSnapshot(position)
-      return [group, { receiver, count: 0 }]
+  const seeders = new Map(
+    [...places].map(([group, position]): [GroupId, TableSeeder] => {
+      const table = tables.open(group, position.membership)
+      // The rows of quorum replicas are not produced in key order, so they cannot be compared with the table.
+      return resume === undefined || group === QUORUM_REPLICAS_GROUP
+        ? [group, new SnapshotSeeder(table, position)]
+        : [group, new ResumingSeeder(table, position, resume.onKept)]
     }),
   )
   try {
     for await (const rows of isolation.isolate(chunks)) {
       // Each chunk holds rows of only one group.
       const { group } = rows[0] === undefined ? { group: SYSTEM } : rowOfGroup(rows[0])
-      const to = receivers.get(group)
+      const to = seeders.get(group)
       const own = rows.map((row) => rowOfGroup(row).row)
       if (to === undefined) continue
       if (group === QUORUM_REPLICAS_GROUP) {
-        if (to.count === 0) await receive(to.receiver, to.count++, [])
-        await called((done) => to.receiver.change(replicas.add(own), done))
+        await to.change(replicas.add(own))
         continue
       }
       const taken = restoredRows(group === SYSTEM ? withNewPlacements(own, target) : own, nodes)
-      if (taken.length > 0) await receive(to.receiver, to.count++, taken)
+      if (taken.length > 0) await to.add(taken)
       const expiries = lacksExpiryIndex ? taken.flatMap(expiryIndexRows) : []
-      if (expiries.length > 0) await called((done) => to.receiver.change(expiries, done))
+      if (expiries.length > 0) await to.change(expiries)
     }
-    for (const [group, { receiver, count }] of receivers) {
-      if (count === 0) await receive(receiver, 0, [])
-      if (group === SYSTEM) await called((done) => receiver.change([stableMembers(target)], done))
-      if (group === QUORUM_REPLICAS_GROUP) await called((done) => receiver.change(replicas.end(), done))
-      await called((done) => receiver.install(done))
+    for (const [group, seeder] of seeders) {
+      if (group === SYSTEM) await seeder.finish([stableMembers(target)])
+      else await seeder.finish(group === QUORUM_REPLICAS_GROUP ? replicas.end() : [])
     }
     return isolation.paused
   } finally {
@@ -178,11 +180,4 @@ function expiryIndexRows({ key, value }: Row): Row[] {
   return [
     { key: systemRowKey(space.expiry, attachment.expiresAtMs, key.subarray(1)), value: new Uint8Array(0) },
   ]
-}
-
-const receive = (receiver: SnapshotReceiver, number: number, rows: readonly Row[]): Promise<void> =>
-  called((done) => receiver.write(number, encodeChunk(rows), done))
-
-function called(call: (done: (error: Error | undefined) => void) => void): Promise<void> {
-  return new Promise((resolve, reject) => call((error) => (error === undefined ? resolve() : reject(error))))
 }

@@ -1,0 +1,83 @@
+import { keyspacePrefix } from '../../blocks/keyspace/key-codec.ts'
+import type { DirectoryStore } from '../../cluster/node/host/open-directory.ts'
+import { rowAttachment, space, userRowKey, viewOf } from '../../cluster/node/state-machine/row.ts'
+import { rowOfGroup } from '../../cluster/storage/snapshot/partition-rows.ts'
+import { equalBytes } from '../../foundation/bytes.ts'
+import { DureError } from '../../foundation/errors.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import type { StoreAddress } from '../copy/addresses.ts'
+import { embeddedSource, openSource, type Snapshot, type Source } from '../copy/sources.ts'
+import type { GlobalOptions } from '../options.ts'
+import type { Shell } from '../shell.ts'
+import { characters } from './keyspace-entries.ts'
+
+/** The keys of a keyspace that are removed automatically. */
+export interface Expiries {
+  /** By the `characters` of a key: when it expires, in terms of `performance.now()`. */
+  readonly deadlinesMs: Map<string, number>
+  /** Whether keys are attached to leases. PostgreSQL and etcd report only that the store has live leases. */
+  mayHaveLeases: boolean
+}
+
+/**
+ * Reads the TTLs of some keyspaces from a snapshot of the whole store, because no read of a key returns its TTL. Undefined
+ * with `--connect`: a cluster serves snapshots only over HTTP.
+ */
+export async function readExpiries(
+  store: KeyValueStore,
+  keyspaces: readonly string[],
+  { env, interrupted: signal }: Shell,
+  options: GlobalOptions,
+): Promise<Expiries[] | undefined> {
+  const reading = { env, signal, timeoutMs: options.timeoutMs, onProgress() {} }
+  const address = addressOf(options)
+  let source: Source | undefined
+  try {
+    if ('openBackup' in store) source = embeddedSource(store as DirectoryStore, reading)
+    else if (address === undefined) return undefined
+    else source = await openSource(address, { ...reading, allowNested: address.kind === 'etcd' })
+    return await expiriesIn(await source.snapshot(), keyspaces)
+  } catch (cause) {
+    if (!(cause instanceof DureError) || signal.aborted) throw cause
+    const advice =
+      'run the command again, or add --drop-ttls to make every key permanent. Nothing was written'
+    throw new DureError(cause.code, `the TTLs could not be read (${cause.message}): ${advice}`, { cause })
+  } finally {
+    await source?.close()
+  }
+}
+
+function addressOf({ connect, etcd, postgres, directory }: GlobalOptions): StoreAddress | undefined {
+  if (postgres !== undefined) return { kind: 'postgres', url: postgres, name: 'PostgreSQL' }
+  // The endpoints keep their own schemes.
+  if (etcd !== undefined) return { kind: 'etcd', hosts: etcd, isSecure: false, name: 'etcd' }
+  return connect === undefined ? { kind: 'directory', path: directory, name: directory } : undefined
+}
+
+async function expiriesIn(snapshot: Snapshot, keyspaces: readonly string[]): Promise<Expiries[]> {
+  const mayHaveLeases =
+    snapshot.isConverted && snapshot.activity.some((sign) => sign.startsWith('live leases'))
+  const found = keyspaces.map((name) => ({
+    prefix: userRowKey(keyspacePrefix(name)),
+    deadlinesMs: new Map<string, number>(),
+    mayHaveLeases,
+  }))
+  // This is later than the snapshot, so no key expires early.
+  const nowMs = performance.now()
+  /** Each group has its own log time, in its first row. */
+  const logTimesMs = new Map<number, number>()
+  for await (const rows of snapshot.chunks()) {
+    for (const { group, row } of rows.map(rowOfGroup)) {
+      if (row.key[0] === space.time) logTimesMs.set(group, viewOf(row.value).getFloat64(0))
+      const own = found.find(({ prefix }) => equalBytes(row.key.subarray(0, prefix.length), prefix))
+      const attachment = own && rowAttachment(row.value)
+      if (own === undefined || attachment === undefined) continue
+      if (attachment.kind === 'lease') own.mayHaveLeases = true
+      else {
+        const leftMs = attachment.expiresAtMs - (logTimesMs.get(group) ?? snapshot.header.logTimeMs)
+        own.deadlinesMs.set(characters(row.key.subarray(own.prefix.length)), nowMs + leftMs)
+      }
+    }
+  }
+  return found
+}
