@@ -6,12 +6,16 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test,
 import { type KnownOrder, orderService } from '../../examples/shop/order-service.ts'
 import { paymentService, WELCOME_GIFT } from '../../examples/shop/payment-service.ts'
 import { topicsOf } from '../../examples/shop/topics.ts'
+import { readActivity } from '../../src/blocks/queue/inspect.ts'
 import { TestCluster } from '../../src/cli/testing/command-line.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
+import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
 import { PostgresSink } from '../../src/engines/postgres/copy/postgres-sink.ts'
+import { postgres as database } from '../../src/entries/databases.ts'
 import { etcd } from '../../src/entries/etcd.ts'
 import { type Dure, type OpenOptions, open } from '../../src/entries/index.ts'
 import { postgres } from '../../src/entries/postgres.ts'
+import { internal } from '../../src/foundation/internal.ts'
 import { EtcdCluster, etcdPrograms, requireEtcd } from './etcd-cluster.ts'
 import { PostgresServer, requirePostgres } from './postgres-server.ts'
 
@@ -167,6 +171,17 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
       for (const name of ['visits', 'ledger']) await dure.keyspace(name).put('a', 7)
     })
 
+    const names = ['--keyspace', 'cache', '--to-keyspace']
+    await cluster.run('put', 'a', '1', '--keyspace', 'cache', '--ttl', '1h')
+    expect(await cluster.json('copy', ...names, 'cache-2')).toMatchObject({ expiring: 1, warnings: [] })
+    const remote = await runInProcess(['copy', ...names, 'cache-3', '--connect', `${connect}`], {
+      connect: connectRemote,
+    })
+    expect(remote).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining('cannot be read with --connect'),
+    })
+
     const refused = await run('copy', '--from', cluster.directory, '--to', server.url, '--to-schema', 'back')
     const omit = 'keyspace:ledger,keyspace:likes,keyspace:visits'
     expect(refused).toMatchObject({ code: 64, stderr: expect.stringContaining(`add --omit ${omit}`) })
@@ -271,6 +286,85 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     expect((await run(...args, '--allow-connected')).stderr).toContain('verified  2 rows')
   })
 
+  test('a keyspace copy keeps TTLs, also of expired rows that are not yet removed', async () => {
+    await using(inSchema('dure'), (dure) => dure.keyspace('cache').put('long', 1, { ttlMs: DAY_MS }))
+    await sql(
+      "insert into dure.entry select 'cache'::bytea || '\\x00' || i::text::bytea, '1', 1, now() from generate_series(1, 2000) i",
+    )
+    const names = ['--keyspace', 'cache', '--to-keyspace', 'cache-2']
+    expect(await run('copy', ...names, '--postgres', server.url)).toMatchObject({ code: 0 })
+    const copied = "select from dure.entry where key like 'cache-2%'"
+    expect(await sql(`${copied} and due > now() + interval '23 hours'`)).toHaveLength(1)
+    expect(await sql(`${copied} and due is null`)).toEqual([])
+  })
+
+  test('queue activity survives a backup, a restore and a copy in both directions', async () => {
+    const [from, file, restored, back] = ['', '.dure', '-restored', '-back'].map((end) =>
+      join(root, `activity${end}`),
+    ) as [string, string, string, string]
+    const doneIn = async (dure: Dure) => (await readActivity(dure[internal].context, 'mails')).total.done
+    const workOne = async (dure: Dure): Promise<void> => {
+      await using _worker = await dure.queue('mails').work(() => {})
+      await (await dure.queue('mails').add(1, { keepMs: DAY_MS })).result()
+    }
+    await using({ directory: from }, workOne)
+    await using({ directory: from }, (dure) => dure.backup(file))
+    expect(await run('restore', file, '--into', restored, '--embedded')).toMatchObject({ code: 0 })
+    await copy(restored, server.url, '--to-schema', 'activity')
+    expect(
+      await sql("select from activity.entry where key like '%activity%' and due is not null"),
+    ).toHaveLength(1)
+    await copy(server.url, back, '--from-schema', 'activity', '--embedded')
+    await using({ directory: back }, workOne)
+    expect(await using({ directory: restored }, doneIn)).toBe(1)
+    expect(await using({ directory: back }, doneIn)).toBe(2)
+  })
+
+  test('the target finishes the two-phase transactions that the source left prepared', async () => {
+    const [from, back] = [join(root, 'prepared'), join(root, 'prepared-back')]
+    await sql('create table paid (id text primary key)')
+    const preparedCount = async () => (await sql('select from pg_prepared_xacts')).length
+    const never = new Promise<never>(() => {})
+    const real = database(server.url)
+    const source = await open({ directory: from })
+    let finishing = 0
+    // The coordinator stops after the decision of one transaction, and before that of another.
+    const branches: typeof real.branches = {
+      prepared: async () => [],
+      async begin(id) {
+        const branch = await real.branches.begin(id)
+        return finishing === 0 ? branch : { ...branch, prepare: () => branch.prepare().then(() => never) }
+      },
+      finish() {
+        finishing++
+        return never
+      },
+    }
+    const both = source.databases({ a: { ...real, branches }, b: { ...real, branches } })
+    for (const [id, count] of [
+      ['decided', 2],
+      ['undecided', 4],
+    ] as const) {
+      const pay = both.transact(async ({ a, b }) => {
+        await a.query('insert into paid values ($1)', [`${id} a`])
+        await b.query('insert into paid values ($1)', [`${id} b`])
+      })
+      // It fails or hangs once the store is closed.
+      pay.catch(() => undefined)
+      await expect.poll(async () => finishing > 0 && (await preparedCount()), SOON).toBe(count)
+    }
+    await source.store.close({ timeoutMs: 0 })
+    await copy(from, server.url, '--to-schema', 'prepared')
+    await copy(server.url, back, '--from-schema', 'prepared', '--embedded')
+    await using({ directory: back }, async (dure) => {
+      await using both = dure.databases({ a: database(server.url), b: database(server.url) })
+      // Recovery starts with the first transaction.
+      await both.transact(async () => {})
+      await expect.poll(preparedCount, SOON).toBe(0)
+    })
+    expect(await sql('select id from paid order by id')).toEqual([{ id: 'decided a' }, { id: 'decided b' }])
+  })
+
   test('a restore into PostgreSQL recovers a running job and pauses the outbox, which a copy does not', async () => {
     const [from, file] = [join(root, 'drill'), join(root, 'drill.dure')]
     const seeded = await using({ directory: from }, async (dure) => {
@@ -343,6 +437,13 @@ test.runIf(requireEtcd())(
       await expect.poll(async () => (await all(dure.keyspace('cache').list())).length, SOON).toBe(1)
     })
     expect((await run(...args, '--to', join(root, 'nested'), '--allow-nested')).stderr).toContain('verified')
+
+    await using plain = await open({ engine: etcd({ endpoints: cluster.endpoints }) })
+    await plain.keyspace('cache').put('long', 1, { ttlMs: DAY_MS })
+    const names = ['--keyspace', 'cache', '--to-keyspace', 'cache-2']
+    expect((await run('copy', ...names, '--etcd', `${cluster.endpoints}`)).stderr).toContain(
+      '1 key kept the remaining TTL',
+    )
   },
   60_000,
 )

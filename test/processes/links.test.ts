@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest'
 import { readClusterFile } from '../../src/cli/cluster/cluster-file.ts'
 import { runInProcess } from '../../src/cli/testing/run-in-process.ts'
 import { connectRemote } from '../../src/cluster/client/remote/connect-remote.ts'
+import { type Keyspace, open } from '../../src/entries/index.ts'
 import { freePorts } from '../../src/proof/clusters/free-ports.ts'
 import { createLog } from '../../src/server/log/log.ts'
 import { parseNodeArguments } from '../../src/server/process/node-arguments.ts'
@@ -61,23 +62,30 @@ async function start(name: string, options: Start = {}) {
   }
 }
 
-async function linkedWithBackup() {
+function startCopy(options: Start = {}) {
+  const { clusterId } = readClusterFile(`${root}/copy`)!
+  return start('copy', { ...options, clusterId, directory: `${root}/copy/node-1` })
+}
+
+async function linked() {
   const [eu, us] = [await start('eu'), await start('us')]
   await dure(`link create eu=${eu.peer} us=${us.peer} --keyspace cat`)
   await eu.run('put lamp 40')
   await eu.run('put sofa 900')
   await soon(async () => [await us.get('lamp'), await us.get('sofa')]).toEqual(['40', '900'])
+  return { eu, us }
+}
+
+async function linkedWithBackup() {
+  const { eu, us } = await linked()
   await dure(`backup ${root}/eu.dure --http ${eu.http}`)
   const { stderr } = await dure(`restore ${root}/eu.dure --into ${root}/copy --nodes 1`)
   expect(stderr).toContain(`us=${us.peer} --keyspace cat`)
-  const { clusterId } = readClusterFile(`${root}/copy`)!
-  const startCopy = (at?: string) =>
-    start('copy', { clusterId, directory: `${root}/copy/node-1`, ...(at && { peer: at }) })
-  return { eu, us, startCopy }
+  return { eu, us }
 }
 
 test('a drill changes nothing in production, and cannot be resumed while the original runs', async () => {
-  const { eu, us, startCopy } = await linkedWithBackup()
+  const { eu, us } = await linkedWithBackup()
   const copy = await startCopy()
   await copy.run('delete lamp')
   await copy.run('put sofa 0')
@@ -99,12 +107,12 @@ test('a drill changes nothing in production, and cannot be resumed while the ori
 }, 60_000)
 
 test('a copy at the old address receives nothing, and catches up without overwriting when it is resumed', async () => {
-  const { eu, us, startCopy } = await linkedWithBackup()
+  const { eu, us } = await linkedWithBackup()
   await eu.run('put lamp 41')
   await us.run('delete sofa')
   await soon(async () => [await us.get('lamp'), await eu.get('sofa')]).toEqual(['41', ''])
   await Promise.all([eu.stop(), us.stop()])
-  const [copy, live] = [await startCopy(eu.peer), await start('us', { peer: us.peer })]
+  const [copy, live] = [await startCopy({ peer: eu.peer }), await start('us', { peer: us.peer })]
   await live.run('put desk 5')
   await copy.run('put chair 7')
   await soon(live.links).toContain('is a restored copy')
@@ -119,6 +127,41 @@ test('a copy at the old address receives nothing, and catches up without overwri
       '5',
       '7',
     ])
+}, 60_000)
+
+test('dure copy moves a linked cluster into a new one, whose link is resumed', async () => {
+  const { eu, us } = await linked()
+  const { stdout } = await dure(`copy --from http://${eu.http} --to ${root}/copy --nodes 1 --json`)
+  expect(JSON.parse(stdout).paused).toMatchObject([{ kind: 'link' }])
+  await eu.stop()
+  await us.run('put desk 5')
+  const copy = await startCopy()
+  await copy.run('delete lamp')
+  expect(await dure(`link resume eu=${copy.peer} us=${us.peer} --keyspace cat`)).toMatchObject({ code: 0 })
+  for (const side of [copy, us])
+    await soon(() => Promise.all(['lamp', 'sofa', 'desk'].map(side.get))).toEqual(['', '900', '5'])
+}, 60_000)
+
+test('dure copy keeps the users of a secured cluster, with their tokens and roles', async () => {
+  const certificates = join(root, 'certificates')
+  await dure(`certificates create --nodes 1 --out ${certificates}`)
+  const source = await start('eu', { certificates })
+  const token = (await source.run('user add ann --role reader:cat/*')).stdout.trim()
+  const removed = (await source.run('user add bob --role reader:cat/*')).stdout.trim()
+  await source.run('user remove bob')
+  await source.run('put lamp 40')
+  const { stderr } = await dure(`copy --from http://${source.http} --to ${root}/copy --nodes 1`)
+  expect(stderr).toContain('verified')
+  await source.stop()
+  const copy = await startCopy({ certificates })
+  const tls = { ca: readFileSync(join(certificates, 'authority.crt'), 'utf8') }
+  const as = async (token: string, use: (cat: Keyspace<unknown>) => Promise<unknown>) => {
+    await using client = await open({ connect: [copy.peer], tls, token })
+    return await use(client.keyspace('cat'))
+  }
+  expect(await as(token, (cat) => cat.get('lamp'))).toMatchObject({ value: 40 })
+  await expect(as(token, (cat) => cat.put('lamp', 0))).rejects.toMatchObject({ code: 'forbidden' })
+  await expect(as(removed, (cat) => cat.get('lamp'))).rejects.toThrow('the token of bob is unknown')
 }, 60_000)
 
 test('secured clusters are linked with tokens that appear in no list, log or backup', async () => {

@@ -49,6 +49,8 @@ export interface SourceOptions {
   readonly fromSchema?: string
   readonly fromPrefix?: string
   readonly allowNested?: boolean
+  /** For PostgreSQL: see `openPostgresSource`. */
+  readonly includesExpired?: boolean
   readonly certificates?: string
   readonly timeoutMs: number
   readonly env: NodeJS.ProcessEnv
@@ -69,7 +71,9 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
     throw new DureError('invalid', '--certificates and --from https://… go together: use both, or neither')
   switch (address.kind) {
     case 'postgres':
-      return converted(await openPostgresSource({ url: address.url, schema: fromSchema ?? 'dure' }))
+      return converted(
+        await openPostgresSource({ url: address.url, schema: fromSchema ?? 'dure' }, options.includesExpired),
+      )
     case 'etcd': {
       const endpoints = address.hosts.map((host) => (address.isSecure ? `https://${host}` : host))
       const keyPrefix = fromPrefix ?? ''

@@ -29,7 +29,7 @@ export async function readExpiries(
   { env, interrupted: signal }: Shell,
   options: GlobalOptions,
 ): Promise<Expiries[] | undefined> {
-  const reading = { env, signal, timeoutMs: options.timeoutMs, onProgress() {} }
+  const reading = { env, signal, timeoutMs: options.timeoutMs, includesExpired: true, onProgress() {} }
   const address = addressOf(options)
   let source: Source | undefined
   try {

@@ -8,8 +8,14 @@ import { FORMAT } from '../schema/schema-sql.ts'
 import { CopySession, type SchemaAddress } from './copy-session.ts'
 import { UNFINISHED_FORMAT, unfinishedCopy } from './unfinished-copy.ts'
 
-/** Reads a schema of any revision from a repeatable-read transaction. Its only write is to apply the staged rows. */
-export async function openPostgresSource(address: SchemaAddress): Promise<RecordSource> {
+/**
+ * Reads a schema of any revision from a repeatable-read transaction. Its only write is to apply the staged rows. With
+ * `includesExpired`, it also yields the expired rows that no client has removed yet, which reads can still return.
+ */
+export async function openPostgresSource(
+  address: SchemaAddress,
+  includesExpired = false,
+): Promise<RecordSource> {
   const session = await CopySession.open(address)
   let isInTransaction = false
   return {
@@ -21,7 +27,7 @@ export async function openPostgresSource(address: SchemaAddress): Promise<Record
         await session.query(`select ${session.schema}.commit(gen_random_uuid(), 1, '[]')`)
       await session.query('begin isolation level repeatable read read only')
       isInTransaction = true
-      return snapshotOf(session)
+      return snapshotOf(session, includesExpired)
     },
     close: () => session.close(),
   }
@@ -40,7 +46,7 @@ async function requireStore(session: CopySession): Promise<void> {
     )
 }
 
-async function snapshotOf(session: CopySession): Promise<RecordSnapshot> {
+async function snapshotOf(session: CopySession, includesExpired: boolean): Promise<RecordSnapshot> {
   const { schema } = session
   const failures = await session.count('staged_failure')
   return {
@@ -53,7 +59,7 @@ async function snapshotOf(session: CopySession): Promise<RecordSnapshot> {
       ...idempotencyRecordsLeft(await session.count('answer', 'committed and due > now()')),
       ...(failures > 0 ? [`${failures} writes that could not be applied, in ${schema}.staged_failure`] : []),
     ],
-    records: () => session.records('(due is null or due > now())'),
+    records: () => session.records(includesExpired ? 'true' : '(due is null or due > now())'),
   }
 }
 
