@@ -305,7 +305,7 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     const doneIn = async (dure: Dure) => (await readActivity(dure[internal].context, 'mails')).total.done
     const workOne = async (dure: Dure): Promise<void> => {
       await using _worker = await dure.queue('mails').work(() => {})
-      await (await dure.queue('mails').add(1, { keepMs: DAY_MS })).result()
+      await (await dure.queue('mails').add(1)).result()
     }
     await using({ directory: from }, workOne)
     await using({ directory: from }, (dure) => dure.backup(file))

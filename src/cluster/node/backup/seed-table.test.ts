@@ -8,7 +8,13 @@ import { openLmdbTables } from '../../storage/table/lmdb/lmdb-table-store.ts'
 import type { Row, TableStore } from '../../storage/table/table.ts'
 import { ResumingSeeder } from './seed-table.ts'
 
-const membership = { voters: [nodeId(1)], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
+const membership = {
+  voters: [nodeId(1)],
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
+}
 const position = { index: logIndex(7), term: term(1), membership }
 const row = (key: string, value = 'old'): Row => ({ key: utf8(key), value: utf8(value) })
 
