@@ -6,13 +6,13 @@ import type { RaftConfig } from './config.ts'
 import { Core, type RestoredState } from './core.ts'
 import type { Effect, Role } from './effect.ts'
 import { Election } from './election.ts'
-import type { Entry } from './entry.ts'
 import type { RaftEvent } from './event.ts'
 import { nextHeartbeatMs, sendHeartbeats } from './heartbeats.ts'
 import { LeadershipTransfer } from './leadership-transfer.ts'
-import type { Membership, MembershipChange } from './membership.ts'
+import type { Membership } from './membership.ts'
 import { MembershipChanges } from './membership-changes.ts'
 import { Messages } from './messages.ts'
+import { Proposer } from './proposer.ts'
 import { RaftLog } from './raft-log.ts'
 import { ReadIndex } from './read-index.ts'
 import { recover } from './recover.ts'
@@ -51,6 +51,7 @@ export class Raft {
   readonly #reads: ReadIndex
   readonly #transfer: LeadershipTransfer
   readonly #changes: MembershipChanges
+  readonly #proposer: Proposer
   readonly #messages: Messages
   #heartbeatDueMs = 0
   /**
@@ -84,6 +85,7 @@ export class Raft {
     this.#reads = new ReadIndex(core, this.#tracker)
     this.#transfer = new LeadershipTransfer(core, this.#tracker, this.#replication)
     this.#changes = new MembershipChanges(core)
+    this.#proposer = new Proposer(core, this.#replication, this.#transfer, this.#changes)
     this.#messages = new Messages({
       core,
       tracker: this.#tracker,
@@ -238,10 +240,10 @@ export class Raft {
         this.#onHeard(event.from, event.atMs)
         break
       case 'propose':
-        this.#onPropose(event.token, event.commands)
+        this.#proposer.commands(event.token, event.commands)
         break
       case 'change-membership':
-        this.#onChangeMembership(event.token, event.change)
+        this.#proposer.membershipChange(event.token, event.change)
         break
       case 'read':
         if (core.role === 'leader') this.#reads.add(event.token)
@@ -450,42 +452,6 @@ export class Raft {
     this.#changes.startLeading(index)
     // Commits an entry of our own term, and with it everything before (paper, 5.4.2 and section 8).
     this.#replication.append([{ index, term: core.term, kind: 'no-op', data: NOTHING }])
-  }
-
-  #onPropose(token: number, commands: readonly Uint8Array[]): void {
-    const core = this.#core
-    if (!this.#acceptsProposals(token)) return
-    if (!this.#replication.hasRoomFor(commands)) {
-      core.refuse(token, 'overloaded')
-      return
-    }
-    const firstIndex = core.log.lastIndex + 1
-    const { term } = core
-    const entries: Entry[] = new Array(commands.length)
-    for (let i = 0; i < commands.length; i++) {
-      entries[i] = { index: logIndex(firstIndex + i), term, kind: 'command', data: commands[i]! }
-    }
-    core.emit({ type: 'proposed', token, firstIndex: logIndex(firstIndex), term })
-    if (entries.length > 0) this.#replication.append(entries)
-  }
-
-  #onChangeMembership(token: number, change: MembershipChange): void {
-    const core = this.#core
-    if (!this.#acceptsProposals(token)) return
-    const entry = this.#changes.propose(change)
-    if (typeof entry === 'string') {
-      core.refuse(token, entry)
-      return
-    }
-    core.emit({ type: 'proposed', token, firstIndex: entry.index, term: entry.term })
-    this.#replication.append([entry])
-  }
-
-  #acceptsProposals(token: number): boolean {
-    if (this.#core.role !== 'leader') this.#core.refuse(token, 'not-leader')
-    else if (this.#transfer.isInProgress) this.#core.refuse(token, 'leader-changing')
-    else return true
-    return false
   }
 
   #onCompact(index: LogIndex, keepBytes: number): void {
