@@ -104,7 +104,7 @@ export class Components {
       Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)),
       Math.min(timeoutMs, CLOSE_TIMEOUT_MS),
     )
-    // These two write to the store, so they finish before it closes.
+    // Stopping the relay and flushing the databases write to the store, so they finish before it closes.
     await this.#outbox?.stopRelay()
     if (timeoutMs > 0) await this.databases.flush(leftMs)
     await this.context.store.close(options?.timeoutMs === undefined ? options : { timeoutMs: leftMs })

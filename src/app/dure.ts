@@ -492,7 +492,7 @@ export class Dure implements AsyncDisposable {
     return this.close()
   }
 
-  /** For the middleware in `integrations/`. */
+  /** Gives the middleware in `integrations/` access to this instance's components. */
   get [internal](): Components {
     return this.#components
   }

@@ -1,4 +1,4 @@
-/** What the top-level help shows of a command. */
+/** A command's entry in the top-level help. */
 export interface CommandSummary {
   readonly name: string
   /** The name and the arguments, such as `put <key> <value>`. */

@@ -10,9 +10,9 @@ type Terminal = Writable & { readonly isTTY?: boolean; readonly columns?: number
  */
 export interface Shell {
   readonly stdin: Readable & { readonly isTTY?: boolean }
-  /** For data only. */
+  /** Standard output, which receives only data. */
   readonly stdout: Terminal
-  /** For messages and progress. */
+  /** Standard error, which receives messages and progress. */
   readonly stderr: Terminal
   readonly env: NodeJS.ProcessEnv
   /** Aborts at the first Ctrl-C, SIGTERM or SIGHUP. */
@@ -26,9 +26,9 @@ export interface ConnectOptions {
   readonly addresses: readonly string[]
   /** If true, requests go only to the first address. */
   readonly pinned: boolean
-  /** For a cluster whose nodes have certificates. */
+  /** The TLS settings, if the cluster's nodes use certificates. */
   readonly tls?: TlsSource
-  /** By default `DURE_USER_TOKEN`. */
+  /** The user's token (default: `DURE_USER_TOKEN`). */
   readonly token?: string
 }
 

@@ -16,7 +16,7 @@ export const storeFlags = [
 ] as const
 export type StoreFlag = (typeof storeFlags)[number]
 
-/** What a command does with the store flags. A flag that is in neither list is refused. */
+/** How a command treats each store flag. A flag that is in neither list is refused. */
 interface Rule {
   readonly uses: readonly StoreFlag[]
   /** Ignored with a warning, because the result is right without them. */

@@ -8,7 +8,7 @@ import { type GlobalOptions, storeAddresses } from './options.ts'
 interface MembersOptions {
   /** Sends requests only to this node. */
   readonly address?: string | undefined
-  /** By default `DURE_USER_TOKEN`. */
+  /** The user's token (default: `DURE_USER_TOKEN`). */
   readonly token?: string | undefined
 }
 

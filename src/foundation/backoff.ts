@@ -2,7 +2,7 @@
 export interface Backoff {
   readonly firstMs: number
   readonly maxMs: number
-  /** 2 by default. */
+  /** The growth factor of the delay (default 2). */
   readonly factor?: number
   readonly jitter?: undefined
 }

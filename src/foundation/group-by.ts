@@ -1,4 +1,4 @@
-/** `Map.groupBy` of Node 21, for Node 20. Keys and items keep their original order. */
+/** A replacement for `Map.groupBy`, which Node 20 lacks. Keys and items keep their original order. */
 export function groupBy<Item, Key>(
   items: Iterable<Item>,
   keyOf: (item: Item) => Key,

@@ -20,7 +20,7 @@ export function checkJsonDepth(json: string): void {
   if (isTooDeep(json)) throw nestedTooDeeply()
 }
 
-/** The same for a value that is written as bytes. Bytes that are not JSON are accepted. */
+/** Checks the nesting depth of a value that is written as bytes. Bytes that are not JSON are accepted. */
 export function checkDepthIfJson(bytes: Uint8Array): void {
   if (bytes.length <= 2 * JSON_DEPTH_MAX) return
   // Skips white space and a byte order mark.
@@ -59,7 +59,7 @@ function count(json: string, bracket: string): number {
   return found
 }
 
-/** `JSON.stringify` for showing what was read from a store, which may be nested more deeply than the stack allows. */
+/** Like `JSON.stringify`, but safe for stored values that are nested more deeply than the stack allows. */
 export function stringifyAnyDepth(value: unknown): string {
   try {
     return JSON.stringify(value)

@@ -4,7 +4,7 @@ export interface Resolvers<Value> {
   readonly reject: (reason: unknown) => void
 }
 
-/** `Promise.withResolvers` of Node 22, for Node 20 too. */
+/** A replacement for `Promise.withResolvers`, which Node 20 lacks. */
 export function withResolvers<Value>(): Resolvers<Value> {
   let resolve!: Resolvers<Value>['resolve']
   let reject!: Resolvers<Value>['reject']

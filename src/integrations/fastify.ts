@@ -188,7 +188,7 @@ async function withoutStream(reply: Reply, payload: unknown): Promise<unknown> {
   }
   if (typeof payload !== 'object' || payload === null || !(Symbol.asyncIterator in payload)) return payload
   const { bytes, rest } = await readAhead(payload as AsyncIterable<Uint8Array | string>)
-  // A body with a rest is too large to store, and nobody is connected to receive it.
+  // If part of the body is still unread, it is too large to store, and the client has disconnected, so discard it.
   await rest?.return?.()
   return bytes
 }

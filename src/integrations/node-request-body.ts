@@ -10,7 +10,7 @@ import { fileChecksum } from '../runtime/node/file-checksum.ts'
 
 const BODY_BYTES_MAX = 64 << 20
 
-/** What body parsers leave on a request. Upload parsers such as multer keep files apart from `body`. */
+/** The properties that body parsers add to a request. Upload parsers such as multer keep files apart from `body`. */
 interface Parsed {
   readonly body?: unknown
   readonly rawBody?: unknown

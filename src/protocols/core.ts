@@ -24,7 +24,7 @@ export interface Core<Message, Saved> {
 
 /** A node's view of the current leadership. */
 export interface LeadershipView {
-  /** Its term, ballot, epoch or view. */
+  /** The node's term, ballot, epoch or view, depending on the protocol. */
   readonly term: number
   readonly isLeader: boolean
 }

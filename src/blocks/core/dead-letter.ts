@@ -14,7 +14,7 @@ export interface BaseDeadLetter<Data = unknown> {
   readonly error: string
   /** The last error, with its stack and its causes. Dead letters of earlier releases have none. */
   readonly errorDetails?: ErrorDetails
-  /** In milliseconds since 1970. */
+  /** The time of the failure, in Unix milliseconds. */
   readonly failedAtMs: number
   /** Passes it to the handler again, with all its attempts. False if it is no longer a dead letter. */
   replay(options?: CallOptions): Promise<boolean>

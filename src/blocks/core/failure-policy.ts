@@ -46,7 +46,7 @@ export type BackoffMs = number | ((attempt: number) => number)
 
 /** The attempts of one job, event or step. Consumer groups store this object, so its field names are fixed. */
 export interface AttemptCounts {
-  /** Attempts that count toward the limit. */
+  /** The number of attempts that count toward the retry limit. */
   readonly counted: number
   /**
    * Attempts that failed while the circuit breaker was open. They count only once the outage has lasted for `outageMs`.

@@ -43,8 +43,8 @@ export class Log {
   }
 
   /**
-   * For a mistake in the application that would otherwise be reported on every call. By default equal messages are
-   * logged once.
+   * Logs a warning about an application mistake that would otherwise be reported on every call. By default equal messages
+   * are logged once.
    */
   warnOnce(fields: EntryFields, message: string, key = message): void {
     if (this.#warned.has(key)) return

@@ -156,7 +156,7 @@ export function elect(
   const worker = closable(context, where, {
     async stop() {
       closing.abort(closedError(name))
-      // The candidate's own `close` throws the error. `dure.close` must go on to close the store.
+      // The candidate's own `close` throws the error. `dure.close` must still close the store.
       await ended.catch((error: unknown) => (failure = { error }))
       if (task === undefined) campaign.close()
     },

@@ -76,7 +76,7 @@ export interface StreamEvent<Event> {
   readonly appendedAtMs: number
 }
 
-/** Monotonic counters. */
+/** Monotonically increasing counters of an event store's activity. */
 export interface EventStoreCounts {
   snapshotsLeftOut: number
 }

@@ -62,7 +62,7 @@ export function fingerprint(instance: object): string {
   }
   const parts: string[] = []
   const seen = new Set<unknown>([instance])
-  // The loop also visits what it appends.
+  // The loop also visits the values that it appends to `shown`.
   for (const value of shown) {
     if (typeof value !== 'object' || value === null) parts.push(`${typeof value} ${String(value)}`)
     else if (value instanceof Date) parts.push(String(value.getTime()))

@@ -7,7 +7,7 @@ import { IndexLayout } from './indexes/index-layout.ts'
 
 export interface ListedIndex extends StoredIndex {
   readonly keyspace: string
-  /** Only while the index is being built. */
+  /** The number of rows scanned so far. Set only while the index is being built. */
   readonly scannedRows?: number
 }
 

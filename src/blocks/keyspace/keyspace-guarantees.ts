@@ -4,7 +4,7 @@ import { isCausal } from '../../ports/key-value/keyspace-settings.ts'
 import { isLossy } from '../../ports/key-value/primary-settings.ts'
 import type { AnyKeyspaceSettings } from './create-keyspace.ts'
 
-/** What a keyspace supports. A call that needs more fails with `unsupported`. */
+/** The features and guarantees of a keyspace. A call that needs more fails with `unsupported`. */
 export interface KeyspaceGuarantees {
   /** The consistency levels that `get` supports, strongest first. */
   readonly reads: readonly ReadLevel[]

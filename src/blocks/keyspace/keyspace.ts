@@ -77,7 +77,7 @@ export type Entry<Value> =
       readonly context?: string
     }
 
-/** What other blocks use of a keyspace: the encoding of its keys and values. */
+/** The internal interface that other blocks use to encode a keyspace's keys and values. */
 export interface KeyspaceHandle<Value> {
   readonly store: KeyValueStore
   /** Undefined if the keyspace declares no indexes. */

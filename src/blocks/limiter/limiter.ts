@@ -111,7 +111,7 @@ export class Limiter {
     })
   }
 
-  /** For the middleware in `integrations/`. */
+  /** Gives the middleware in `integrations/` access to the limiter's context. */
   get [internal](): BlockContext {
     return this.#dependencies.context
   }

@@ -11,7 +11,7 @@ export interface Rate {
   readonly perMs: number
 }
 
-/** The answer of a limiter. */
+/** A limiter's decision about one request. */
 export interface Allowance {
   readonly isAllowed: boolean
   /** The units that the key has left after this call. */

@@ -73,7 +73,7 @@ export class TakeBatcher {
     })
   }
 
-  /** Never rejects. */
+  /** Serves the waiting takes of one key. Never rejects. */
   async #serve(key: Uint8Array, waiting: Set<Take>): Promise<void> {
     const { runtime } = this.#context
     await collectCurrentTick()

@@ -8,7 +8,7 @@ export interface KeyHandlerOptions {
   readonly context: BlockContext
   /** The name of the link in messages and health reports, for example `catalogue to us`. */
   readonly name: string
-  /** Completes "cannot …" in messages. */
+  /** The verb phrase that follows "cannot" in error messages. */
   readonly action: string
   readonly signal: AbortSignal
   /** May be called more than once for a change, and concurrently for several keys. */
@@ -39,7 +39,7 @@ const isBadKey = (error: unknown): boolean => hasCode(error, 'invalid') || hasCo
 export class KeyHandlers {
   readonly #options: KeyHandlerOptions
   readonly #task: BackgroundTask
-  /** Ordered from oldest to newest. */
+  /** The pending changes, oldest first. */
   readonly #pending = new Set<Pending>()
   readonly #firstAttempts = new Set<Promise<void>>()
   readonly #retries = new Set<Promise<void>>()

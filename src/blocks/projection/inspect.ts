@@ -18,7 +18,7 @@ export interface ProjectionState {
   readonly topic: string
   /** The lag: the number of events that this version has not applied. */
   readonly behind: number
-  /** Why it cannot continue. A projection with a malformed row is listed with only its name and this error. */
+  /** Why the projection cannot continue. A projection with a malformed row is listed with only its name and this error. */
   readonly error?: string
   readonly errorDetails?: ErrorDetails
 }

@@ -104,7 +104,7 @@ export class Projector<Data, Access> {
     const where = `projection ${name}`
     const failures = ++this.#failures
     if (!(error instanceof EventFailure)) {
-      // The task passes permanent errors to `onTrouble` by itself.
+      // The task itself passes permanent errors to `onTrouble`.
       if (failures === PROJECTION_STUCK_AFTER_FAILURES && isTransient(error)) {
         reportTrouble(this.#context, onTrouble, { kind: 'stuck', where, error, summary: 'cannot continue' })
       }

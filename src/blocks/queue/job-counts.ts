@@ -9,7 +9,7 @@ export interface JobCounts {
   /** Jobs that are not due yet, including those that wait for a retry. */
   readonly delayed: number
   readonly running: number
-  /** Dead letters. */
+  /** The number of dead letters. */
   readonly failed: number
   /** How long the oldest waiting job has been due. */
   readonly oldestWaitMs: number
@@ -93,7 +93,7 @@ export class JobTally {
     this.#options = options
   }
 
-  /** `row` is of a counted kind. Of its value, only the label is needed. Returns whether it is a job or a dead letter. */
+  /** `row` is of a counted kind. Only the label of its value is needed. Returns whether it is a job or a dead letter. */
   async add(row: StoredRow): Promise<boolean> {
     const { counts } = this
     const kind = kindOf(row.key)

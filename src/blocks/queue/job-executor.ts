@@ -60,7 +60,7 @@ interface Attempt extends RunningJob {
   isConfirmed: boolean
   progress?: ProgressWriter
   hasEnded?: boolean
-  /** It takes effect even if the handler catches it. */
+  /** Set once the handler has snoozed the job. It takes effect even if the handler catches the error. */
   snooze?: Snooze
 }
 

@@ -26,7 +26,7 @@ export interface Completion {
   readonly report?: () => void
 }
 
-/** What `job.snooze` throws. */
+/** The error that `job.snooze` throws to end the attempt. */
 export class Snooze extends Error {
   override readonly name = 'Snooze'
   readonly snoozeMs: number

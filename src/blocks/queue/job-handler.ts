@@ -6,7 +6,7 @@ import type { PerKey } from './keys/key-limits.ts'
 
 /** The job that a handler receives. This process holds a claim on it. */
 export interface Job<Data> extends Claim {
-  /** The same in every attempt, so it can serve as an idempotency key for external effects. */
+  /** The job's id. It is the same in every attempt, so it can serve as an idempotency key for external effects. */
   readonly id: string
   readonly data: Data
   /** The key that the job was added with, if any. */
@@ -70,7 +70,7 @@ export interface Task<Data, Result> {
   readonly run: (job: Job<Data>, control: AttemptControl) => Result | Promise<Result>
 }
 
-/** What a task needs of an attempt beside its job. */
+/** The details and controls of an attempt that a task receives in addition to the job. */
 export interface AttemptControl {
   /** The `traceparent` of the span that added the job. */
   readonly trace: string | undefined

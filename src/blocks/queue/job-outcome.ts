@@ -30,7 +30,7 @@ interface JobOutcome {
   readonly details?: ErrorDetails | undefined
   /** Set together with `error`, so that earlier releases read such a job as failed. */
   readonly ended?: 'cancelled' | 'expired'
-  /** What is kept of the job itself. It is a tuple, because every job stores it. */
+  /** The job's own fields that are kept with the outcome. A tuple saves space, because every job stores one. */
   readonly job?: readonly [
     addedAt: number,
     endedAt: number,
@@ -139,7 +139,7 @@ export function endProgress(outcomes: Outcomes, job: CompletedJob): Operation[] 
   return hasRow ? [{ kind: 'delete', key: rowKey(queue, 'checkpoint', job.id) }] : []
 }
 
-/** What `tx.confirm` writes. The worker replaces the pending mark when the handler has returned. */
+/** Builds the write of `tx.confirm`. The worker replaces the pending mark when the handler has returned. */
 export const confirmation = (outcomes: Outcomes, job: ClaimedJob): Operation[] =>
   completionOperations(
     { ...outcomes, keepMs: outcomes.keepMs || undefined },

@@ -57,7 +57,7 @@ export class ProgressWriter {
     return reported
   }
 
-  /** Later reports are refused. */
+  /** Ends progress reporting: later reports are refused. */
   end(): void {
     this.#ended.abort()
   }

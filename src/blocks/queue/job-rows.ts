@@ -37,7 +37,7 @@ export const NEVER = 16 ** TIME_DIGITS - 1
 export const PRIORITY_MAX = 9
 /** Leaves room for the metadata within the store's limit on the size of a value. */
 export const DATA_BYTES_MAX = 1_000_000
-/** No label is longer. */
+/** The maximum size of a row's label. */
 export const LABEL_BYTES_MAX = 96
 /** Workers of earlier releases claim a job in place, by writing `by` into its metadata. */
 export const CLAIMED_IN_PLACE: Uint8Array = utf8('"by":{')
@@ -54,14 +54,14 @@ export interface Position {
   readonly id: string
   readonly priority: number
   readonly dueAt: number
-  /** Sorts the jobs of one millisecond. */
+  /** Orders jobs that have the same millisecond timestamp. */
   readonly order?: number | undefined
 }
 
 /** An attempt whose handler threw or timed out. */
 export interface FailedAttempt {
   readonly attempt: number
-  /** In milliseconds since 1970. */
+  /** The time of the failure, in Unix milliseconds. */
   readonly failedAtMs: number
   /** The first 300 characters of the error. */
   readonly error: string
@@ -110,7 +110,7 @@ export interface JobMetadata {
   readonly callback?: string | undefined
   /** The span that added it, as `traceparent`. */
   readonly trace?: string | undefined
-  /** What the API calls the job's `key`. */
+  /** The job's `key` in the public API. */
   readonly group?: string | undefined
   /** The concurrency slot of its key that the job occupies, from its first attempt until it ends. */
   readonly slot?: number | undefined
@@ -232,7 +232,7 @@ export function decodeMetadata<Metadata extends JobMetadata>({
   }
 }
 
-/** For scans that must continue past a malformed row. */
+/** Decodes a job, returning the error instead of throwing it, so that a scan can continue past a malformed row. */
 export function decodeJobOrError(row: StoredRow): StoredJob | DureError {
   try {
     return decodeJob(row)

@@ -56,7 +56,7 @@ export function jobOptionsOf<Key>(
 /** The operations and the precondition of a commit that adds a job. */
 export interface NewJob {
   readonly id: string
-  /** The first one writes the job's row. */
+  /** The operations that add the job. The first one writes the job's row. */
   readonly operations: readonly Operation[]
   /** Holds if no other job has the same idempotency key, and none that has yet to start has the same debounce key. */
   readonly unused: Comparison | undefined
@@ -66,7 +66,7 @@ export interface NewJob {
   readonly stored: JobContent
 }
 
-/** What `add` captures before its first `await`. */
+/** The values that `add` copies before its first `await`. */
 export interface Captured {
   readonly data: Uint8Array
   readonly moment: Moment

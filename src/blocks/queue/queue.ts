@@ -177,7 +177,7 @@ export class Queue<Data, Result = void> {
   add(data: Data, options: AddOptions & JoinOptions): Promise<void>
   /** Adds a job. `data` is serialized at the call, so the caller may reuse it. */
   add(data: Data, options?: AddOptions): Promise<AddedJob<Result>>
-  /** For a `tx` that may be undefined. */
+  /** Overload for callers whose `tx` may be undefined. */
   add(data: Data, options: AddOptions & Partial<JoinOptions>): Promise<AddedJob<Result> | undefined>
   async add(data: Data, options: AddOptions & Partial<JoinOptions> = {}): Promise<unknown> {
     const { tx, call, rest } = this.#parseOptions('queue.add', options)
@@ -211,7 +211,7 @@ export class Queue<Data, Result = void> {
    * With idempotency keys, the call can be repeated without creating duplicates.
    */
   addMany(all: Iterable<Data>, options?: AddManyOptions<Data>): Promise<readonly AddedJob<Result>[]>
-  /** For a `tx` that may be undefined. */
+  /** Overload for callers whose `tx` may be undefined. */
   addMany(
     all: Iterable<Data>,
     options: AddManyOptions<Data> & Partial<JoinOptions>,

@@ -64,7 +64,7 @@ export interface SagaSummary {
 }
 
 export interface SagaState extends SagaSummary {
-  /** In the order in which the steps began. */
+  /** The steps, in the order in which they started. */
   readonly steps: readonly StepState[]
 }
 
@@ -81,7 +81,7 @@ export interface StepState {
   readonly errorDetails?: ErrorDetails
   /** When the step is retried, or its wait ends. */
   readonly dueAtMs?: number
-  /** For `steps.jobs`. `ended` is set while the step waits for the jobs. */
+  /** Set for a `steps.jobs` step. `ended` is set while the step waits for the jobs. */
   readonly jobs?: { readonly queue: string; readonly count: number; readonly ended?: number }
 }
 

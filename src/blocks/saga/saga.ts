@@ -190,7 +190,7 @@ export class Saga<Input = unknown, Result = unknown> {
    * depends on this process.
    */
   start(input: Input, options: StartOptions): Promise<SagaRun<Result>>
-  /** For a `tx` that may be undefined. */
+  /** Overload for callers whose `tx` may be undefined. */
   start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<SagaRun<Result> | undefined>
   async start(input: Input, options: StartOptions & Partial<JoinOptions>): Promise<unknown> {
     checkOptionNames(this.#context, options, {

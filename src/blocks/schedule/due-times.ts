@@ -61,7 +61,7 @@ export function dueTimesOf(
   )
 }
 
-/** Which of the due times that were missed still run. */
+/** The catch-up policy: which missed due times still run. */
 export type CatchUp = 'once' | 'all' | 'never'
 
 /** With `catchUp: 'never'`, a due time counts as missed once it is this late. */
@@ -72,7 +72,7 @@ export function checkCatchUp(catchUp: CatchUp): void {
     refuseArgument(`catchUp is ${described(catchUp)}`, 'use "once", "all" or "never"')
 }
 
-/** The definition that a `DueTimes.text` stands for. */
+/** Parses a `DueTimes.text` back into the schedule definition. */
 export function whenOf(text: string): When {
   const everyMs = /^every (\d+) ms$/.exec(text)?.[1]
   if (everyMs !== undefined) return { everyMs: Number(everyMs) }

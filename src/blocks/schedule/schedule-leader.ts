@@ -83,7 +83,7 @@ export class ScheduleLeader {
     )
   }
 
-  /** Never rejects. */
+  /** Runs the schedule while this process leads it. Never rejects. */
   async lead(lead: Claim): Promise<void> {
     const { runtime } = this.#context
     const { task } = this.#options

@@ -33,7 +33,7 @@ export interface Firing {
   readonly onBroken: (id: string, error: unknown) => void
 }
 
-/** What becomes of one schedule. */
+/** The planned update of one schedule: its next state, and the job to add. */
 interface Plan {
   readonly rows: ScheduleRows
   /** The state to store. Undefined if the schedule was deleted, or cannot be fired. */

@@ -13,7 +13,7 @@ import { type Firing, fireSchedules } from './fire-schedules.ts'
 import { Occurrences } from './occurrences.ts'
 import { SCHEDULES_PER_PAGE, timerOf } from './stored-schedule-rows.ts'
 
-/** The longest wait without a look at the wall clock, which may be adjusted. Such a look does not read the store. */
+/** The longest wait between checks of the wall clock, which may be adjusted. Such a check does not read the store. */
 const CLOCK_CHECK_MS = 30_000
 /** All workers wake at a due time. Those that lose the race stay out of the way of the one that fires. */
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 2_000, jitter: 'equal' }

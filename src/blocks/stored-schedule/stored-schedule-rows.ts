@@ -20,7 +20,7 @@ export const SCHEDULES_PER_PAGE = limits.commitOperationsMax / 2
 const TIME_DIGITS = 12
 const TIMER = /^[^\0]*\0[^\0]*\0[^\0]*\0([\da-f]{12})\0([^\0]+)$/
 
-/** What `put` stores. It is JSON, so the field names are fixed. */
+/** The schedule settings that `put` stores. They are JSON, so the field names are fixed. */
 export interface Settings {
   /** The `text` of its `DueTimes`. */
   readonly when: string
@@ -61,7 +61,7 @@ export interface ScheduleRows {
   readonly state: State | undefined
   /** Set if a row is malformed. That row is then undefined above. */
   readonly error: unknown
-  /** Hold while neither row changes. */
+  /** Comparisons that hold as long as neither row changes. */
   readonly comparisons: readonly Comparison[]
 }
 
@@ -117,7 +117,7 @@ export const putState = (queue: string, id: string, state: State): Operation => 
   value: utf8(JSON.stringify(state)),
 })
 
-/** No operation if there is no timer. */
+/** The operation that stores the timer; none if there is no timer. */
 export const putTimer = (queue: string, timer: Timer | undefined): Operation[] =>
   timer === undefined ? [] : [{ kind: 'put', key: timerKey(queue, timer), value: new Uint8Array() }]
 

@@ -73,7 +73,7 @@ export interface ListSchedulesOptions extends CallOptions {
 
 const listNames: Names<ListSchedulesOptions> = { prefix: true, after: true, limit: true, ...callNames }
 
-/** What the schedules need from their queue. */
+/** The queue operations that stored schedules depend on. */
 interface ScheduledQueue<Data> {
   readonly name: string
   /** Validates and serializes the data, and determines its key, before the first `await`. */
@@ -135,11 +135,11 @@ export class StoredSchedules<Data> {
     return this.#describe(rows)
   }
 
-  /** Deletes a schedule inside a transaction, which does not tell whether it existed. */
+  /** Deletes a schedule inside a transaction, which does not report whether it existed. */
   delete(id: string, options: ScheduleWriteOptions & JoinOptions): Promise<void>
   /** Deletes a schedule, and returns whether it existed. The jobs that it has already added remain. */
   delete(id: string, options?: CallOptions): Promise<boolean>
-  /** For a `tx` that may be undefined. */
+  /** Overload for callers whose `tx` may be undefined. */
   delete(id: string, options: ScheduleWriteOptions): Promise<boolean | undefined>
   async delete(id: string, options: ScheduleWriteOptions = {}): Promise<unknown> {
     const call = this.#callOf('delete', id, options, writeNames)

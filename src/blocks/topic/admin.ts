@@ -13,7 +13,7 @@ import { GroupRows, offsetId, offsetOfKey } from './group/group-rows.ts'
 const PAGE_BYTES = 2_000_000
 const SCANNED_EVENTS_MAX = 10_000
 
-/** For a process that does not have the topic's schema. */
+/** A codec that does not validate, for a process that does not have the topic's schema. */
 const codec: EventCodec<unknown> = {
   read: (bytes) => JSON.parse(text(bytes)),
   async write(data) {

@@ -32,7 +32,7 @@ export interface ChoreographyState {
   readonly id: string
   /** `stuck` if any group has dead-lettered one of the events; `done` if every group has handled all of them. */
   readonly state: 'done' | 'running' | 'stuck'
-  /** In publication order. */
+  /** The events, in publication order. */
   readonly events: readonly ChoreographyEvent[]
 }
 

@@ -2,7 +2,10 @@ import type { Claim } from '../core/claim/claim.ts'
 
 /** An event as it is read from a topic. */
 export interface PublishedEvent<Data> {
-  /** The same in every consumer group and every attempt. Use it as the idempotency key of external side effects. */
+  /**
+   * The event's id, which is the same in every consumer group and every attempt. Use it as the idempotency key of external
+   * side effects.
+   */
   readonly id: string
   /** The ordering key. Events with the same key are delivered in publication order. */
   readonly key: string

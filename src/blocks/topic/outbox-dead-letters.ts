@@ -6,7 +6,7 @@ import { type DeadEvent, type EventCodec, toDeadEvent } from './group/dead-lette
 import { outboxTopic } from './stored-log/outbox-topic.ts'
 import { StoredEventLog } from './stored-log/stored-event-log.ts'
 
-// These rows are beside the relay's position, so the role of the relay covers them.
+// These rows share a key prefix with the relay's position, so the relay's role may access them.
 const SPACE = '+outbox\0'
 const prefixOf = (topic: string): string => `${SPACE}${topic}\0dead\0`
 

@@ -55,7 +55,7 @@ export async function removeTopic(
   return groups.length > 0 || hadRefused || countBetween(start, end) > 0
 }
 
-/** Refuses before anything is deleted. */
+/** Throws if the log cannot be trimmed, before anything is deleted. */
 async function checkCanTrim(log: EventLog, topic: string): Promise<void> {
   const retention = await log.retention?.(topic).catch((error: unknown) => {
     // Without the permission to read the configuration, `trim` finds out.

@@ -54,11 +54,11 @@ export function issueCertificate({ name, hosts = [], days }: CertificateRequest,
     issuer === undefined
       ? [
           extension(oid.basicConstraints, sequence(TRUE), true),
-          // keyCertSign and cRLSign.
+          // The key usage bits keyCertSign and cRLSign.
           extension(oid.keyUsage, der(0x03, Buffer.of(1, 0x06)), true),
         ]
       : [
-          // digitalSignature.
+          // The key usage bit digitalSignature.
           extension(oid.keyUsage, der(0x03, Buffer.of(7, 0x80)), true),
           extension(oid.extendedKeyUsage, sequence(objectId(oid.server), objectId(oid.client))),
           extension(oid.authorityKeyId, sequence(der(0x80, keyIdOf(createPublicKey(issuer.key))))),

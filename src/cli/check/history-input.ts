@@ -2,7 +2,7 @@ import { statSync } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { DureError } from '../../foundation/errors.ts'
 
-/** Where a history is read from. */
+/** The source from which a history is read. */
 export interface HistoryInput {
   /** The name of the input in messages. */
   readonly source: string

@@ -38,7 +38,7 @@ export function addressesOf(layout: Layout): NodeAddress[] {
 export const membersOf = ({ nodes, members }: Layout): readonly number[] =>
   members ?? Array.from({ length: nodes }, (_, i) => i + 1)
 
-/** Also works for a node that is not a member yet. */
+/** Returns a node's address, even if the node is not a member yet. */
 export const addressOf = ({ basePort, peerBasePort }: Layout, node: number): NodeAddress => ({
   node,
   http: `${LOOPBACK}:${basePort + node - 1}`,

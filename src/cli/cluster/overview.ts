@@ -11,7 +11,7 @@ import { NodeHttp } from './node-http.ts'
 /** One node: its process as the supervisor sees it, and the status that the node reports. */
 export interface NodeOverview {
   readonly node: number
-  /** `unknown` when no supervisor runs. */
+  /** The state of the node's process; `unknown` if no supervisor is running. */
   readonly process: ProcessState | 'unknown'
   readonly ending: string | null
   /** The node's last error message, if it exited with one. */

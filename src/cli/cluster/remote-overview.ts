@@ -8,7 +8,7 @@ import { type NodeOverview, withLag } from './overview.ts'
 
 /** A member of a cluster reached through `--connect`. There is no supervisor, so its `process` is `unknown`. */
 export interface RemoteNode extends NodeOverview {
-  /** Its address for peers and clients. */
+  /** The node's address for peers and clients. */
   readonly address: string
   /** Why the status request failed. */
   readonly error: { readonly code: string; readonly message: string } | null

@@ -36,7 +36,7 @@ const run = (...args: readonly string[]): Promise<Finished> =>
     )
   })
 
-/** What Tab offers after these words. */
+/** Returns the completions that Tab offers after these words. */
 async function offered(...words: readonly string[]): Promise<string[]> {
   const { code, stdout } = await run('--', ...words)
   expect(code).toBe(0)

@@ -21,7 +21,7 @@ type Summary = Pick<AnyDeadLetter, 'id' | 'attempts' | 'failedAtMs' | 'error'> &
   readonly key: string | undefined
 }
 
-/** `dure dead-letter list`. */
+/** Implements `dure dead-letter list`. */
 export async function listDeadLetters(
   context: CommandContext,
   name: string,

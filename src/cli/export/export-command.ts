@@ -65,7 +65,7 @@ async function exportKeyspace(
     await writeJson(context, { records, snapshot: isSnapshot, took_ms: Math.round(tookMs) })
 }
 
-/** Undefined for JSON Lines. */
+/** The CSV separator; undefined for JSON Lines. */
 function separatorOf(file: string, flags: ExportFlags): string | undefined {
   const format = flags.format ?? extname(file).slice(1).toLowerCase()
   if (format === 'csv' || format === 'tsv') return flags.separator ?? (format === 'csv' ? ',' : '\t')

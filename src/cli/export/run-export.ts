@@ -14,7 +14,7 @@ import { scanKeyspace } from './scan-keyspace.ts'
 export interface ExportTarget {
   /** A path, or `-` for stdout. */
   readonly file: string
-  /** Undefined for JSON Lines. */
+  /** The CSV separator; undefined for JSON Lines. */
   readonly separator: string | undefined
   readonly overwrite: boolean
 }

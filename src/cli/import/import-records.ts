@@ -20,7 +20,7 @@ export interface ImportOptions {
   readonly keyspace: string
   /** Maximum number of records in flight. */
   readonly concurrency: number
-  /** By default a keyspace with a leader. */
+  /** The kind of keyspace to import into (default: one with a leader). */
   readonly target?: ImportTarget
   readonly ttlMs?: number | undefined
   /** Keeps only the first of a key's concurrent values. */

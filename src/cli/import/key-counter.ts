@@ -6,7 +6,7 @@ export class KeyCounter {
   /** A hash table of key hashes, with linear probing. */
   #slots: Float64Array
   #used = 0
-  /** One key in this many is remembered. */
+  /** The sampling rate: one key in this many is remembered. */
   #sampling = 1
   #keys = 0
   readonly #exactMax: number

@@ -9,7 +9,7 @@ export interface FileRecord {
   readonly record: Readonly<Record<string, unknown>>
   /** The original text of the record, compacted to one line if it spans several. */
   readonly json: string
-  /** Starts at 1. */
+  /** The record's number, starting at 1. */
   readonly number: number
   /** For a row of a table: the line of the file on which it starts. */
   readonly line?: number

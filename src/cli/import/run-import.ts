@@ -18,7 +18,7 @@ import { type FileOptions, readFile } from './read-file.ts'
 export interface ImportSource extends FileOptions {
   /** A path, or `-` for stdin. */
   readonly file: string
-  /** Undefined for a file from `dure export`. */
+  /** The key template; undefined for a file from `dure export`. */
   readonly template: string | undefined
   readonly keyspace: string
   readonly concurrency: number

@@ -21,7 +21,7 @@ import { withMembers } from '../with-members.ts'
 const REPAIR_MS_MAX = 10 * 60_000
 const SHOWN_MAX = 20
 
-/** `dure keyspace repair`. */
+/** Implements `dure keyspace repair`. */
 export async function repair(context: CommandContext, name: string, options: GlobalOptions): Promise<void> {
   const found = await withMembers(context, options, 'keyspace repair', (members) =>
     members.keyspace<KeyspaceRepair>({ action: 'repair', name, key: '', changes: '' }, REPAIR_MS_MAX),
@@ -46,7 +46,7 @@ export async function repair(context: CommandContext, name: string, options: Glo
     say(context, `      not compared, because they do not answer: nodes ${away.join(', ')}`)
 }
 
-/** `dure keyspace where`. */
+/** Implements `dure keyspace where`. */
 export async function showPlacement(
   context: CommandContext,
   name: string,
@@ -110,7 +110,7 @@ async function showReplicas(
   say(context, `epoch ${epoch} (increases with each new primary)`)
 }
 
-/** `dure keyspace distribution`. */
+/** Implements `dure keyspace distribution`. */
 export async function showDistribution(
   context: CommandContext,
   name: string,

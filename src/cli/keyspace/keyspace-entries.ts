@@ -13,7 +13,7 @@ const PAGE_KEYS = 100
 /** Siblings are stored as base64, with their version vectors, in one value. */
 const SIBLING_BYTES_MAX = limits.valueBytesMax * 0.7
 
-/** What one key of a keyspace holds. */
+/** The kind of value that each key of a keyspace holds. */
 export type Shape = 'value' | 'siblings' | 'counter' | 'set'
 
 export const shapeOf = (settings: AnyKeyspaceSettings | undefined): Shape =>

@@ -63,7 +63,7 @@ export function addMoveCommands(keyspace: Command, context: CommandContext): voi
     )
 }
 
-/** `dure member drain`. */
+/** Registers `dure member drain`. */
 export function addDrainCommand(member: Command, context: CommandContext): void {
   member
     .command('drain')

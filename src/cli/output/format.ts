@@ -2,11 +2,11 @@
 export const formatCount = (value: number): string =>
   String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',')
 
-/** `1 record`, `172,345 records`. */
+/** Formats a count of records: `1 record`, `172,345 records`. */
 export const formatRecords = (count: number): string =>
   `${formatCount(count)} record${count === 1 ? '' : 's'}`
 
-/** `1.5 MiB`. */
+/** Formats a size, such as `1.5 MiB`. */
 export function formatBytes(sizeBytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
   let value = sizeBytes

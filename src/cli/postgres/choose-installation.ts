@@ -14,7 +14,7 @@ const MAJOR_MIN = 13
 
 export interface Installation {
   readonly bin: string
-  /** Such as `15.8`. */
+  /** The PostgreSQL version, such as `15.8`. */
   readonly version: string
 }
 

@@ -21,14 +21,14 @@ const SETTINGS = [
   'unix_socket_directories=',
   // Each Dure client may open ten connections.
   'max_connections=300',
-  // For transactions over several databases.
+  // Two-phase commit across several databases needs prepared transactions.
   'max_prepared_transactions=100',
 ]
 
 export interface ServerOptions {
   readonly directory: DataDirectory
   readonly bin: string
-  /** 0 chooses a free port. */
+  /** The port to listen on; 0 chooses a free one. */
   readonly port: number
   /** Cancels the start. */
   readonly signal: AbortSignal

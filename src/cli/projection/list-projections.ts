@@ -7,7 +7,7 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { withTopics } from '../topic/with-topics.ts'
 
-/** `dure projection list`. */
+/** Implements `dure projection list`. */
 export async function showProjections(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const found = await withTopics(context, options, 'projection list', async ({ store, log }) => {

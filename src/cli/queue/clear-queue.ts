@@ -13,7 +13,7 @@ type Options = GlobalOptions & { readonly yes?: boolean }
 const counted = (count: number, noun: string): string =>
   `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`
 
-/** `dure queue clear`. */
+/** Implements `dure queue clear`. */
 export async function clearQueue(context: CommandContext, name: string, options: Options): Promise<void> {
   const { timeoutMs, yes } = options
   await withStore(context, options, 'queue clear', async (store) => {
@@ -27,7 +27,7 @@ export async function clearQueue(context: CommandContext, name: string, options:
   })
 }
 
-/** `dure queue remove`. */
+/** Implements `dure queue remove`. */
 export async function removeQueue(context: CommandContext, name: string, options: Options): Promise<void> {
   const { timeoutMs, yes } = options
   checkResourceName('queue', name)

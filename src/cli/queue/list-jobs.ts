@@ -23,7 +23,7 @@ interface ListOptions extends GlobalOptions {
   readonly after?: string
 }
 
-/** `dure job list`. */
+/** Implements `dure job list`. */
 export async function listJobs(context: CommandContext, queue: string, options: ListOptions): Promise<void> {
   const { timeoutMs, state, key, after, json, limit = json ? Number.POSITIVE_INFINITY : TABLE_ROWS } = options
   const rows: Cell[][] = []

@@ -5,7 +5,7 @@ import type { GlobalOptions } from '../options.ts'
 import { formatCount, formatDuration } from '../output/format.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 
-/** `dure queue list`. */
+/** Implements `dure queue list`. */
 export async function listQueues(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const queues = await withStore(context, options, 'queue list', async (store) => {

@@ -6,7 +6,7 @@ import { formatCount, formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 
-/** `dure queue activity`. */
+/** Implements `dure queue activity`. */
 export async function showActivity(
   context: CommandContext,
   name: string,

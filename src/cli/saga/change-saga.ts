@@ -7,14 +7,14 @@ import type { GlobalOptions } from '../options.ts'
 import { printable } from '../output/style.ts'
 import type { SagaName } from './saga-name.ts'
 
-/** `dure saga retry`. */
+/** Implements `dure saga retry`. */
 export const retrySaga = (context: CommandContext, name: SagaName, options: GlobalOptions): Promise<void> =>
   change(context, name, options, 'retry', (run, call) => run.retry(call), {
     yes: 'was resumed',
     no: 'is not stuck',
   })
 
-/** `dure saga undo`. */
+/** Implements `dure saga undo`. */
 export const undoSaga = (
   context: CommandContext,
   name: SagaName,
@@ -25,7 +25,7 @@ export const undoSaga = (
     no: 'has nothing to undo',
   })
 
-/** `dure saga skip`. */
+/** Implements `dure saga skip`. */
 export function skipStep(
   context: CommandContext,
   name: SagaName,

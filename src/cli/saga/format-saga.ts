@@ -20,7 +20,7 @@ export const formatAgo = (ms: number): string => `${formatDuration(Math.max(0, D
 
 export const formatIn = (ms: number): string => `in ${formatDuration(Math.max(0, ms - Date.now()))}`
 
-/** What it waits for, and what went wrong. */
+/** Describes what a saga is waiting for, and its error if it has one. */
 export function describeStatus({ state, waitsFor, dueAtMs, error }: SagaSummary): string {
   const waits =
     waitsFor.length === 0

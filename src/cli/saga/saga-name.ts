@@ -1,6 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 
-/** Which saga is meant: `trip/o-17`. */
+/** Identifies a saga run, written as `trip/o-17`. */
 export interface SagaName {
   readonly saga: string
   readonly id: string

@@ -74,7 +74,7 @@ export async function listStoredSchedules(
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
 }
 
-/** `dure schedule remove --queue`. */
+/** Implements `dure schedule remove --queue`. */
 export async function removeStoredSchedule(
   context: CommandContext,
   id: string,

@@ -6,7 +6,7 @@ import { formatDuration } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 
-/** `dure service list`. */
+/** Implements `dure service list`. */
 export async function listServices(context: CommandContext, options: GlobalOptions): Promise<void> {
   const { timeoutMs } = options
   const services = await withStore(context, options, 'service list', async (store) => {

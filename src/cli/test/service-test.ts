@@ -55,7 +55,7 @@ export interface ServiceRun {
   readonly verdict: Verdict
   /** The reason for the verdict, in a few sentences. */
   readonly summary: string
-  /** What `dure test` would print. */
+  /** The report that `dure test` would print. */
   readonly text: string
   readonly directory: string
   readonly history: RecordedHistory

@@ -8,7 +8,7 @@ interface SqlPlan {
   readonly usualFaults: readonly FaultKind[]
 }
 
-/** What `dure test` does by default on SQL servers; undefined for other engines. */
+/** The default plan of `dure test` on SQL servers; undefined for other engines. */
 export function sqlPlanOf(
   engine: EngineName,
   workload: string,

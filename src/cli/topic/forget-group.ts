@@ -3,7 +3,7 @@ import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withTopics } from './with-topics.ts'
 
-/** `dure topic forget`. */
+/** Implements `dure topic forget`. */
 export async function forgetGroup(
   context: CommandContext,
   topic: string,

@@ -7,7 +7,7 @@ interface AsyncApiCommandOptions extends GlobalOptions {
   readonly apiVersion: string
 }
 
-/** `dure topic asyncapi`. */
+/** Implements `dure topic asyncapi`. */
 export async function printAsyncApi(
   context: CommandContext,
   topics: readonly string[],

@@ -5,7 +5,7 @@ import { exitCodes } from '../exit-code.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withTopics } from './with-topics.ts'
 
-/** `dure topic remove`. */
+/** Implements `dure topic remove`. */
 export async function removeTopic(
   context: CommandContext,
   name: string,

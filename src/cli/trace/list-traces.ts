@@ -20,7 +20,7 @@ interface ListOptions extends GlobalOptions {
   readonly slow?: boolean
 }
 
-/** `dure trace list`. */
+/** Implements `dure trace list`. */
 export async function listTraces(context: CommandContext, options: ListOptions): Promise<void> {
   const { errors = false, slow = false } = options
   const responses = await queryNodes(options, 'trace list', (node) =>

@@ -9,7 +9,7 @@ import { type Cell, renderTable } from '../output/table.ts'
 import { allFailed } from './all-failed.ts'
 import { queryNodes } from './query-nodes.ts'
 
-/** `dure service graph`. */
+/** Implements `dure service graph`. */
 export async function showServiceGraph(context: CommandContext, options: GlobalOptions): Promise<void> {
   const responses = await queryNodes(options, 'service graph', (node) => node.serviceGraph())
   const calls = mergedCalls(responses)

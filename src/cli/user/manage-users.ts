@@ -116,7 +116,7 @@ export const listUsers = (context: CommandContext, options: GlobalOptions): Prom
 
 interface Changed {
   readonly user: User
-  /** Printed once. */
+  /** The new token, which is printed only once. */
   readonly token?: string
 }
 

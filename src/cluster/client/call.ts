@@ -6,7 +6,7 @@ import type { Transport } from './transport.ts'
 
 export type Done<Value> = (error: DureError | undefined, value: Value | undefined) => void
 
-/** What the calls of one client share. */
+/** The dependencies shared by all calls of one client. */
 export interface CallDependencies {
   readonly runtime: Runtime
   transport: Transport

@@ -44,7 +44,7 @@ export interface AcknowledgedTransaction extends Transaction {
 
 /** The port's transaction, with lease ids instead of leases and ranges in their wire form. */
 export interface ClientTransaction extends Omit<AcknowledgedTransaction, 'operations' | 'ranges'> {
-  /** Never empty. */
+  /** The key ranges that the commit depends on. If present, the list is not empty. */
   readonly ranges?: readonly CommandRange[]
   readonly operations: readonly CommandOperation[]
 }
@@ -320,7 +320,7 @@ function settingsOf({ operations }: ClientTransaction): Uint8Array | undefined {
   return end > 0 && key![0] !== FIRST_OF_BLOCKS ? settingsKey(text(key!.subarray(0, end))) : undefined
 }
 
-/** Keys of blocks begin with a plus sign. */
+/** The keys of Dure's building blocks begin with a plus sign. */
 const FIRST_OF_BLOCKS = 0x2b
 
 /**

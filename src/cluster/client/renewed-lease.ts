@@ -7,7 +7,7 @@ export interface GrantedLease {
   readonly id: LeaseId
   readonly token: FencingToken
   readonly ttlMs: number
-  /** On this client's monotonic clock. */
+  /** Until when the lease is known to be alive, on this client's monotonic clock. */
   readonly aliveUntilMs: number
 }
 

@@ -34,7 +34,10 @@ const HELD_MESSAGES_MAX = 256
 const RETRY_BACKOFF: JitteredBackoff = { firstMs: 10, maxMs: 1_000, jitter: 'equal' }
 /** How long a new watch retries while nodes refuse it as `overloaded`. */
 const OVERLOADED_OPENING_MS = 4_000
-/** The same for a watch that resumes. It is longer, because a node may still count the watches of a broken connection. */
+/**
+ * The corresponding limit for a watch that resumes. It is longer, because a node may still count the watches of a broken
+ * connection.
+ */
 const OVERLOADED_RESUMING_MS = 30_000
 
 /** One watch on one node: one part of a stream. */

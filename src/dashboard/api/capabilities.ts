@@ -1,6 +1,6 @@
 /** The response of `GET /v1/console`: what the server that serves the console can do. */
 export interface Capabilities {
-  /** As in `store.guarantees.engine`. */
+  /** The engine's name, as in `store.guarantees.engine`. */
   readonly engine: string
   /** Every change is refused. */
   readonly read_only: boolean

@@ -26,11 +26,11 @@ import { type FeedResponse, TimelineFeed, UNWATCHED_MS } from './timeline-feed.t
 
 export interface ObservedNode {
   readonly node: number
-  /** `host:port` */
+  /** The HTTP address, as `host:port`. */
   readonly http: string
   /** The process state according to its supervisor, if there is one. */
   readonly process?: { readonly life: ProcessState; readonly ending: string | undefined } | undefined
-  /** Its state as another member infers it, for when its HTTP port is reachable only from its own machine. */
+  /** The node's state as another member infers it. Used if its HTTP port is reachable only from its own machine. */
   readonly heard?: Pick<StateChange, 'state' | 'term' | 'leader_id'> | undefined
   /** Set for the node of this process, which is queried directly instead of over HTTP. */
   readonly self?: Pick<ServedNode, 'status' | 'timeline'> | undefined

@@ -15,13 +15,13 @@ export interface ProcessStateChange {
 /** The new data of one node. Its timestamps are by the clock of the dashboard's server. */
 export interface NodeUpdate {
   readonly node: number
-  /** Its HTTP address. */
+  /** The node's HTTP address. */
   readonly http: string
   readonly lives: readonly ProcessStateChange[]
   readonly states: readonly StateChange[]
   readonly seconds: readonly SecondStatistics[]
   readonly blocks: readonly BlockStatistics[]
-  /** From its last response. */
+  /** The status from the node's last response. */
   readonly status: Pick<NodeStatus, 'log_bytes' | 'version' | 'last_index' | 'partitions'> | null
 }
 
@@ -45,7 +45,7 @@ export interface DashboardState {
 }
 
 export interface StoreState {
-  /** For example `PostgreSQL`. */
+  /** The engine's display name, such as `PostgreSQL`. */
   readonly engine: string
   readonly durability: Guarantees['durability']
   /** The error of the latest health probe, which is a strong read. */

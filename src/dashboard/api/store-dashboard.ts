@@ -11,11 +11,11 @@ const RESPONSE_TIMEOUT_MS = 2_000
 const SHARED_MS = 1_000
 
 interface StoreDashboardOptions extends Pick<DashboardState, 'commands'> {
-  /** The dashboard closes it. */
+  /** The instance to serve. The dashboard closes it. */
   readonly dure: Dure
   readonly readOnly?: boolean | undefined
   readonly engine: string
-  /** Without credentials. */
+  /** The store's address, without credentials. */
   readonly address: string
   readonly port: number
   readonly playStory: PlayStory

@@ -30,7 +30,7 @@ const PAGE_BYTES = 4 << 20
 const NOTHING = new Uint8Array(0)
 
 interface LeasedPair extends KeyValue {
-  /** 0 for none. */
+  /** The id of the key's lease; 0 if it has none. */
   readonly lease: bigint
 }
 

@@ -27,7 +27,7 @@ export interface EtcdTls {
 }
 
 export interface Endpoint {
-  /** `host:port`. */
+  /** The endpoint, as `host:port`. */
   readonly authority: string
   readonly tls: EtcdTls | undefined
 }

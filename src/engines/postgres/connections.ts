@@ -106,7 +106,7 @@ export class Connections {
     { text, values = [], hasEffect = false }: Query,
     tx: SqlTransaction,
   ): Promise<readonly Row[]> {
-    // Even without a response, the statement is part of the transaction if the application goes on to commit.
+    // Even without a response, the statement is part of the transaction if the application commits it later.
     call.isOutcomeUnknown = hasEffect
     const ended = await call.waitForShared(tx.query(text, [...values]))
     if (ended === undefined) throw call.timeoutError()

@@ -34,7 +34,10 @@ type Submitted = { readonly failures?: readonly string[] } & (
 const DRAINING = 'the store was still applying a large backlog of writes from committed SQL transactions'
 /** The longest wait for the lock in one statement. The first is short, so that queued calls soon learn who holds it. */
 const LOCK_WAITS: Backoff = { firstMs: 250, maxMs: 2_000 }
-/** What a claim counts towards the size of a batch. It limits the claims of a batch, whose responses can be large. */
+/**
+ * The size that each claim is assumed to add to a batch. This limits the claims per batch, because their responses can be
+ * large.
+ */
 const CLAIM_BYTES = 128 << 10
 
 interface Request {

@@ -90,7 +90,7 @@ const kinds: Readonly<Record<string, (about: string) => readonly Permission[] | 
   consumer: consumerOf,
   worker: (queue) => [rowsOf('+queue', queue, 'write')],
   caller: (service) => [rowsOf('+service', service, 'read'), rowsOf('+breaker', service, 'write')],
-  // For the nodes of a linked cluster. They read this cluster's link row to check that both sides agree.
+  // The role for the nodes of a linked cluster. They read this cluster's link row to check that both sides agree.
   linker: (keyspace) =>
     /^[a-z][a-z0-9-]*$/.test(keyspace)
       ? [

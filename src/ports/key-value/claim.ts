@@ -16,7 +16,7 @@ export interface ClaimRequest {
 /** Selects the first `limit` rows of its sources: those of the first source in key order, then those of the second, and so on. */
 export interface Selection {
   readonly sources: readonly ClaimSource[]
-  /** At least 1. The limits of one request add up to at most `limits.claimRowsMax`. */
+  /** The maximum number of rows, at least 1. The limits of one request add up to at most `limits.claimRowsMax`. */
   readonly limit: number
 }
 

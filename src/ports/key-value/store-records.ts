@@ -21,7 +21,7 @@ export interface RowRecord {
 
 /** A store at one moment, without the rows on leases. */
 export interface RecordSnapshot {
-  /** At least every version and fencing token that the store has issued. */
+  /** An upper bound of every version and fencing token that the store has issued. */
   readonly counter: number
   /** Describes the signs of running programs, such as live leases. */
   readonly activity: readonly string[]

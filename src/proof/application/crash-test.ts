@@ -30,7 +30,7 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   readonly app: AppProcesses<World>
   /** A second version of `app`, which is deployed at each boundary in a run of its own. */
   readonly deploy?: AppProcesses<World>
-  /** Acts as the user: starts the work, and may wait for it. Time passes by itself. */
+  /** Acts as the user: starts the work, and may wait for it. Virtual time advances automatically. */
   readonly run: (dure: TestDure, world: World) => Result | Promise<Result>
   /** Throws, or returns false, if the outcome is wrong. It gets what `run` returned, `settleMs` after that and after the last fault. */
   readonly check: (dure: TestDure, world: World, result: Result) => unknown

@@ -5,7 +5,7 @@ import type { Write } from './process-store.ts'
 /** A write or a handler, in the application's terms. */
 export interface Described {
   readonly text: string
-  /** The same without ids, which may differ between runs. */
+  /** The description without ids, which may differ between runs. */
   readonly shape: string
 }
 

@@ -20,7 +20,7 @@ export const FAULTS: readonly CrashFault[] = [
 
 /** A write of the application that changed the store. */
 export interface Boundary {
-  /** Its index among all writes of the run, including those that changed nothing. */
+  /** The write's index among all writes of the run, including those that changed nothing. */
   readonly index: number
   readonly write: Described
   /** The handler that has returned since the previous boundary of this process. */

@@ -12,7 +12,7 @@ import { beginVirtualWait, markActive } from './running-code.ts'
 /** A request that may change the store. A claim is given as puts of the prefixes that it moves rows to. */
 export type Write = readonly { readonly kind: Port.Operation['kind']; readonly key: Uint8Array }[]
 
-/** What a crash test does around one write. */
+/** The hooks that a crash test runs around one write. */
 export interface Interception {
   /** Called before the write is applied. It may crash or pause the process. */
   readonly before?: () => void

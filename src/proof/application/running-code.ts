@@ -7,7 +7,7 @@ interface Activity {
   readonly isStopped: () => boolean
   /** The real time at which it last used Dure. */
   activeAtMs: number
-  /** Its open watches, polls, waits for a lock and virtual sleeps. */
+  /** The number of open watches, polls, lock waits and virtual sleeps. */
   virtualWaits: number
 }
 

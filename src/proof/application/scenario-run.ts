@@ -37,7 +37,7 @@ export interface RunFailure {
 }
 
 export interface RunRecord {
-  /** The boundaries after the last fault. */
+  /** The write boundaries that were passed after the last fault. */
   readonly boundaries: readonly Boundary[]
   /** The shape of every write. */
   readonly shapes: readonly string[]

@@ -33,7 +33,7 @@ const optionNames: Names<TestDureOptions> = { now: true, seed: true, realWaitMs:
  * await dure.advance(3 * 86_400_000)
  * ```
  *
- * Whatever is due runs by itself, but time passes only in `advance`. Until the result is closed, `Date.now()` and
+ * Due work runs automatically, but time passes only in `advance`. Until the result is closed, `Date.now()` and
  * `new Date()` follow the virtual clock. `setTimeout` and `performance.now()` stay real.
  */
 export async function testDure(options: TestDureOptions = {}): Promise<TestDure> {

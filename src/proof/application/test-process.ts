@@ -112,7 +112,10 @@ export class TestProcess implements StoreOwner {
     await this.#world.whenIdle().finally(beginVirtualWait())
   }
 
-  /** Its signals are aborted, its timers never fire, and its calls of the store never return. Its leases expire later. */
+  /**
+   * Kills the process: its signals are aborted, its timers never fire, and its calls to the store never return. Its leases
+   * expire later.
+   */
   kill(): void {
     this.#isDead = true
     this.#stop = withResolvers()

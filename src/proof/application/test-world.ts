@@ -27,7 +27,7 @@ export interface VirtualTimeOptions {
 const nextIteration = (): Promise<void> => new Promise((resolve) => void setImmediate(resolve))
 const realMillisecond = (): Promise<void> => new Promise((resolve) => void setTimeout(resolve, 1))
 
-/** What the processes of one test share: an in-memory store and a virtual clock. */
+/** The state shared by the processes of one test: an in-memory store and a virtual clock. */
 export class TestWorld {
   readonly startMs: number
   readonly clock: VirtualClock

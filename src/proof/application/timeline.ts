@@ -8,7 +8,7 @@ interface Entry {
   readonly isFault: boolean
 }
 
-/** What happened in one run of a crash test. */
+/** Records the events of one run of a crash test. */
 export class Timeline {
   readonly #entries: Entry[] = []
   readonly #elapsedMs: () => number

@@ -12,7 +12,7 @@ interface Scheduled {
 }
 
 /**
- * A clock that moves only when it is told to. Timers that are due fire by themselves, one per iteration of the event
+ * A clock that moves only when it is told to. Timers that are due fire automatically, one per iteration of the event
  * loop, so calls that need no time to pass complete as they would on a real clock.
  */
 export class VirtualClock {

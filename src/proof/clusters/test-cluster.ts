@@ -51,7 +51,7 @@ export interface TestCluster extends AsyncDisposable {
    * ends, even while it awaits something other than Dure.
    */
   run<Value>(body: () => Promise<Value>): Promise<Value>
-  /** What `run` prints. */
+  /** Returns the report that `run` prints. */
   report(): string
   /** Ends all nodes and removes what they stored. */
   close(): Promise<void>

@@ -11,7 +11,7 @@ export interface Application {
 export interface DataKind {
   /** Also names the keyspace, queue or topic that holds the data. */
   readonly name: string
-  /** Heads its row in the documentation. */
+  /** The title of this kind's row in the documentation. */
   readonly title: string
   /** Whether the write is acknowledged by a single node, so that the death of that node may lose it. */
   readonly hasSingleReplicaWrites?: boolean

@@ -5,7 +5,7 @@ import type { Application, DataKind } from './data-kind.ts'
 
 /** How long a healthy cluster may take to accept a write, or to show one. */
 const PATIENCE_MS = 40_000
-/** The same for a keyspace that was reported as lost. */
+/** The corresponding timeout for a keyspace that was reported as lost. */
 const LOST_PATIENCE_MS = 8_000
 const RETRY_MS = 250
 const FIRST_PAUSE_MS = 100
@@ -35,7 +35,7 @@ export class Ledger {
     }
   }
 
-  /** Gets one more write acknowledged. */
+  /** Performs one more write, until it is acknowledged. */
   async write(application: Application): Promise<void> {
     const deadlineMs = nowMs(application) + PATIENCE_MS
     while (!this.#isAbandoned) {
@@ -60,7 +60,7 @@ export class Ledger {
     }
   }
 
-  /** Requires every acknowledged write. */
+  /** Asserts that every acknowledged write is present. */
   async verify(application: Application): Promise<void> {
     if (this.#isAbandoned) return
     const { name } = this.kind

@@ -43,7 +43,7 @@ const membersNeeded: Readonly<Record<OperationName, number>> = {
   'backup and restore': 1,
   recover: 2,
 }
-/** These wait for partitions to move, which a partition that a recovery has lost never does. */
+/** These operations wait for partitions to move, and a partition that was lost in a recovery never moves. */
 const movePartitions: readonly OperationName[] = ['drain', 'remove', 'replace']
 const RESTORED_MEMBERS_MAX = 5
 const WRITES_AT_START = 5

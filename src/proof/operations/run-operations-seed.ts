@@ -9,7 +9,7 @@ import { SimulatedOperator } from './simulated-operator.ts'
 
 export interface OperationsOptions {
   readonly nodeCount: number
-  /** By default the seed chooses three. */
+  /** The operations to run. By default three are chosen from the seed. */
   readonly operations?: readonly OperationName[]
 }
 

@@ -33,7 +33,7 @@ export const addressOf = (node: number): string => `node/${node}`
 
 /** Starts and stops simulated nodes as `dure up` does real ones. A restore reuses the machines, and with them the node ids. */
 export class SimulatedNodes {
-  /** What `cluster.json` says. */
+  /** The cluster id, as stored in `cluster.json`. */
   clusterId = 'simulated'
   members: readonly NodeId[] = []
   readonly #world: Simulation
@@ -86,7 +86,7 @@ export class SimulatedNodes {
     const { node } = machine
     machine.node = undefined
     if (how === 'close' && node !== undefined) await new Promise<void>((resolve) => node.close(resolve))
-    // Not from inside the callback of the process that ends.
+    // Yield first, to leave the callback of the process that is ending.
     await sleep(this.#time, 0)
     machine.process.crash()
     await sleep(this.#time, DOWN_MS)

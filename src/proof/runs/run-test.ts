@@ -32,7 +32,7 @@ export interface RunHooks {
 
 export interface FinishedTest {
   readonly record: TestRecord
-  /** What the checker itself said, with all that it found. */
+  /** The checker's own result, with all of its findings. */
   readonly result: CheckResult
   readonly directory: RunDirectory
 }

@@ -8,11 +8,11 @@ export interface TestPlan {
   readonly workload: Workload
   readonly engine: EngineName
   readonly endpoints?: readonly string[]
-  /** Where the certificates of nodes and clients are. */
+  /** The directory with the certificates of nodes and clients. */
   readonly certificates?: string
   readonly nodes: number
   readonly workers: number
-  /** Calls a second, of all workers together. */
+  /** The total calls per second of all workers. */
   readonly ratePerSecond: number
   readonly timeLimitMs: number
   /** The timeout of one call. */
@@ -20,7 +20,7 @@ export interface TestPlan {
   readonly faultKinds: readonly FaultKind[]
   readonly faultIntervalMs: number
   readonly seed: number
-  /** Where runs are recorded. */
+  /** The directory in which runs are recorded. */
   readonly store: string
 }
 

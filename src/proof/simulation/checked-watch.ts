@@ -10,7 +10,7 @@ export const watchInvariant = 'a watch shows every change of its range, in order
 /** Checks each change that one watch receives against the committed changes. */
 export class CheckedWatch {
   readonly #checker: WatchChecker
-  /** Changes seen. */
+  /** The number of changes received. */
   seen = 0
 
   constructor(truth: CommittedChanges, range: KeyRange, from: FeedPosition) {

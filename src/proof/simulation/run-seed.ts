@@ -65,7 +65,7 @@ export type ClusterFaultCounts = {
   readonly lostNodes: number
 }
 
-/** After the faults everything must work again within this. */
+/** The time within which everything must work again after the faults end. */
 const LIVENESS_MS_MAX = 30_000
 /** The balancer makes one move at a time, and a snapshot in small chunks on a slow disk takes a minute. */
 const REST_MS_MAX = 600_000
@@ -89,7 +89,7 @@ export function runSeed(seed: number, options: ScenarioOptions = scenarioDefault
   })
 }
 
-/** The same under the load of a workload, whose clients use promises. */
+/** Runs one seed under the load of a workload, whose clients use promises. */
 export async function runWorkloadSeed(
   seed: number,
   options: ScenarioOptions,

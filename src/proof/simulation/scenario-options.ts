@@ -12,7 +12,7 @@ export interface ScenarioOptions {
 /** The workload of `proof/operations`. It has its own driver, in which the operator's commands replace the faults. */
 export const OPERATIONS_WORKLOAD = 'operations'
 
-/** What `without` may leave out. */
+/** The kinds of fault that the option `without` can switch off. */
 export const faultKinds = [
   'crash',
   'pause',

@@ -20,7 +20,7 @@ export interface Scenario {
   readonly faultPhaseMs: number
   /** The fault phase continues until this much has happened … */
   readonly atLeast: Minimum
-  /** … but no longer than this. */
+  /** The upper limit to which the fault phase may be extended. */
   readonly faultPhaseMsMax: number
   readonly faults: FaultPlan
   /** The probability of crashing a node that has just installed a snapshot, before its log is reset. */

@@ -24,10 +24,10 @@ export interface SimulatedNode {
   readonly joins: boolean
   /** Whether it has opened its directory. From then on, an empty directory means data loss. */
   hasOpened: boolean
-  /** Its disk was wiped or damaged: it must not start, and does not belong to the cluster any more. */
+  /** Whether the node's disk was wiped or damaged. Such a node must not start, and no longer belongs to the cluster. */
   lostItsData: boolean
   isReplaced: boolean
-  /** Why it refused to start, if it did. */
+  /** The error with which the node refused to start, if it did. */
   refused: DureError | undefined
 }
 
@@ -171,7 +171,7 @@ export class SimulatedCluster {
     // A disk that fails while it is being read stops the node like one that fails later.
     if (error.cause instanceof DiskError) runtime.abort(error)
     if (simulated.lostItsData && (error.code === 'forgotten' || error.code === 'corrupt')) {
-      // Its operator replaces the machine by a new one, under a new id.
+      // Simulates an operator replacing the machine with a new one that has a new id.
       this.#world.after(0, () => simulated.process.retire())
       if (!simulated.isReplaced) this.#world.after(0, () => this.join())
       simulated.isReplaced = true

@@ -10,7 +10,7 @@ const MIB = 1 << 20
 const GRACE_MS = 10_000
 
 export interface ThreadRequest {
-  /** What the thread runs. */
+  /** The module that the thread runs. */
   readonly worker: URL
   readonly job: unknown
   /** The job's buffers that are transferred instead of copied. */

@@ -61,7 +61,7 @@ export interface WorkerContext {
   readonly store: KeyValueStore
   readonly runtime: Runtime
   readonly worker: number
-  /** Unique in the run. */
+  /** The client process's id, which is unique in the run. */
   readonly process: number
 }
 

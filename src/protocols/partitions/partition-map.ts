@@ -10,7 +10,7 @@ export interface Partition {
   readonly id: GroupId
   /** The first routing key (`routingKey`) that it owns. It ends where the next partition begins. */
   readonly from: string
-  /** Its initial voters, which every replica uses as the group's first membership. */
+  /** The partition's initial voters, which every replica uses as the group's first membership. */
   readonly founders: readonly NodeId[]
   /** The nodes that should hold it now. The first is the preferred leader. */
   readonly members: readonly NodeId[]
@@ -24,7 +24,7 @@ export interface Partition {
 
 /** A partition that was split. */
 export interface Ancestor extends Pick<Partition, 'id' | 'founders'> {
-  /** Its successors have started on all nodes, and no node holds it any more. */
+  /** Whether the partition's successors have started on all nodes, and no node holds it any more. */
   readonly isGone?: boolean
 }
 

@@ -126,7 +126,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     }
   }
 
-  /** Phase 1. */
+  /** Starts phase 1 of Paxos (prepare). */
   #startPhaseOne(): Effect[] {
     const known = Math.max(this.#highest, this.#acceptor.promised) as Ballot
     const ballot = ballotAbove(known, this.#options.self)
@@ -162,7 +162,7 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
     return [...again, ...this.#heartbeat()]
   }
 
-  /** Phase 2. */
+  /** Runs phase 2 of Paxos (accept) for one log position. */
   #accept(attempt: Attempt, place: number, value: string): Effect[] {
     const { ballot } = attempt
     this.#known.add(value)

@@ -5,9 +5,9 @@ import { DureError } from '../../foundation/errors.ts'
 /** A ring node with an optional weight and zone. */
 export interface RingNode {
   readonly name: string
-  /** Its share relative to the other nodes (default 1). */
+  /** The node's share of the keys, relative to the other nodes (default 1). */
   readonly weight?: number
-  /** Its failure domain, such as a rack or data centre. Replicas are placed in different zones if there are enough. */
+  /** The node's failure domain, such as a rack or data centre. Replicas are placed in different zones if there are enough. */
   readonly zone?: string
 }
 

@@ -20,7 +20,7 @@ export interface Words {
 export interface StoryNode {
   readonly node: NodeId
   readonly isRunning: boolean
-  /** Its log of values, or its state in the transaction. */
+  /** The node's log of values, or its state in the transaction. */
   readonly has: readonly string[]
 }
 

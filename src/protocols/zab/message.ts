@@ -39,7 +39,7 @@ export type ZabMessage =
     }
   /** Phase 2, also sent to a lagging follower: the history that all nodes must adopt. */
   | { readonly type: 'new-leader'; readonly epoch: number; readonly history: readonly Proposal[] }
-  /** Phase 3. */
+  /** Phase 3 of Zab (broadcast). */
   | { readonly type: 'propose'; readonly epoch: number; readonly place: number; readonly value: string }
   /** The follower has the leader's history up to this length. */
   | { readonly type: 'has'; readonly epoch: number; readonly length: number }

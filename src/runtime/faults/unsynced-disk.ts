@@ -18,7 +18,7 @@ export const unsyncedDisk = (disk: Disk): Disk => new UnsyncedDisk(disk)
 const STAGING = '.unsynced'
 
 interface Inode {
-  /** Its path on the underlying disk. */
+  /** The path on the underlying disk. */
   home: string
   bytes: UnsyncedBytes | undefined
   handles: number

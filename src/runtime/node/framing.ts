@@ -39,9 +39,9 @@ export interface Hello {
   readonly kind: 'hello'
   readonly versionMin: number
   readonly versionMax: number
-  /** At most 64 bytes of UTF-8. A client sends '' for any cluster. */
+  /** The cluster's id, at most 64 bytes of UTF-8. A client sends '' to accept any cluster. */
   readonly clusterId: string
-  /** 0 for a client. */
+  /** The sender's node id; 0 for a client. */
   readonly nodeId: number
   /** The node that the sender wants to reach, or 0 for any. */
   readonly expectedNodeId: number

@@ -35,7 +35,7 @@ export interface NodeNetworkOptions {
   readonly framing: Framing
   /** At most 64 bytes. '' for a client that accepts any cluster; it adopts the ID of the first one that responds. */
   readonly clusterId: string
-  /** 0 (the default) for a client. */
+  /** This node's id; 0 (the default) for a client. */
   readonly nodeId?: number
   /** Where to listen, for example `127.0.0.1:7001`; port 0 for any. A client leaves it out. */
   readonly listen?: string

@@ -5,7 +5,7 @@ export interface Span {
   readonly max: number
 }
 
-/** What may go wrong in a simulation. 0 switches a fault off; `noFaults()` has them all off. */
+/** The faults that a simulation may inject. 0 switches a fault off, and `noFaults()` switches all of them off. */
 export interface FaultPlan {
   readonly network: NetworkFaults
   readonly disk: DiskFaults

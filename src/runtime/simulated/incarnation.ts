@@ -23,9 +23,9 @@ export class Incarnation {
   onMessage: ((from: Endpoint, message: Uint8Array) => void) | undefined
   onDisconnect: ((from: Endpoint) => void) | undefined
   nextEndpoint: number
-  /** Opened by `connect`. */
+  /** The connections that this process opened with `connect`. */
   readonly clientLinks = new Map<Endpoint, ClientLink>()
-  /** Opened by clients. */
+  /** The connections that clients opened to this process. */
   readonly connections = new Map<Endpoint, Connection>()
   /** The member addresses from `setPeers`. Until that is called, every member is reachable. */
   peers: ReadonlyMap<number, readonly string[]> | undefined

@@ -8,7 +8,7 @@ const SECTORS_PER_PAGE = PAGE_BYTES / SECTOR_BYTES
 /** Shared by all written pages that hold only zeros. It is never modified. */
 const zeroPage = new Uint8Array(PAGE_BYTES)
 
-/** What a sector held before it was changed; undefined for zeros. */
+/** A sector's content before it was changed; undefined for all zeros. */
 type Before = Uint8Array | undefined
 
 /** The changes between two syncs, kept so that a crash can undo them. */

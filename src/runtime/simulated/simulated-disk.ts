@@ -9,7 +9,7 @@ import { Sectors } from './sectors.ts'
 import { failedSync, SimulatedFile } from './simulated-file.ts'
 import { normalPath, parentOf, SimulatedNames } from './simulated-names.ts'
 
-/** Half a gigabyte a second. */
+/** The simulated disk throughput: half a gigabyte per second. */
 const BYTES_PER_US = 500
 
 /** The part of `Simulation` that a disk uses. */

@@ -19,7 +19,7 @@ interface Link {
   readonly delayUs: number
   readonly random: SeededRandom
   isCut: boolean
-  /** Nothing arrives before this. */
+  /** No message on this link arrives before this time. */
   cloggedUntilUs: number
   /** Keeps the order while reordering is off. */
   lastArrivalUs: number

@@ -39,9 +39,9 @@ interface ProcessHost extends RuntimeHost, DiskHost {
  */
 export class SimulatedProcess {
   readonly name: string
-  /** Its index among the simulation's processes, from 0. */
+  /** The process's index in the simulation, from 0. */
   readonly number: number
-  /** 0 for a client. */
+  /** The node's id; 0 for a client. */
   readonly nodeId: number
   usesPromises: boolean
   readonly #isDisturbed: boolean
@@ -81,7 +81,7 @@ export class SimulatedProcess {
     return this.#incarnation?.isPaused ?? false
   }
 
-  /** How often it was started. */
+  /** How many times the process has been started. */
   get incarnations(): number {
     return this.#incarnations
   }
@@ -91,7 +91,7 @@ export class SimulatedProcess {
     return this.#incarnation
   }
 
-  /** Why it last aborted; undefined if it has been started since. */
+  /** Why the process last aborted; undefined if it has been started since. */
   get abortReason(): Error | undefined {
     return this.#abortReason
   }

@@ -98,7 +98,7 @@ export class Simulation {
     return this.#diskFaultCount
   }
 
-  /** The same for the same seed and code, on any machine, in any time zone and locale. */
+  /** A hash of the event trace. It is the same for the same seed and code, on any machine, in any time zone and locale. */
   get traceHash(): string {
     return this.#trace.hash
   }

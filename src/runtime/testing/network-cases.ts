@@ -8,7 +8,7 @@ export interface NetworkUnderTest {
   readonly one: Network
   readonly two: Network
   readonly client: Network
-  /** What `connect` takes to reach node 1. */
+  /** The address to pass to `connect` to reach node 1. */
   readonly addressOfOne: string
   /** An address at which nothing listens. */
   readonly addressOfNobody: string

@@ -29,7 +29,7 @@ interface KeyedRequest {
   readonly body: unknown
 }
 
-/** What a transaction stores under its idempotency key. */
+/** The record that a transaction stores under its idempotency key. */
 interface Recorded<Result> {
   readonly request: string
   readonly result: Result

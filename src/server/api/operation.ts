@@ -1,7 +1,7 @@
 import type { Context } from 'hono'
 import type { Access } from './route.ts'
 
-/** What a request asks for, as authorization and the audit log see it. */
+/** Describes a request's operation for authorization and the audit log. */
 export interface Operation {
   /** The `operationId` of the OpenAPI document. */
   readonly id: string

@@ -7,7 +7,7 @@ import { nameCursor, pageOf, pageQuery, queueParams } from './schemas.ts'
 const tag = 'queues'
 const pauseState = z.object({ paused: z.boolean() })
 
-/** Per queue and kind of row. */
+/** The limits for counting rows, per queue and kind of row. */
 const counting = { limit: 10_000, pageSize: 1_000 }
 /** A page of queues ends once it has counted this many jobs. */
 const PAGE_JOBS_MAX = 30_000

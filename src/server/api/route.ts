@@ -23,7 +23,7 @@ export interface RouteRequest<Params, Query, Body> {
   readonly params: Params
   readonly query: Query
   readonly body: Body
-  /** `timeout_ms` of the query, and a signal that aborts when the client disconnects or the server stops. */
+  /** The query's `timeout_ms`, and a signal that aborts when the client disconnects or the server stops. */
   readonly call: CallOptions & { readonly signal: AbortSignal }
   /** The `Idempotency-Key` header, if the route accepts one. */
   readonly idempotencyKey: string | undefined

@@ -24,7 +24,7 @@ import {
 } from './schemas.ts'
 
 const tag = 'topics'
-/** Per consumer group. */
+/** The limits for counting, per consumer group. */
 const counting = { deadLettersMax: 1_000, eventsMax: 1_000 }
 /** A page of topics ends once it has this many consumer groups. */
 const PAGE_GROUPS_MAX = 50

@@ -10,7 +10,7 @@ import type { DatabaseServer } from '../../ports/sql/database-server.ts'
 export interface VerdictRecord {
   readonly fromMs: number
   readonly toMs: number
-  /** For example `bank`, or `order killed`. */
+  /** The subject, such as `bank` or `order killed`. */
   readonly what: string
   readonly verdict: 'good' | 'bad' | 'unknown'
 }

@@ -92,7 +92,7 @@ export interface RouteDependencies {
   readonly recordLatency?: (tookMs: number, isError: boolean) => void
   /** Aborts when the server stops, to end long-running requests. Its reason is sent to the client. */
   readonly stopping: AbortSignal
-  /** For tests of slow readers. */
+  /** Overrides the minimum download rate of a backup, for tests of slow readers. */
   readonly backupRateFloor?: BackupRateFloor
 }
 

@@ -5,7 +5,7 @@ import { isLoopback } from '../process/node-arguments.ts'
 
 export interface NodeRequest {
   readonly node: number
-  /** `host:port` */
+  /** The HTTP address, as `host:port`. */
   readonly http: string
   readonly path: string
   readonly method?: 'GET' | 'HEAD' | 'POST'

@@ -14,10 +14,10 @@ const PAGE_BYTES_MAX = 4 << 20
 
 interface JsonRow {
   readonly key: string
-  /** Only when the key is not UTF-8. */
+  /** Set only if the key is not valid UTF-8. */
   readonly key_encoding?: 'base64'
   readonly value: string
-  /** Only when the value is not UTF-8. */
+  /** Set only if the value is not valid UTF-8. */
   readonly value_encoding?: 'base64'
   readonly version: number
 }

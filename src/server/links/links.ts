@@ -22,7 +22,7 @@ interface LinksDependencies {
   /** Only the leader replicates. It is harmless if two nodes briefly both do. */
   readonly isLeading: () => boolean
   readonly log: Log
-  /** Its subdirectory `links` holds the credentials for secured clusters. */
+  /** The data directory. Its subdirectory `links` holds the credentials for secured clusters. */
   readonly directory: string
 }
 

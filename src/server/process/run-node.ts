@@ -173,7 +173,7 @@ export async function runNode(
       },
     }
   } catch (error) {
-    // Its tables run on their own thread, which would keep the process alive.
+    // The node's tables run on their own thread, which would keep the process alive.
     if (node !== undefined) await close(node)
     await runtime.close()
     throw error

@@ -31,7 +31,7 @@ export interface SecondStatistics {
 export interface BlockStatistics {
   readonly at_ms: number
   readonly jobs_waiting: number
-  /** In all queues and consumer groups. */
+  /** The number of dead letters in all queues and consumer groups. */
   readonly dead_letters: number
   /** Events that consumer groups have not processed. */
   readonly events_behind: number

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { exportedTraces, readSpans } from './otlp.ts'
 import { encodeResponse, readProtobuf } from './otlp-protobuf.ts'
 
-/** As OpenTelemetry's own exporter for JavaScript (0.302) writes it. */
+/** A request as OpenTelemetry's own JavaScript exporter (0.302) encodes it. */
 const sent = Buffer.from(
   'CvQBChgKFgoMc2VydmljZS5uYW1lEgYKBHNob3AS1wEKCgoDYXBwEgMxLjISyAEKEKE5IwG/s6MHkiqfGTTWujISCLyfkvKdA3DyKgVHRVQgLzACOQAAtJN24voYQQA4ULB24voYSg4KBmR1cmUuYRIECgLDpEoVCgZkdXJlLm4SCxj7//////////8BShMKBmR1cmUuZBIJIQAAAAAAAPg/SgwKBmR1cmUuYhICEAFKFgoGZHVyZS5sEgwqCgoDCgF4CgMKAXlaGQkAALSTduL6GBIFaGVsbG8aBwoBYRICGAF6DBIIbm8gbW9uZXkYAoUBAQEAAA==',
   'base64',

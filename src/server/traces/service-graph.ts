@@ -19,7 +19,7 @@ type Edges = Map<string, Edge>
 export interface Call {
   readonly from: string
   readonly to: string
-  /** By the clock of the callee. */
+  /** The time at which the call ended, by the callee's clock. */
   readonly endedMs: number
   readonly tookMs: number
   readonly isError: boolean

@@ -16,7 +16,7 @@ interface Made {
 
 const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, '0')
 
-/** As an exporter sends it. */
+/** Builds a span as an exporter sends it. */
 const exported = ({
   trace,
   id,

@@ -29,7 +29,7 @@ export class TraceIntake {
     this.collector = new TraceCollector(passingOn)
   }
 
-  /** Since the node started. */
+  /** The span counts since the node started. */
   get statistics(): TraceStatistics {
     const { received, dropped } = this.collector
     const passingOn = this.#export

@@ -6,7 +6,7 @@ const UNRELATED_EPOCH = -1
 
 /** A server's response to a probe. */
 export interface ServerReport {
-  /** The same for a primary and all of its replicas. */
+  /** An identifier that a primary and all of its replicas share. */
   readonly system: string
   /**
    * Distinguishes this server from others with the same `system`, such as clones. May change when the server restarts.

@@ -10,7 +10,7 @@ export interface Digest {
   readonly checksum: string
 }
 
-/** By table name. */
+/** The digest of each table, by table name. */
 export type Digests = Readonly<Record<string, Digest>>
 
 /** What the source commits together with the deletion, so that any process can verify and resolve the move later. */

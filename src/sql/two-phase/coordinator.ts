@@ -10,7 +10,7 @@ import { coordinatorKey, transactionId } from './decision-rows.ts'
 const DIGITS = 8
 const TRANSACTIONS_MAX = 36 ** 6
 
-/** What the coordinator needs to write the decision of one transaction. */
+/** The data that the coordinator needs to write the decision of one transaction. */
 export interface TransactionHandle {
   readonly id: string
   readonly lease: Lease

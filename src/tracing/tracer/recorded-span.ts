@@ -17,7 +17,7 @@ import {
 import { attributesJson, COUNT_MAX, stringJson, timeJson } from './otlp-json.ts'
 import type { TracingHost } from './tracing-host.ts'
 
-/** What the spans of one tracer share. */
+/** The state shared by all spans of one tracer. */
 export interface Scope {
   readonly name: string
   readonly host: TracingHost

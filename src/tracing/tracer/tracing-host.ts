@@ -1,4 +1,4 @@
-/** What the tracer needs of its process. */
+/** The services of the process that the tracer depends on. */
 export interface TracingHost {
   /** Milliseconds since the Unix epoch, with fractions. */
   nowMs(): number

@@ -132,7 +132,7 @@ export class ClaimSession {
       this.#current = { lease, fencingRow: { key, version } }
       return this.#current
     } catch (error) {
-      // If the release fails as well, the lease expires by itself.
+      // If the release fails as well, the lease simply expires.
       void lease.release().catch(() => undefined)
       throw error
     }

@@ -36,7 +36,7 @@ export interface QueryOptions<Value, Indexes = any> extends ReadOptions {
    * fails.
    */
   readonly partial?: boolean | undefined
-  /** As in `list`. */
+  /** How to handle values that cannot be decoded, as in `list`. */
   readonly onUnreadable?: OnUnreadable | undefined
 }
 

@@ -16,7 +16,7 @@ const KEYS_IN_MEMORY_MAX = 1_000
 export interface EndedAttempt {
   readonly key: string | undefined
   readonly isFailed: boolean
-  /** From the time at which the job was due until the attempt started. Undefined if it is not known. */
+  /** The wait from when the job was due until the attempt started. Undefined if it is not known. */
   readonly waitMs: number | undefined
   readonly runMs: number | undefined
 }
@@ -36,7 +36,7 @@ interface StoredTally {
   readonly keys: readonly KeyActivity[]
 }
 
-/** `minute` counts from 1970. */
+/** The key of an activity row. `minute` is the number of minutes since the Unix epoch. */
 export const activityKey = (queue: string, minute: number, shard: number): Uint8Array =>
   rowKey(queue, 'activity', `${minute.toString(16).padStart(8, '0')}\0${shard}`)
 

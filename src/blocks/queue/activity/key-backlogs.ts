@@ -7,19 +7,19 @@ import { groupKey, Section } from '../keys/group-rows.ts'
 const ROWS_MAX = 5_000
 /** The scan skips the rest of a key after this many jobs, so that one key does not hide all others. */
 const JOBS_PER_KEY_MAX = 1_000
-/** More than the metadata of any job. */
+/** An upper bound of the size of a job's metadata. */
 const METADATA_BYTES_MAX = 65_536
 
 export interface KeyBacklog {
   readonly key: string
-  /** Its waiting and delayed jobs. */
+  /** The number of waiting and delayed jobs with this key. */
   readonly jobs: number
   /** True if `jobs` is a lower bound. */
   readonly isPartial: boolean
 }
 
 export interface KeyBacklogs {
-  /** The largest first. */
+  /** The keys with a backlog, largest first. */
   readonly keys: readonly KeyBacklog[]
   /** True if the scan did not reach all keys, so that another key may have a larger backlog. */
   readonly isPartial: boolean

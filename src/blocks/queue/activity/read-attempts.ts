@@ -21,7 +21,7 @@ export interface ActivitySummary {
   readonly done: number
   /** Attempts that threw or timed out, whether or not the job is retried. */
   readonly failed: number
-  /** From the time at which a job was due until its attempt started. Undefined without attempts. */
+  /** The wait from when a job was due until its attempt started. Undefined if there were no attempts. */
   readonly wait: Latency | undefined
   readonly run: Latency | undefined
 }

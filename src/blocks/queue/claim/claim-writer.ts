@@ -23,7 +23,7 @@ export interface ClaimedJob extends StoredJob {
   readonly session: string
 }
 
-/** One commit that claims something. */
+/** A commit that tries to claim jobs. */
 export interface ClaimAttempt {
   readonly session: Session
   readonly holder: Holder
@@ -33,7 +33,7 @@ export interface ClaimAttempt {
 
 export const hasFailed = (error: unknown): boolean => error instanceof DureError && error.outcome === 'failed'
 
-/** What all claims of one worker share: their labels, their preconditions, and the handling of lost responses. */
+/** The state and logic that all claims of one worker share: labels, preconditions, and the handling of lost responses. */
 export class ClaimWriter {
   /** Whether the last claim found the queue paused. */
   isPaused = false

@@ -77,7 +77,7 @@ export class JobClaimer {
   readonly #finder: WorkFinder
   readonly #keys: KeyScheduler
   readonly #returning: BackgroundTask
-  /** Jobs with and without a key take turns. */
+  /** Whether jobs with a key are claimed before those without one. It alternates, so that neither kind starves. */
   #turnsFirst = false
   /** Whether the last claim has left notices. */
   #hasNotices = false

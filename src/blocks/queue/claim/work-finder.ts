@@ -23,11 +23,11 @@ import { HOLDER_POLL_MS, JobScanner, type MalformedRow, type ScanResult } from '
 
 /** Maximum wait between scans. A watch alone is not enough, because it may end without a change and clocks differ. */
 const POLL_INTERVAL_MS = 5_000
-/** The same for a queue without any job, where only a change can make a job claimable. */
+/** The polling interval for a queue without any job, where only a change can make a job claimable. */
 const EMPTY_QUEUE_POLL_INTERVAL_MS = 300_000
 const EMPTY_SCANS_MAX = 3
 const EMPTY_WAKE_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, factor: 4, jitter: 'full' }
-/** A scan only has to tell a few jobs from a backlog. */
+/** A scan only has to distinguish a few jobs from a backlog. */
 const SCAN_ROWS_MAX = 16
 /** While the breaker is open, a claim names each job, and a request has at most 128 sources. */
 const NAMED_JOBS_MAX = 48
@@ -49,7 +49,7 @@ interface Dependencies {
 /** A source of a claim, whose `into` the claim supplies. */
 export type Source = Omit<ClaimSource, 'into'> & { readonly kind: 'job' | 'next' }
 
-/** What a scan has found, and no claim has taken yet. */
+/** The rows that a scan has found and that have not been claimed yet. */
 interface Found {
   readonly jobs: readonly StoredJob[]
   readonly turns: readonly StoredJob[]

@@ -14,7 +14,7 @@ import { findJob } from './find-job.ts'
 import type { QueueReader } from './job-state.ts'
 import { pagesOfKeys } from './list-jobs.ts'
 
-/** Bounds the memory for job data. */
+/** Jobs are read in batches of this size, to bound the memory for their data. */
 const JOBS_PER_READ = 60
 
 type Target = Omit<QueueReader<unknown>, 'read'>

@@ -65,7 +65,7 @@ export interface JobState<Data = unknown, Result = unknown> {
   readonly trace?: string
 }
 
-/** What is needed to read the jobs of a queue. */
+/** The dependencies for reading the jobs of a queue. */
 export interface QueueReader<Data> {
   readonly context: BlockContext
   readonly queue: string

@@ -15,7 +15,7 @@ import { keyOf } from '../keys/key-limits.ts'
 import { JOB_PHASES, type JobPhase, type JobState, type QueueReader, stateOf } from './job-state.ts'
 
 const KEYS_PER_PAGE = 500
-/** Bounds the memory for job data. */
+/** Jobs are read in batches of this size, to bound the memory for their data. */
 const JOBS_PER_READ = 32
 /** The work of one `readJobPage`. Scanning a row key costs 1. */
 const PAGE_COST_MAX = 20_000

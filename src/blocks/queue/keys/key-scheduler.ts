@@ -17,7 +17,7 @@ import { describeLimits, type PerKey, readLimits, type StoredLimits, storeLimits
 import { type PlanInput, planTurns, type Visit } from './plan-turns.ts'
 import { readGroup } from './read-group.ts'
 
-/** Keys that are read at the same time. */
+/** The maximum number of job keys that are read concurrently. */
 const KEYS_PER_PASS = 128
 /** The session, the pause flag and the limits. */
 const PRECONDITIONS_MAX = 3

@@ -38,7 +38,10 @@ export interface PlanInput {
   readonly nextMoment: () => Moment
 }
 
-/** What one key does in a commit. The caller adds the `run` rows of the jobs, and deletes the claimed turns. */
+/**
+ * The changes that a commit makes for one job key. The caller adds the `run` rows of the jobs, and deletes the claimed
+ * turns.
+ */
 export interface GroupPlan {
   readonly hash: string
   readonly started: readonly StoredJob[]

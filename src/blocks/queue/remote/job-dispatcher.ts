@@ -22,7 +22,7 @@ import type { RemoteJob } from './remote-types.ts'
 export const LINGER_MS = 60_000
 /** How long a poll whose wait is over may take to check the queue, by default. */
 const CHECK_TIMEOUT_MS = 10_000
-/** The same under a rate limit, where the check may be waiting for the limiter. */
+/** Replaces `CHECK_TIMEOUT_MS` if the queue has a rate limit, because the check may be waiting for the limiter. */
 const LIMITED_CHECK_MS = 1_000
 /** Callers choose the names of queues, so the number of lingering dispatchers needs a bound. */
 const IDLE_DISPATCHERS_MAX = 256
@@ -79,7 +79,7 @@ class JobDispatcher {
   readonly #closing = new AbortController()
   /** Ends the claimer's wait for a change. */
   #waiting = new AbortController()
-  /** In the order of their arrival. */
+  /** The waiting polls, in order of arrival. */
   readonly #polls = new Set<Poll>()
   readonly #claimed: ClaimedJob[] = []
   readonly #inFlight = new Set<Promise<unknown>>()
@@ -161,12 +161,12 @@ class JobDispatcher {
       this.#linger = this.#context.runtime.timer(LINGER_MS, () => void this.close())
   }
 
-  /** Never rejects. */
+  /** Stops the dispatcher. Never rejects. */
   close(): Promise<void> {
     return this.#closable.close()
   }
 
-  /** Never rejects. A loop ends by itself only if the store was closed. */
+  /** Never rejects. A loop ends without being stopped only if the store was closed. */
   async #run(parent: BackgroundTask): Promise<void> {
     const { queue } = this.#options
     const { signal } = this.#closing

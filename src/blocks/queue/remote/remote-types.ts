@@ -60,7 +60,7 @@ export interface JobFailure extends JobTicket {
   readonly action?: AfterError | undefined
 }
 
-/** What a call did for one ticket. A refused ticket has changed nothing, and its worker should stop working on the job. */
+/** The result of a call for one ticket. A refused ticket has changed nothing, and its worker should stop working on the job. */
 export type TicketResult =
   | { readonly id: string; readonly ok: true }
   | {

@@ -32,7 +32,7 @@ export interface HandlerCall {
   isOver: boolean
 }
 
-/** Where in a saga function the current code runs. It follows the code through its awaits. */
+/** The position in a saga function of the code that is running. It is preserved across awaits. */
 export interface CallFrame {
   /** The run of the function. */
   readonly owner: object

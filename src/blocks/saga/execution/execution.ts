@@ -70,7 +70,7 @@ export class Execution implements Steps {
     return error !== undefined && error === this.#scheduler.cancellation
   }
 
-  /** For how long no handler has run and nothing was written. */
+  /** The time since a handler last ran or anything was written. */
   get idleMs(): number {
     return this.#scheduler.inFlight.idleMs
   }

@@ -6,7 +6,7 @@ import { NEVER, type StepRecord } from '../storage/saga-rows.ts'
 export interface Delivery {
   readonly data: unknown
   readonly sentAtMs: number
-  /** Its rank in the order of arrival. */
+  /** The message's position in the order of arrival. */
   readonly position: number
   /** The entry of the inbox, or the name of the step in a losing branch that had received it. */
   readonly source: Message | string

@@ -7,9 +7,12 @@ import type { InFlight, Waiting } from './in-flight.ts'
 
 /** The time of a past or future event in a race. */
 export interface EventTime {
-  /** On the wall clock. */
+  /** The wall-clock time of the event. */
   readonly realMs: number
-  /** How late its step began because no worker was running. In a race it counts as having happened that much earlier. */
+  /**
+   * The delay of the event's step because no worker was running. In a race, the event counts as having happened that much
+   * earlier.
+   */
   readonly lagMs?: number | undefined
   /** Orders events of the same millisecond: recorded results, then messages in order of arrival, then timers. */
   readonly position: number
@@ -209,7 +212,7 @@ function eventOf(waiter: Waiter): Event {
   }
 }
 
-/** The event time of a timer. */
+/** Converts a timer's wall-clock time to its event time by subtracting the lag. */
 export const timerEventTime = (realMs: number, lagMs: number | undefined): EventTime => ({
   realMs,
   lagMs,

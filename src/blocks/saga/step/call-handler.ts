@@ -116,7 +116,7 @@ export function logRetry(
   )
 }
 
-/** Accepts any thrown value. */
+/** Converts any thrown value to a stored failure. */
 export function failureOf({ runtime }: BlockContext, error: unknown): Failure {
   const details = errorDetails(error, runtime)
   const { name, code, stack } = details

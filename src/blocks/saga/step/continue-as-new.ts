@@ -7,7 +7,7 @@ import type { StepScheduler } from '../execution/step-scheduler.ts'
 export interface Continuation {
   /** The value of the next generation's input row. */
   readonly nextInput: Uint8Array
-  /** What `replayEachStep` compares between two runs. */
+  /** The value that `replayEachStep` compares between two runs. */
   readonly result: unknown
 }
 

@@ -113,7 +113,7 @@ function changedType(returned: unknown, decoded: unknown): Change | undefined {
   return undefined
 }
 
-/** Also true for an object of another realm. */
+/** Whether the value is a plain object, including one from another realm. */
 function isPlain(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value)
   return Array.isArray(value) || prototype === null || Object.getPrototypeOf(prototype) === null

@@ -12,7 +12,7 @@ export interface Message {
   readonly name: string
   /** A copy, decoded from JSON, so that the sender cannot mutate it. */
   readonly data?: unknown
-  /** By the sender's clock. A message without it meets every deadline. */
+  /** The send time, by the sender's clock. A message without it meets every deadline. */
   readonly sentAt?: number | undefined
 }
 

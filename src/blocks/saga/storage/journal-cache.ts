@@ -29,7 +29,7 @@ export interface JournalSnapshot {
  * may have written steps without writing the run row.
  */
 export class JournalCache {
-  /** In order of insertion. */
+  /** The cached journals, in insertion order. */
   readonly #entries = new Map<string, { readonly snapshot: JournalSnapshot; readonly sizeBytes: number }>()
   #sizeBytes = 0
 

@@ -222,7 +222,7 @@ export function parseQueueName(
 
 type QueuePosition = Pick<RunRecord, 'dueAt' | 'phase' | 'version' | 'group' | 'order'>
 
-/** The job that stands for a saga, and its queue. A worker claims the saga by claiming this job. */
+/** The job that represents a saga, and its queue. A worker claims the saga by claiming this job. */
 export function jobOfSaga(
   saga: string,
   id: string,

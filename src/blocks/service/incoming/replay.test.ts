@@ -53,7 +53,7 @@ const handlers: Readonly<Record<string, Handlers>> = {
   },
 }
 
-/** What middleware before `idempotent` sets. The request id differs between attempts. */
+/** The headers that middleware before `idempotent` sets. The request id differs between attempts. */
 const earlier = (id: unknown) => ({
   'access-control-allow-origin': `https://${id}.example`,
   'cache-control': 'no-store',

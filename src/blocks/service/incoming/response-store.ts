@@ -26,7 +26,7 @@ export interface KeyedRequest {
   readonly caller: string
   /** Whether `callerOf` identified the caller, who then has its own keys. */
   readonly isScoped: boolean
-  /** What `caller` would be without `callerOf`. */
+  /** The caller's identity by default, that is, without `callerOf`. */
   readonly defaultCaller: string
   /** The name of the called service, because several services may share a store. */
   readonly service: string

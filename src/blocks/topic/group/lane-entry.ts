@@ -3,7 +3,7 @@ import type { Comparison } from '../../../ports/key-value/key-value-store.ts'
 
 /** An event in memory. */
 export interface Entry {
-  /** Its `data` is empty or truncated while `isUnloaded`. */
+  /** The event. Its `data` is empty or truncated while `isUnloaded` is true. */
   event: LogEvent
   isUnloaded?: boolean
   /** The position of the event. Earlier events of its key are done, or precede it in the lane. */

@@ -58,7 +58,7 @@ export async function loadSlots(
     } catch (malformed) {
       return { malformed }
     }
-    // An empty checkpoint stands for a malformed one, so that the row is replaced or deleted.
+    // Treat a malformed checkpoint as an empty one, so that the row is replaced or deleted.
     const empty = checkpoints.has(slot) ? { next: [], behind: new Map() } : undefined
     return {
       position,

@@ -67,7 +67,7 @@ test('members that share a session do not keep fencing off the joins of each oth
     await using store = new ReferenceStore(new ReferenceModel({ nowMs: () => clock.monotonicMs(), timer }))
     const context = { store, runtime: nodeTime }
     const session = new ClaimSession(context)
-    // As after a rewrite of the fencing row whose response was lost.
+    // Simulates a rewrite of the fencing row whose response was lost.
     const { lease, fencingRow } = await session.open()
     await store.put(fencingRow.key, Uint8Array.of(), { lease })
     const put = store.put.bind(store)

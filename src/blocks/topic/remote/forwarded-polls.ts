@@ -59,7 +59,7 @@ export class ForwardedPolls {
   readonly #prefix: string
   readonly #onForeignPoll: () => void
   readonly #own = new Map<string, OwnPoll>()
-  /** Oldest first. */
+  /** The polls that wait on other servers, oldest first. */
   readonly #foreign = new Map<string, ForeignPoll>()
   readonly #stopped = new AbortController()
   #count = 0

@@ -14,7 +14,7 @@ import {
 /** The rows are read again this often, in case one expired before the watch began and before its commit returned. */
 const RESCAN_MS = 5_000
 
-/** How a delivery has ended. Its row is gone if this is undefined, or `unaccepted` if it was still being forwarded. */
+/** The outcome of a delivery: undefined if its row is gone, or `unaccepted` if it was still being forwarded. */
 export type DeliveryOutcome =
   | Exclude<DeliveryRecord, OpenDelivery>
   | { readonly state: 'unaccepted' }

@@ -196,7 +196,7 @@ export class RemoteMember {
         await this.#receipts.heartbeat(each.receipt, leaseMs, { timeoutMs })
         return [each]
       } catch (error) {
-        // Its member offers the event again.
+        // The group member that owns the event will offer it again.
         if (hasCode(error, 'lease-lost')) return []
         throw error
       }

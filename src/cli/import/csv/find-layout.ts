@@ -15,7 +15,7 @@ export interface Layout extends Dialect {
 interface Reading {
   readonly separator: string
   readonly rows: readonly Row[]
-  /** What ended the rows early. */
+  /** The error that stopped reading before the end of the rows, if any. */
   readonly error?: DureError
 }
 

@@ -137,7 +137,7 @@ function examples(spans: readonly FaultSpan[]): string {
   return shown.length < all.length ? `${shown.join(' · ')} …` : shown.join(' · ')
 }
 
-/** `0.84 ms`, `12 ms`, `1.2 s`. */
+/** Formats a latency: `0.84 ms`, `12 ms`, `1.2 s`. */
 export function formatLatency(ms: number): string {
   if (ms >= 1_000) return formatDuration(ms)
   return `${ms < 10 ? ms.toFixed(2) : ms.toFixed(0)} ms`

@@ -52,7 +52,7 @@ interface Numbered<Item> {
   readonly at: number
 }
 
-/** What a transaction does in one group. */
+/** The part of a transaction that belongs to one Raft group. */
 interface Part {
   readonly group: GroupId
   readonly comparisons: readonly Numbered<Comparison>[]

@@ -21,7 +21,7 @@ interface RemoteWatch {
 
 export interface RemoteWatchesDependencies {
   readonly runtime: Runtime
-  /** Ids are shared with requests. */
+  /** Allocates an id from the same sequence that requests use. */
   readonly nextId: () => number
   readonly whyUnreachable: (endpoint: Endpoint) => ErrorResponse
 }

@@ -254,7 +254,7 @@ describe('the guard', () => {
       const lease = decodeCommand((admit(elsewhere, keep(guessed)) as CommandRequest).command)
       expect((lease as KeepLeasesCommand).leases[0]).toBeGreaterThan(1e9)
     }
-    // Its own lease, on which an administrator has put a key that it may not write.
+    // The reader owns this lease, but an administrator has attached a key to it that the reader may not write.
     expect(refusalOf(reader, keep(leaseOf(reader)))?.code).toBe('forbidden')
 
     const opened = told(writer, { kind: 'session-opened', session: sessionId(9) })

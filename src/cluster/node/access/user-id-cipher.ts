@@ -77,7 +77,7 @@ export interface DecryptedRequest {
   readonly request: Request
   /** The request's session; 0 for none. */
   readonly session: number
-  /** Its command, decoded. */
+  /** The request's decoded command. */
   readonly command?: Command
 }
 

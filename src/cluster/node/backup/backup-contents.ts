@@ -81,7 +81,7 @@ const blockKinds = {
   '+link': 'links',
 } as const
 
-/** These are named by two parts of the key: topic and group, or keyspace and cluster. */
+/** In these spaces a name consists of two parts of the key: topic and group, or keyspace and cluster. */
 const TWO_PART_NAMES: readonly string[] = ['+group', '+link']
 const NAMES_MAX = 1_000
 const PLUS = 0x2b

@@ -10,7 +10,7 @@ import type { QuorumKeyspace, QuorumMembers } from './quorum-scan.ts'
 /** Everything that a backup must read besides the first group. Plain data, so that two catalogs can be compared as JSON. */
 export interface Catalog {
   readonly partitions: readonly GroupId[]
-  /** Sorted by key order. */
+  /** The quorum keyspaces, in key order. */
   readonly quorum: readonly QuorumKeyspace[]
   /** The primary keyspaces that have a group in this cluster. The others have not accepted a write yet. */
   readonly primary: readonly (KeyspaceHeader & { readonly id: GroupId })[]

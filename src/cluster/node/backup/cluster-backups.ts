@@ -108,7 +108,7 @@ export class ClusterBackups {
     )
   }
 
-  /** `open`, as a promise. */
+  /** Like `open`, but returns a promise. */
   opened(timeoutMs: number, options?: BackupOptions): Promise<BackupSource> {
     return new Promise((resolve, reject) =>
       this.open(

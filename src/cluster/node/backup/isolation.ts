@@ -19,7 +19,7 @@ export interface PausedLink {
   readonly addresses: readonly string[]
 }
 
-/** What a restored cluster does not do until an operator resumes it. */
+/** The activities that stay paused in a restored cluster until an operator resumes them. */
 export interface Paused {
   readonly links: readonly PausedLink[]
   readonly outbox: boolean

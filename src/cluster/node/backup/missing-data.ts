@@ -17,6 +17,6 @@ export function incomplete(missing: readonly MissingData[]): DureError {
   return new DureError('unavailable', message, { retryable: true })
 }
 
-/** `node 2`, or `nodes 2, 3`. */
+/** Formats node ids as `node 2` or `nodes 2, 3`. */
 export const nodesString = (nodes: readonly number[]): string =>
   `${nodes.length === 1 ? 'node' : 'nodes'} ${nodes.toSorted((a, b) => a - b).join(', ')}`

@@ -24,7 +24,7 @@ export function findUnresponsivePartitions(
   forEachConcurrently(partitions, probeOne, () => done(silent))
 }
 
-/** What a backup lacks without these partitions, by keyspace. */
+/** Lists, by keyspace, the data that a backup lacks without these partitions. */
 export function missingPartitions(
   silent: readonly GroupId[],
   maps: ReadonlyMap<string, PartitionMap>,

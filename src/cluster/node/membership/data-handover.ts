@@ -84,7 +84,7 @@ export class DataHandover {
     this.replicas = new ReplicaMap(dependencies.system)
   }
 
-  /** What the removal of `node` did. Valid once this node has applied the removal. */
+  /** The result of removing `node`. Valid once this node has applied the removal. */
   removalOf(node: NodeId): Removal {
     const recorded = this.#leavingMembers.removals.find((removal) => removal.node === node)
     const lost = recorded?.lost ?? (this.replicas.settings.length === 0 ? [] : null)

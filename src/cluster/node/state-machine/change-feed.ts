@@ -32,7 +32,7 @@ export interface FeedLog {
 
 const noLog: FeedLog = { base: { index: logIndex(0) }, entries: [] }
 
-/** What an entry of the log costs besides its data, roughly, in memory and on disk. */
+/** The approximate overhead of a log entry besides its data, in memory and on disk. */
 const LOG_ENTRY_BYTES = 128
 /** When the feed would retain too much log, all but this fraction of the limit is copied into the table. */
 const HELD_AFTER_SPILL = 1 / 4

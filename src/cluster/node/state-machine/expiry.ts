@@ -53,7 +53,7 @@ export class Expiry {
     this.#index.load()
   }
 
-  /** From now on a partition takes puts with leases of the first group. */
+  /** Lets this partition accept puts with leases that the first Raft group granted. */
   share(): void {
     if (this.#held === undefined) return
     this.shared = new SharedLeases()

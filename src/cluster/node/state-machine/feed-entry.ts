@@ -27,7 +27,7 @@ export const ENTRY_HEADER_BYTES = 14
 const MARKED = 1_024
 const noValue = new Uint8Array(0)
 
-/** Most entries have none. */
+/** The shared empty value for entries without extra data, which is most of them. */
 export const noExtra: Uint8Array = new Uint8Array(0)
 
 /** The size that an entry counts toward the feed's bounds. It must be the same on every replica. */

@@ -213,7 +213,10 @@ export class Keyspaces implements OwnedKeyRange {
     return firstWithin(this.maps.keys(), this.#splitRanges, range, index)
   }
 
-  /** The same for keyspaces with quorums or a primary, whose changes no watch can show. */
+  /**
+   * Returns the name of a quorum or primary keyspace within the range, if there is one. A watch cannot show the changes of
+   * such a keyspace.
+   */
   unwatchableWithin(range: KeyRange, index?: number): string | undefined {
     if (this.#createdRanges.size === 0) return undefined
     return (

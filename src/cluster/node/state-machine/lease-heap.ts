@@ -30,7 +30,7 @@ export class LeaseHeap {
     this.#up(this.#leases.length - 1, lease)
   }
 
-  /** The next to expire. */
+  /** The lease that expires next. */
   first(): Lease | undefined {
     for (;;) {
       const lease = this.#leases[0]

@@ -4,7 +4,7 @@ import type { RowChange, Table } from '../../storage/table/table.ts'
 import { type Lease, LeaseHeap } from './lease-heap.ts'
 import { numberAt, space, systemRowKey, viewOf } from './row.ts'
 
-/** About 200 bytes of memory each. */
+/** The maximum number of leases. Each takes about 200 bytes of memory. */
 export const LEASES_MAX = 1_000_000
 const ROW_BYTES = 24
 

@@ -12,7 +12,7 @@ export class PrimaryKeyspaces {
   readonly #settings = new Map<string, PrimarySettings>()
   readonly #placements = new Map<string, PrimaryPlacement>()
   #isInUse = false
-  /** Grows with each change. */
+  /** A counter that increases with each change. */
   revision = 0
 
   /** Sets whether every member supports such keyspaces. */

@@ -100,7 +100,7 @@ export function rowVersion(row: Uint8Array): Version {
   return versionFromNumber(Math.abs(numberAt(row, 0)))
 }
 
-/** What `rowAttachment` needs of a row. */
+/** The number of leading bytes of a row that `rowAttachment` reads. */
 export const ROW_HEAD_BYTES = ATTACHED_BYTES
 
 export function rowAttachment(row: Uint8Array): Attachment | undefined {

@@ -30,7 +30,7 @@ interface Session extends Used<Session> {
   lowWater: number
   /** Encoded lazily: nearly every response is acknowledged and forgotten before a flush. */
   readonly responses: Map<number, CommandResult>
-  /** As estimated by `weightOf`. */
+  /** The size of the stored responses, as estimated by `weightOf`. */
   responseBytes: number
 }
 

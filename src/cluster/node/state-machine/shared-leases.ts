@@ -11,7 +11,7 @@ const ENDED_MAX = 1_024
 /** A partition's view of the first group's leases: how many keys each has here, and which have ended recently. */
 export class SharedLeases {
   readonly #keyCounts = new Map<LeaseId, number>()
-  /** In the order in which they ended. */
+  /** The leases that have ended, oldest first. */
   #ended = new Set<LeaseId>()
 
   load(table: Table): void {

@@ -32,7 +32,7 @@ export interface Mark {
  */
 export class TrackedKeyspaces {
   readonly #table: Table
-  /** By the hash of the keyspace's name. */
+  /** The candidates, indexed by the hash of the keyspace's name. */
   readonly #candidates = new Map<number, IndexKeys[]>()
   /** Whether the cluster's protocol version has change tracking. Until then, nothing is marked or refused. */
   isInUse = false

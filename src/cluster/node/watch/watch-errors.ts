@@ -23,7 +23,7 @@ export function beyondEnd({ index }: FeedPosition, end: FeedPosition): ErrorResp
   return errorResponse('compacted', `${found}; ${why}; ${START_AGAIN}`)
 }
 
-/** For a partition that was split. */
+/** The error that ends a watch once it has received all changes of a partition that was split. */
 export const allChangesSent = (): ErrorResponse =>
   errorResponse(
     'unsupported',
@@ -38,7 +38,7 @@ export const reopenWatch = (): ErrorResponse =>
 export const nodeCloses = (): ErrorResponse =>
   errorResponse('closed', 'the node is closing: continue at another node', { retryable: true })
 
-/** For a partition that was split so long ago that no node holds it any more. */
+/** The error for watching a partition that was split so long ago that no node holds it any more. */
 export const partitionGone = (id: GroupId): ErrorResponse =>
   errorResponse(
     'compacted',

@@ -26,7 +26,7 @@ export interface WatchHubDependencies {
   readonly isFollowing: () => boolean
   /** Asks the leader for the current end of the log. Yields undefined if there is no response. */
   readonly findEnd: (found: (end: FeedPosition | undefined) => void) => void
-  /** Requests an iteration. */
+  /** Requests another iteration of the node's event loop. */
   readonly wake: () => void
 }
 
@@ -332,7 +332,7 @@ export class WatchHub {
   }
 
   #readChunk(watcher: Watcher, chunk: FeedChunk): void {
-    // Its position may have been compacted after the chunk was read.
+    // The watcher's position may have been compacted after the chunk was read.
     if (!this.#mustRead(watcher)) return
     const batch = this.#chunks.batchOf(chunk, watcher.range)
     const first = batch === undefined ? 0 : countUpTo(batch.changes, watcher)

@@ -14,7 +14,7 @@ import { WatchedRange } from './watcher.ts'
  */
 export class WatchedRanges {
   readonly #keys = new Map<string, WatchedRange>()
-  /** By length, then by prefix. */
+  /** The watched prefixes, indexed by length and then by prefix. */
   readonly #prefixes = new Map<number, Map<string, WatchedRange>>()
   readonly #others = new Map<string, WatchedRange>()
   readonly #intervals = new IntervalIndex<WatchedRange>()

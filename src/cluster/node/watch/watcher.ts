@@ -61,7 +61,7 @@ export class Watcher {
   aheadSweeps = 0
   /** Whether it was sent the end position of a split partition. */
   knowsEnd = false
-  /** Its position. While it is caught up, the hub's position applies instead. */
+  /** The watcher's log position. While it is caught up, the hub's position applies instead. */
   index: LogIndex
   ordinal: number
 

@@ -22,7 +22,7 @@ class GroupRecords {
   hardState: HardState = { term: term(0), vote: undefined, commitIndex: logIndex(0) }
   base: { readonly index: LogIndex; readonly term: Term } = { index: logIndex(0), term: term(0) }
   last: LogIndex = logIndex(0)
-  /** In order of index, without overlap. */
+  /** The runs of entries, sorted by log index and not overlapping. */
   readonly runs: Run[] = []
 
   constructor(group: GroupId) {

@@ -54,7 +54,7 @@ export interface BackupHeader {
   readonly logTimeMs: number
   /** The version of Dure that wrote it. */
   readonly version: string
-  /** By the wall clock of the node. */
+  /** The creation time, by the node's wall clock. */
   readonly createdAtMs: number
   /** The partitions of split keyspaces. */
   readonly partitions?: readonly PartitionHeader[]

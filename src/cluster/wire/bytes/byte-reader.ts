@@ -69,7 +69,7 @@ export class ByteReader {
     return getUint48(this.#bytes, offset)
   }
 
-  /** A view of the message. */
+  /** Reads a byte string. The result is a view of the message, not a copy. */
   bytes(): Uint8Array {
     const length = this.#checkedLength()
     const offset = this.#offset

@@ -81,7 +81,7 @@ export class ByteWriter {
     this.#end += 6
   }
 
-  /** A length, then the bytes. */
+  /** Writes the length, followed by the bytes. */
   bytes(value: Uint8Array): void {
     const length = value.length
     this.varint(length)
@@ -102,7 +102,7 @@ export class ByteWriter {
     }
   }
 
-  /** A length in bytes, then UTF-8. */
+  /** Writes the length in bytes, followed by the UTF-8 text. */
   text(value: string): void {
     const length = value.length
     if (length < 0x80 && this.#shortAscii(value, length)) return

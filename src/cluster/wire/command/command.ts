@@ -4,7 +4,7 @@ import type { FencingToken } from '../../../ports/key-value/lease.ts'
 import type { Version } from '../../../ports/key-value/version.ts'
 import { CLAIMS_VERSION } from '../protocol-version.ts'
 
-/** What a Raft entry of kind `command` holds: the input of the replicated state machine. */
+/** The payload of a Raft entry of kind `command`: the input of the replicated state machine. */
 export type Command =
   | OpenSessionCommand
   | CommitCommand
@@ -53,7 +53,7 @@ export interface CommitCommand extends Timed {
   /** Deduplicates the commit without a session (HTTP's `Idempotency-Key`). Empty for none. */
   readonly idempotencyKey: string
   readonly comparisons: readonly { readonly key: Uint8Array; readonly version: Version }[]
-  /** Never empty. */
+  /** The key ranges that the commit depends on. If present, the list is not empty. */
   readonly ranges?: readonly CommandRange[]
   readonly operations: readonly CommandOperation[]
 }
@@ -96,7 +96,7 @@ export interface GrantLeaseCommand extends Timed {
   readonly ttlMs: number
 }
 
-/** Safe to repeat. */
+/** Renews leases. The command is idempotent. */
 export interface KeepLeasesCommand extends Timed {
   readonly kind: 'keep-leases'
   readonly leases: readonly LeaseId[]

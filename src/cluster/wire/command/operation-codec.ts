@@ -37,7 +37,7 @@ export function writeOperations(writer: ByteWriter, operations: readonly Command
   }
 }
 
-/** Keys and values are views. */
+/** Decodes the operations of a commit. Keys and values are views of the message, not copies. */
 export function readOperations(reader: ByteReader): CommandOperation[] {
   const operations: CommandOperation[] = []
   for (let left = reader.count(2); left > 0; left--) {

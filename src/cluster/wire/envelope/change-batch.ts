@@ -104,7 +104,7 @@ export function writeChanges(writer: ByteWriter, { watches, batch }: ChangesEnve
   writer.bytes(batch.encoded)
 }
 
-/** Reads what follows the kind. */
+/** Decodes the rest of the message, after its kind. */
 export function readChanges(reader: ByteReader): ChangesEnvelope {
   const watches: { id: number; sequence: number }[] = []
   for (let left = reader.count(2); left > 0; left--) {

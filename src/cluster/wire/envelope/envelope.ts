@@ -68,7 +68,7 @@ export interface ReadRequirements {
 
 /** The requirements of a write to a leaderless keyspace. Since protocol version 8. */
 export interface WriteRequirements {
-  /** As for a read. The write gets a higher version. */
+  /** See `ReadRequirements.after`. The write gets a higher version. */
   readonly after: number
   /** The dots of the siblings that the write replaces; undefined for all siblings that the node knows. */
   readonly replaces: string | undefined
@@ -277,7 +277,7 @@ export interface ErrorResponse {
   readonly code: ErrorCode
   readonly outcome: Outcome
   readonly retryable: boolean
-  /** 0 for none. */
+  /** How long the client should wait before it retries; 0 if unspecified. */
   readonly retryAfterMs: number
   readonly message: string
   /** The presumed leader's node id and client address; 0 and '' if unknown. */

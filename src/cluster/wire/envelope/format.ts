@@ -31,7 +31,7 @@ export const REQUEST_MEMBER = 44
 export const REQUEST_CHECKSUM_REPORT = 45
 export const REQUEST_REPLICA = 46
 export const REQUEST_KEYSPACE = 47
-/** The last of the requests. */
+/** The highest kind number of any request. */
 export const REQUEST_LAST = REQUEST_KEYSPACE
 
 export const WATCH = 48

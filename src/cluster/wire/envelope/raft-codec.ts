@@ -78,7 +78,7 @@ export function writeRaft(writer: ByteWriter, group: number, message: Message): 
   }
 }
 
-/** Reads what follows kind and group. */
+/** Decodes the rest of a Raft message, after its kind and group. */
 export function readRaft(reader: ByteReader, kind: number): Message {
   const from = nodeId(reader.varint())
   const to = nodeId(reader.varint())

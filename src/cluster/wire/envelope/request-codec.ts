@@ -164,7 +164,7 @@ export function writeRequest(writer: ByteWriter, envelope: RequestEnvelope): voi
   }
 }
 
-/** Reads what follows the kind. */
+/** Decodes the rest of a request, after its kind. */
 export function readRequest(reader: ByteReader, kind: number): RequestEnvelope {
   const id = reader.varint()
   const group = groupId(reader.varint())
@@ -173,7 +173,7 @@ export function readRequest(reader: ByteReader, kind: number): RequestEnvelope {
   return { type: 'request', id, group, timeoutMs, hops, request: readRequestBody(reader, kind) }
 }
 
-/** Reads what follows `FORWARDED_REQUEST`. */
+/** Decodes the rest of a request, after the kind `FORWARDED_REQUEST`. */
 export function readForwardedRequest(reader: ByteReader): RequestEnvelope {
   const name = reader.text()
   const caller = { name, ...(reader.flag() && { fingerprint: reader.text() }), admittedAt: reader.varint() }

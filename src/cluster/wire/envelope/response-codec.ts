@@ -64,7 +64,7 @@ export function writeResponse(writer: ByteWriter, envelope: ResponseEnvelope): v
   }
 }
 
-/** Reads what follows the kind. */
+/** Decodes the rest of a response, after its kind. */
 export function readResponse(reader: ByteReader, kind: number): ResponseEnvelope {
   const id = reader.varint()
   return { type: 'response', id, response: readResponseBody(reader, kind) }

@@ -5,7 +5,7 @@ import { StreamFrameDecoder } from './frame-decoder.ts'
 import { decodeGreeting, encodeGreeting, GREETING_BYTES_MAX } from './greeting.ts'
 
 /**
- * How Dure's messages travel over TCP; given to the network of the Node runtime.
+ * The framing of Dure's messages over TCP. Pass it to the network of the Node runtime.
  *
  * ```ts
  * await createNodeRuntime({ directory, network: { framing: tcpFraming, clusterId: 'demo', nodeId: 1 } })

@@ -1,7 +1,7 @@
 import { described } from '../../../foundation/described.ts'
 import { DureError } from '../../../foundation/errors.ts'
 
-/** What a request to `adminApp` asks for. */
+/** Describes the operation that a request to `adminApp` performs. */
 export interface AdminOperation {
   /** The `operationId` of the OpenAPI document, such as `pauseQueue`. The console's page is `getPage`. */
   readonly id: string

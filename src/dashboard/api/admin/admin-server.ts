@@ -22,7 +22,7 @@ import type { AdminHandler, AdminRequest } from './admin-request.ts'
 /** The state of one request. */
 interface Exchange<Native> {
   readonly native: Native
-  /** What the key routes read from a node's request. */
+  /** The part of a node's request that the key routes read. */
   readonly incoming: { readonly url: string }
   thrownByAuthorize?: { readonly error: unknown }
 }

@@ -9,7 +9,7 @@ import { messages } from './language.tsx'
 
 export interface Lane {
   readonly name: string
-  /** For narrow screens. */
+  /** A shorter label for narrow screens. */
   readonly short: string
   readonly series: Series
   /** The failed portion of the series, drawn on top of it. */

@@ -25,7 +25,7 @@ export function loadInitialState(): void {
   if (given != null) take(JSON.parse(given), [])
 }
 
-/** What the server has learned after the round `after`. For round 0, that is everything. */
+/** The changes since polling round `after`. For round 0, this is the whole state. */
 interface StateUpdate {
   readonly after: number
   readonly news: DashboardState

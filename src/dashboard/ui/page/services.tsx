@@ -15,7 +15,7 @@ import { useRoute } from './use-polled.ts'
 
 type Call = ServiceGraphJson['calls'][number]
 
-/** `#/services`. */
+/** The section at `#/services`. */
 export const ServicesSection = () => (
   <>
     <PageHead title={shellText.value.sections.services} />

@@ -10,7 +10,7 @@ import { consoleInfo, isReadOnly } from './shell/console-info.ts'
 /** The latest state from the server. Undefined before the first response. */
 export const dashboardState = signal<DashboardState | undefined>(undefined)
 export const histories = signal<readonly NodeHistory[]>([])
-/** By the server's clock. It does not advance while the server is unreachable. */
+/** The current time by the server's clock. It does not advance while the server is unreachable. */
 export const now = signal(0)
 /** When the server stopped responding, by its own clock. */
 export const lostSince = signal<number | undefined>(undefined)

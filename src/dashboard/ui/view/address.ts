@@ -20,7 +20,7 @@ function decode(segment: string): string {
   try {
     return decodeURIComponent(segment)
   } catch {
-    // An address that was typed may contain a bare `%`, which stands for itself.
+    // A typed address may contain a bare `%`, which is kept as it is.
     return segment
   }
 }

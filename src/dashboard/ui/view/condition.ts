@@ -11,7 +11,7 @@ export type Level = 'well' | 'going-on' | 'electing' | 'stopped'
 
 export interface Condition {
   readonly level: Level
-  /** One sentence. */
+  /** A one-sentence summary of the condition. */
   readonly headline: string
   /** The consequences for the cluster's users. */
   readonly meaning: string

@@ -33,7 +33,7 @@ export interface NodeMoment {
   /** When the process entered its current state. */
   readonly sinceMs: number
   readonly ending: string | undefined
-  /** Its last known Raft state. */
+  /** The node's last known Raft state. */
   readonly state: StateChange | undefined
   readonly statistics: SecondStatistics | undefined
 }

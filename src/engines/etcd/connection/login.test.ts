@@ -39,7 +39,7 @@ test('a login that takes longer than the first attempt waits is given more time,
   fake.orders.push(...Array.from({ length: 100 }, () => ({ afterMs: 2_500 })))
   await readMany(store)
   expect(fake.logins).toBe(2)
-  // The same on a connection that stays open.
+  // Repeat the test on a connection that stays open.
   fake.forgetTokens()
   await readMany(store)
   expect(fake.logins).toBeLessThanOrEqual(4)

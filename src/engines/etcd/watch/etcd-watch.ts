@@ -28,7 +28,7 @@ const RESUME_BACKOFF: JitteredBackoff = { firstMs: 50, maxMs: 1_000, jitter: 'eq
 /** If this many logins do not get a watch started, the cause is not an expired token. */
 const LOG_INS_MAX = 3
 
-/** What a watch needs to open its stream. */
+/** The parameters for opening a watch's stream. */
 export interface WatchStart {
   readonly connection: Connection
   readonly token: string | undefined
@@ -36,7 +36,7 @@ export interface WatchStart {
   readonly isProgressExact: boolean
 }
 
-/** What a watch needs from its store. `WatchSource` implements it. */
+/** The store operations that a watch depends on. `WatchSource` implements them. */
 export interface WatchHost {
   readonly connections: Connections
   connect(position: WatchPosition, begin: (start: WatchStart) => void): Promise<void>

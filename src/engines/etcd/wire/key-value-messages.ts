@@ -18,11 +18,11 @@ export interface RangeRequest {
   /** If omitted, only `key` is read. */
   readonly rangeEnd?: Uint8Array | undefined
   readonly limit?: number
-  /** 0 for the newest. */
+  /** The revision to read at; 0 for the latest. */
   readonly revision?: number
   readonly serializable?: boolean
   readonly keysOnly?: boolean
-  /** From the last key to the first. */
+  /** Whether to return the keys in descending order. */
   readonly reverse?: boolean
   /** Omits keys that were last modified before this revision. etcd still reads them. */
   readonly minModRevision?: number
@@ -53,7 +53,7 @@ export type RequestOperation =
       readonly kind: 'put'
       readonly key: Uint8Array
       readonly value: Uint8Array
-      /** 0 for none. */
+      /** The id of the lease to attach; 0 for none. */
       readonly lease: number
       /** Return the previous key-value pair. */
       readonly previous?: boolean

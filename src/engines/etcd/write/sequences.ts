@@ -117,7 +117,7 @@ export class Sequences {
   }
 }
 
-/** One character for each byte. */
+/** Converts a key to a string with one character per byte. */
 const nameOf = (key: Uint8Array): string =>
   Buffer.from(key.buffer, key.byteOffset, key.length).toString('latin1')
 

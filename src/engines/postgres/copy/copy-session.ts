@@ -27,7 +27,7 @@ export class CopySession {
   readonly #servers: readonly Server[]
   /** The schema as a quoted identifier. */
   readonly schema: string
-  /** For messages. It has no password. */
+  /** The server's name for messages, without the password. */
   readonly name: string
 
   private constructor(client: Client, servers: readonly Server[], { url, schema }: SchemaAddress) {

@@ -17,7 +17,7 @@ const POLL_MS = 100
  * rows keep their versions, and the change feed stays empty.
  *
  * From `begin` to `finish`, `state.format` keeps programs from opening the schema, and `state.history` holds the
- * fingerprint of the data. Each batch commits by itself, so the largest key shows where an interrupted copy continues.
+ * fingerprint of the data. Each batch commits separately, so the largest key shows where an interrupted copy continues.
  */
 export class PostgresSink {
   readonly #session: CopySession
@@ -129,7 +129,7 @@ export class PostgresSink {
     })
   }
 
-  /** Leaves an empty store. */
+  /** Discards what was copied, leaving an empty store. */
   discard(): Promise<void> {
     return this.#locked(async () => {
       await this.#remove('true')

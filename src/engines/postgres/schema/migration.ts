@@ -35,7 +35,7 @@ end $lock$;
 select pg_advisory_xact_lock(${lockKey(name)});
 set local lock_timeout = ${tableLockMs};`
 
-/** What `dure migrate --sql` prints. `name` is a validated schema name. */
+/** Builds the script that `dure migrate --sql` prints. `name` is a validated schema name. */
 export const migrationScript = (name: string, role: string | undefined): string =>
   `-- Creates the schema "${name}" of Dure, or upgrades it to revision ${REVISION}. It is safe to run again.
 -- Run it in one transaction (psql --single-transaction). After a lock timeout, run it again.

@@ -45,6 +45,6 @@ export interface LinkDisturbance {
   readonly delayMs?: number
 }
 
-/** What `--nemesis` takes; `packet` is loss, delay, duplication and reorder of messages between nodes. */
+/** The values of `--nemesis`. `packet` means loss, delay, duplication and reordering of messages between nodes. */
 export const faultKinds = ['kill', 'pause', 'partition', 'packet', 'member'] as const
 export type FaultKind = (typeof faultKinds)[number]

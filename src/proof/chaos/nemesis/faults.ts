@@ -138,7 +138,7 @@ async function disturb(cluster: ClusterUnderTest, random: Random, victims: Victi
   )
 }
 
-/** `loss 17 %`, `reorder 34 %, delay 20 ms`. */
+/** Describes packet faults, such as `loss 17 %` or `reorder 34 %, delay 20 ms`. */
 function inWords({
   lossProbability,
   duplicateProbability,

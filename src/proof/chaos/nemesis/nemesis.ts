@@ -7,7 +7,7 @@ export interface NemesisOptions {
   readonly kinds: readonly FaultKind[]
   /** The approximate time from the end of a fault to the next one of its kind. */
   readonly everyMs: number
-  /** How long a fault lasts, about. */
+  /** The approximate duration of a fault. */
   readonly forMs: number
   readonly random: Random
   /** Called when a fault begins or ends. */
@@ -22,7 +22,7 @@ export interface FaultNote {
   readonly kind: FaultKind
   /** A description for reports: `3`, `1,2 | 3,4,5`. */
   readonly described: string
-  /** Set when it could not be done. */
+  /** Why the fault could not be injected, if it failed. */
   readonly error?: string
 }
 

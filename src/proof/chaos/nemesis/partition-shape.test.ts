@@ -4,7 +4,7 @@ import { drawPartition, partitionShapes } from './partition-shape.ts'
 
 const five = ['1', '2', '3', '4', '5']
 
-/** Whom each node can send to and hear from, itself included. */
+/** For each node, the nodes that it can both send to and receive from, including itself. */
 function reached(nodes: readonly string[], cuts: readonly { from: string; to: string }[]) {
   const isCut = (from: string, to: string) => cuts.some((cut) => cut.from === from && cut.to === to)
   return nodes.map((node) =>

@@ -26,7 +26,7 @@ interface Life {
 export interface CrashCyclesReport {
   /** The call sites that requested a sync. */
   readonly syncsSeen: ReadonlyMap<string, number>
-  /** What was lost, or made the node refuse to start; undefined when nothing was. */
+  /** Describes the data that was lost, or why the node refused to start; undefined if neither happened. */
   readonly lost: string | undefined
   /** A batch that waited for the sync of bytes that were not its own. */
   readonly carried: string | undefined
@@ -82,7 +82,7 @@ class StoredNode {
   #hasClaimed = false
   /** Whether the replica was marked as different. While the mark is being written, either state may be found. */
   #isDifferent: 'no' | 'perhaps' | 'yes' = 'no'
-  /** What the log may hold after each record that was issued; those before `#sure` are no longer possible. */
+  /** The possible state of the log after each issued record. The states before `#sure` are no longer possible. */
   #states: State[] = [new Map()]
   #sure = 0
   #salt = 0

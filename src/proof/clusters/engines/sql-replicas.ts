@@ -45,7 +45,7 @@ export async function openPostgresReplicas(options: EngineOptions): Promise<Test
   }
 }
 
-/** The same on a MariaDB. */
+/** Opens the same kind of replicated test setup on MariaDB. */
 export async function openMariadbReplicas(options: EngineOptions): Promise<TestedEngine> {
   checkSqlOptions(options)
   const surroundings = surroundingsOf('mysql2')
@@ -89,7 +89,7 @@ function visitors(
   const tables = [open(), open()]
   const stores: Pick<KeyValueStore, 'get' | 'put'>[] = []
   return {
-    // The one workload that these engines take calls nothing else.
+    // The cast is safe: the only workload that these engines support calls no other methods.
     storeOf: (worker) => (stores[worker] ??= visitor(sessions, tables)) as KeyValueStore,
     async close() {
       await servers.close()

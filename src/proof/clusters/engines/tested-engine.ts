@@ -2,7 +2,7 @@ import type { KeyValueStore } from '../../../ports/key-value/key-value-store.ts'
 import type { Random } from '../../../runtime/random.ts'
 import type { ClusterUnderTest, FaultKind } from '../../chaos/nemesis/cluster-under-test.ts'
 
-/** What `--engine` takes. */
+/** The values of `--engine`. */
 export const engineNames = ['embedded', 'etcd', 'postgres', 'postgres-replicas', 'mariadb-replicas'] as const
 export type EngineName = (typeof engineNames)[number]
 
@@ -17,7 +17,7 @@ export interface EngineOptions {
   readonly directory: string
   /** The endpoints of an existing cluster. */
   readonly endpoints?: readonly string[]
-  /** Where the certificates of its nodes and clients are; without it nothing is encrypted. */
+  /** The directory with the certificates of nodes and clients. Without it, connections are not encrypted. */
   readonly certificates?: string
   /** A user's token for an existing cluster. */
   readonly token?: string

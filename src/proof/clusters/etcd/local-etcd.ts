@@ -69,9 +69,9 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
   readonly links: Links
   readonly #data: string
   readonly #members = new Map<string, Member>()
-  /** In the order of the nodes. */
+  /** One proxy per node, in node order. */
   readonly #proxies: PeerProxy[] = []
-  /** By member id. */
+  /** The node names, by etcd member id. */
   readonly #names = new Map<string, string>()
   #closed: Promise<void> | undefined
 
@@ -103,7 +103,7 @@ export class LocalEtcd implements ClusterUnderTest, AsyncDisposable {
     return [...this.#members.keys()]
   }
 
-  /** In the order of `nodes`. */
+  /** The client endpoints, in the order of `nodes`. */
   get endpoints(): readonly string[] {
     return [...this.#members.values()].map(({ endpoint }) => endpoint)
   }

@@ -49,7 +49,7 @@ export class Pipe {
     if (this.#waitingBytes > WAITING_BYTES_MAX) this.#source.pause()
   }
 
-  /** After a cut began or ended. */
+  /** Called when a network partition starts or ends. */
   changed(): void {
     clearTimeout(this.#timer)
     this.#timer = undefined

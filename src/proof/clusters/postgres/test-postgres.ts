@@ -101,7 +101,7 @@ export class TestPostgres implements AsyncDisposable {
           shared_buffers: '16MB',
           // Each Dure client may open ten connections.
           max_connections: 300,
-          // For transactions over several databases.
+          // Two-phase commit across several databases needs prepared transactions.
           max_prepared_transactions: 100,
           wal_keep_size: '64MB',
           // A replica that starts before its primary retries after this interval.

@@ -64,7 +64,7 @@ export class OwnedProcess {
     this.#hasServed = this.#child !== undefined
   }
 
-  /** `kill -9`. */
+  /** Kills the process with SIGKILL. */
   async kill(): Promise<void> {
     this.#hasServed = false
     this.#kill()

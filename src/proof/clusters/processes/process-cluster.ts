@@ -113,7 +113,7 @@ export class ProcessCluster implements AsyncDisposable {
     return [...this.#members.keys()]
   }
 
-  /** In the order of `nodes`. */
+  /** The nodes' addresses, in the order of `nodes`. */
   get addresses(): readonly string[] {
     return [...this.#members.values()].map(({ address }) => address)
   }
@@ -194,13 +194,13 @@ export class ProcessCluster implements AsyncDisposable {
     this.#process(node).pause()
   }
 
-  /** Also applies the network faults that changed while the node was paused. */
+  /** Resumes a paused node, and applies the network faults that changed while it was paused. */
   async resume(node: number): Promise<void> {
     this.#process(node).resume()
     await this.#applyFaults(node)
   }
 
-  /** SIGTERM. */
+  /** Stops a node with SIGTERM. */
   stop(node: number): Promise<void> {
     return this.#process(node).stop(STOP_TIMEOUT_MS)
   }
@@ -213,12 +213,12 @@ export class ProcessCluster implements AsyncDisposable {
     return this.#process(node).info.state
   }
 
-  /** Null when it does not run. */
+  /** The node's process id; null if it is not running. */
   pidOf(node: number): number | null {
     return this.#process(node).info.pid
   }
 
-  /** How its last process ended; null while one runs. */
+  /** How the node's last process ended; null while one is running. */
   endingOf(node: number): string | null {
     return this.#process(node).info.ending
   }
@@ -234,7 +234,7 @@ export class ProcessCluster implements AsyncDisposable {
     return readFileSync(this.#logPath(node), 'utf8')
   }
 
-  /** The end of what every node wrote. */
+  /** The last part of every node's output. */
   logs(): string {
     return this.nodes
       .map((node) => {

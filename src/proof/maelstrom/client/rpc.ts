@@ -27,7 +27,7 @@ export class MalformedReply extends Error {
   override readonly name = 'MalformedReply'
   /** The responding node, which differs from the requested one if the request was forwarded. */
   readonly node: string
-  /** What was asked and answered, and what was expected. */
+  /** Describes the request, the response, and the expected response. */
   readonly details: string
 
   constructor(rpc: Rpc<unknown>, request: Message, reply: Pick<Message, 'src' | 'body'>, because: string) {

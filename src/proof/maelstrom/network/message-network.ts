@@ -85,7 +85,7 @@ export class MessageNetwork {
   }
 
   /**
-   * Returns `nobody` if the destination has never existed.
+   * Sends a message. Returns `'nobody'` if the destination has never existed.
    *
    * `from` is the member that sends the message. It differs from `message.src` if a node forwards a message,
    * and determines the latency and cuts.
@@ -153,7 +153,7 @@ interface Member {
 interface Delivery {
   readonly id: number
   readonly message: Message
-  /** The member that handed it in. */
+  /** The network member that sent or forwarded the message. */
   readonly from: string
   readonly isOfClient: boolean
 }

@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 
-/** Whom each node may count as its neighbours: what `topology` messages carry. */
+/** Each node's neighbours, as sent in `topology` messages. */
 export type Topology = Readonly<Record<string, readonly string[]>>
 
 export const topologyNames = ['grid', 'line', 'total', 'tree', 'tree2', 'tree3', 'tree4'] as const

@@ -9,7 +9,7 @@ import { isPeerMessage, MessageStreamNetwork } from './message-stream-network.ts
 import { serveRequest } from './serve-requests.ts'
 
 export interface DureNodeOptions {
-  /** Its clock, random, timers and disk; what is sent to peers goes through `write`. */
+  /** The node's clock, randomness, timers and disk. Messages to peers go through `write` instead. */
   readonly runtime: Runtime
   readonly openTables: NodeOptions['openTables']
   readonly raft?: NodeOptions['raft']

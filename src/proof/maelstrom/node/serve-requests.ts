@@ -6,7 +6,7 @@ import { type Row, Rows, type RowValue } from '../../workloads/rows.ts'
 import type { Body } from '../protocol/message.ts'
 import { keyValueStep, refuse } from '../services/key-value-request.ts'
 
-/** Clients have given up by then. */
+/** The request timeout. Clients have stopped waiting by then. */
 const REQUEST_TIMEOUT_MS = 5_000
 /** The maximum attempts of a transaction that has conflicts. */
 const ATTEMPTS_MAX = 5

@@ -1,10 +1,10 @@
 const SHOWN_CHARACTERS_MAX = 500
 
-/** What a node wrote where a message was expected. */
+/** The error for node output that is not a valid message. */
 export class MalformedMessage extends Error {
   override readonly name = 'MalformedMessage'
   readonly node: string
-  /** What it wrote, and what was expected. */
+  /** The node's output, and the expected format. */
   readonly details: string
 
   constructor(node: string, wrote: string, expected: string, because: string) {

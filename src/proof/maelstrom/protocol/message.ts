@@ -1,7 +1,7 @@
 import { MalformedMessage } from './malformed-message.ts'
 
 /**
- * What nodes exchange: one JSON object per line.
+ * A message between nodes, sent as one JSON object per line.
  *
  * ```json
  * {"src": "c1", "dest": "n1", "body": {"type": "echo", "msg_id": 1, "echo": "hello"}}

@@ -29,9 +29,9 @@ export interface MaelstromClusterOptions {
 export interface NodeProblem {
   readonly node: string
   readonly kind: 'not-a-message' | 'wrong-answer' | 'ended' | 'no-init' | 'unknown-destination'
-  /** What it did, in a sentence. */
+  /** One sentence that describes what the node did. */
   readonly message: string
-  /** What it wrote and what was expected, in lines; empty where there is no more to say. */
+  /** The node's output and the expected output, on several lines. Empty if there are no details. */
   readonly details: string
 }
 
@@ -55,7 +55,7 @@ export class MaelstromCluster implements ClusterUnderTest {
   readonly abilities: ReadonlySet<FaultKind> = new Set(['kill', 'pause', 'partition', 'packet'])
   readonly #options: MaelstromClusterOptions
   readonly #greeter: RpcClient
-  /** Those that run. */
+  /** The nodes that are currently running. */
   readonly #running = new Map<string, Life>()
 
   constructor(runtime: Runtime, options: MaelstromClusterOptions) {

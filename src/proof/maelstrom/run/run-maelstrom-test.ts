@@ -29,7 +29,7 @@ export interface MaelstromTestOptions
   readonly nodeCount: number
   /** Clients, spread over the nodes evenly; each makes one call at a time. */
   readonly workers: number
-  /** Calls a second, of all clients together. */
+  /** The total calls per second of all clients. */
   readonly ratePerSecond: number
   /** The duration of the load. */
   readonly timeLimitMs: number
@@ -69,13 +69,13 @@ export interface MaelstromRun {
   readonly result: CheckResult
   /** The protocol violations. The first one ended the test. */
   readonly problems: readonly NodeProblem[]
-  /** By function. */
+  /** Statistics of the calls, by function name. */
   readonly calls: Readonly<Record<string, CallStatistics>>
   readonly messages: MessageStatistics
   /** Messages per client call: in total, and between nodes and services. */
   readonly messagesPerCall: { readonly all: number; readonly servers: number } | undefined
   readonly availability: Availability
-  /** Faults that struck, by kind. */
+  /** The number of injected faults, by kind. */
   readonly faults: ReadonlyMap<FaultKind, number>
   /** Index of the first event of the final reads; undefined when there were none. */
   readonly finalFrom: number | undefined
@@ -187,7 +187,7 @@ class Problems {
     return this.#over.signal
   }
 
-  /** Resolves when the test is over early. */
+  /** Resolves if the test ends early. */
   get ended(): Promise<void> {
     return new Promise((resolve) => {
       if (this.signal.aborted) resolve()

@@ -6,7 +6,7 @@ import { SequentialStore } from './sequential-store.ts'
 import type { Service } from './service.ts'
 import { TimestampOracle } from './timestamp-oracle.ts'
 
-/** What every network offers, by the name to send to. */
+/** Attaches the services that every network offers, each under the name that nodes send to. */
 export function attachServices(network: MessageNetwork, random: Random): void {
   const services: Readonly<Record<string, Service>> = {
     'lin-kv': new LinearizableStore(),

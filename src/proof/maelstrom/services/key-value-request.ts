@@ -1,10 +1,10 @@
 import { structuralKey } from '../../verify/linearizability/search/structural-key.ts'
 import type { Body } from '../protocol/message.ts'
 
-/** `undefined` for a key that is not there. */
+/** The result of looking up a key; undefined if the key is absent. */
 export type Found = { readonly value: unknown } | undefined
 
-/** What a request does to the key that it names. */
+/** The effect of a request on its key. */
 export interface KeyValueStep {
   readonly answer: Body
   /** The key's new value; omitted if it is unchanged. */

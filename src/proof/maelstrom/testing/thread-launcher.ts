@@ -4,7 +4,7 @@ import type { Simulation } from '../../../runtime/simulated/simulation.ts'
 import type { LaunchedNode, NodeEvents, NodeLauncher } from '../run/node-launcher.ts'
 import { type Program, ProgramNode } from './program-node.ts'
 
-/** What runs as a node in this thread: it is given lines, and writes lines. */
+/** A node program that runs in this thread. It receives lines and writes lines. */
 export type ThreadProgram = (
   runtime: Runtime,
   write: (line: string) => void,

@@ -7,7 +7,7 @@ import { broadcast, gSet } from './sets.ts'
 import { txnListAppend, txnRwRegister } from './transactions.ts'
 import { uniqueIds } from './unique-ids.ts'
 
-/** In the order in which they are best learned. */
+/** The workloads, in the suggested learning order. */
 export const maelstromWorkloads: readonly MaelstromWorkload[] = [
   echo,
   uniqueIds,

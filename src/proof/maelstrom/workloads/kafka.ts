@@ -179,7 +179,7 @@ interface LogClientOptions {
 /** A log client, which tracks its offset in each log and commits what it has processed. */
 class LogClient implements WorkloadClient {
   isAssigned = false
-  /** Its last poll that was answered brought no message. */
+  /** Whether the client's last successful poll returned no messages. */
   hasFoundNothing = false
   readonly #call: NodeCall
   readonly #options: LogClientOptions
@@ -195,7 +195,7 @@ class LogClient implements WorkloadClient {
     return [...ends].every(([key, end]) => (this.#offsets.get(key) ?? 0) > end)
   }
 
-  /** Grows with what it polls. */
+  /** The client's progress, which increases as it polls messages. */
   get position(): number {
     let sum = 0
     for (const offset of this.#offsets.values()) sum += offset

@@ -21,7 +21,7 @@ export interface MaelstromWorkload {
   readonly description: string
   /** Whether every node is read at the end. */
   readonly readsEachNode?: boolean
-  /** Made for one run. */
+  /** Creates the plan of one run. */
   plan(options: PlanOptions): MaelstromPlan
 }
 

@@ -11,7 +11,7 @@ export interface ReportOperation {
   readonly answer: HistoryValue | undefined
   readonly outcome: 'ok' | 'failed' | 'unknown'
   readonly error: HistoryValue | undefined
-  /** `index` of the call. */
+  /** The `index` of the operation's call event. */
   readonly call: number
   /** The `index` of the event that ended it, including an `info`; undefined if none did. */
   readonly end: number | undefined

@@ -29,7 +29,7 @@ function textOf(part: Part): string {
   return escapeHtml(String(part))
 }
 
-/** For text between tags and in quoted attributes. */
+/** Escapes text for use between tags and in quoted attributes. */
 export function escapeHtml(text: string): string {
   return text.replace(/[&<>"']/g, (character) => entities[character as keyof typeof entities])
 }

@@ -7,7 +7,7 @@ export interface Run {
   readonly packed: PackedHistory
   readonly columns: OperationColumns
   readonly lanes: Lanes
-  /** Indexed by function. */
+  /** The rows of each function, by function index. */
   readonly rowsOf: readonly Int32Array[]
   readonly whole: TimeRange
 }
@@ -33,7 +33,7 @@ export function textOf({ packed }: Run, place: number): string {
   return place === 0 ? '' : packed.texts[place - 1]!
 }
 
-/** `read 4 → 17`, for a bar. */
+/** The label of an operation's bar, such as `read 4 → 17`. */
 export function labelOfRow(run: Run, row: number): string {
   const { columns, packed } = run
   const [key, value, answer] = [columns.key, columns.value, columns.answer].map((column) =>

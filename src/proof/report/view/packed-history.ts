@@ -35,7 +35,7 @@ export interface PackedFault {
   readonly kind: string
   readonly described: string
   readonly error: string
-  /** Microseconds. */
+  /** The start time, in microseconds. */
   readonly begin: number
   readonly end: number
 }
@@ -57,7 +57,7 @@ export interface OperationColumns {
   readonly call: Int32Array
   /** The completion event; -1 if the operation never completed. */
   readonly end: Int32Array
-  /** Microseconds. */
+  /** The start time of each operation, in microseconds. */
   readonly from: Float64Array
   readonly to: Float64Array
   readonly process: Int32Array

@@ -3,7 +3,7 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 /** A request to check a history against a workload. */
 export interface CheckJob {
-  /** Its `history.jsonl`. */
+  /** The path of the run's `history.jsonl`. */
   readonly path: string
   readonly workload: string
   readonly memoryBytes: number

@@ -17,7 +17,7 @@ export interface AgreementStudy {
   draw(seed: number): string
 }
 
-/** What one decision costs. */
+/** The cost of one consensus decision. */
 export interface DecisionCost {
   /** The number of sequential message delays until the decision. */
   readonly inARow: number
@@ -35,7 +35,7 @@ export interface AgreementReport {
   readonly unfinished: readonly number[]
   /** Seeds in which nodes agreed, and broke an invariant of their protocol. */
   readonly broken?: readonly number[]
-  /** Rows of the same columns. */
+  /** The rows of the report's table, which all have the same columns. */
   readonly table: readonly Readonly<Record<string, string | number>>[]
   /** One sentence per item. */
   readonly verdict: readonly string[]

@@ -7,7 +7,7 @@ type Face = 0 | 1
 export interface EquivocatingNodeOptions {
   /** The Byzantine nodes, which collude and present the same two faces. */
   readonly liars: readonly NodeId[]
-  /** Which face an honest node sees. */
+  /** Chooses which of the Byzantine node's identities an honest node sees. */
   readonly faceFor: (node: NodeId) => Face
 }
 

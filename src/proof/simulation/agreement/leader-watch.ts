@@ -19,7 +19,7 @@ export class LeaderWatch {
     return this.#withoutMs
   }
 
-  /** After every event. */
+  /** Records the current leaders. Called after every event. */
   see(nowMs: number, running: readonly LeadershipView[]): void {
     if (!this.#hasLeader) this.#withoutMs += Math.max(0, nowMs - this.#atMs)
     this.#atMs = Math.max(this.#atMs, nowMs)

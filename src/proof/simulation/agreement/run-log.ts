@@ -57,7 +57,7 @@ export interface LogRun {
   readonly seed: number
   readonly fault: LogFault
   readonly disagreement: LogDisagreement | undefined
-  /** The first invariant that a node broke, in words. */
+  /** A description of the first invariant that a node violated. */
   readonly broken: string | undefined
   /**
    * Measured from the first proposal to the end. Undefined with Byzantine nodes, which do not report
@@ -70,7 +70,7 @@ export interface LogRun {
   readonly messages: number
   /** The total size of all messages as JSON. */
   readonly bytes: number
-  /** From the first proposal of each value to its decision. */
+  /** The latency of each value, from its first proposal to its decision. */
   readonly waitsMs: readonly number[]
 }
 
@@ -81,7 +81,7 @@ const VALUES = 40
 const VALUES_AT_ONCE = 2
 const PROPOSE_EVERY_MS = 100
 const PROPOSE_AGAIN_MS = 200
-/** Time for a first leader. */
+/** Time allowed for electing the first leader. */
 const BEGIN_MS = 1_000
 const SHOWN_AT_MS = BEGIN_MS + PROPOSE_EVERY_MS / 2
 const SILENT_FROM_MS = BEGIN_MS + 10 * PROPOSE_EVERY_MS
@@ -196,7 +196,7 @@ export function runLog<Message extends object, Saved>(
 
 const valuesOf = (): string[] => Array.from({ length: VALUES }, (_, i) => `value ${i + 1}`)
 
-/** Often enough to strike several times. */
+/** Plans the fault so that it is injected several times in a run. */
 function planFor(fault: LogFault, disturbedMax: number): FaultPlan {
   const calm = noFaults()
   const has = (kind: LogFault) => fault === kind || fault === 'all of these'

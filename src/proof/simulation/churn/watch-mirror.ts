@@ -17,7 +17,7 @@ export class WatchMirror {
   readonly #random: SeededRandom
   /** Versions by key. */
   readonly #versions = new Map<string, number>()
-  /** In their order, the newest last. */
+  /** The watch positions, oldest first. */
   readonly #places: CursorPosition[] = []
 
   constructor(random: SeededRandom) {

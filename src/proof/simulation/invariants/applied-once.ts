@@ -33,7 +33,7 @@ export class AppliedOnce implements Invariant {
     }
   }
 
-  /** Where a value was committed; undefined when it never was. */
+  /** The version at which a value was committed; undefined if it never was. */
   versionOf(value: string): number | undefined {
     return this.#versions.get(value)
   }

@@ -17,9 +17,9 @@ export interface CommittedChangesOptions {
   readonly events?: StepEvents
 }
 
-/** What an entry did, the same on every node. */
+/** The effects of applying an entry, which must be the same on every node. */
 interface Applied {
-  /** 0 when it changed nothing. */
+  /** A checksum of the entry's changes; 0 if it changed nothing. */
   readonly sum: number
   /** The feed's compacted index after this entry; undefined until it is observed. */
   compactedIndex: number | undefined
@@ -203,7 +203,7 @@ export class CommittedChanges implements Invariant {
   }
 }
 
-/** Never 0. */
+/** A checksum of the changes, which is never 0. */
 function sumOf(changes: readonly WireChange[]): number {
   let sum = changes.length
   for (const { key, value, version, ordinal } of changes) {

@@ -8,7 +8,7 @@ import { PerReplica } from './per-replica.ts'
 interface Durable {
   term: number
   lastIndex: number
-  /** By index. Missing entries were not written while the node was observed. */
+  /** The term of each entry, by log index. Missing entries were not written while the node was observed. */
   readonly terms: TermsByIndex
   /** Whether the node has restarted and has not been checked since. */
   isRestarted: boolean

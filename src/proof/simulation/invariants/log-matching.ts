@@ -17,7 +17,7 @@ interface Known {
  */
 export class LogMatching implements Invariant {
   readonly name = 'log matching'
-  /** Per group and index. */
+  /** The known entries, by group and log index. */
   readonly #entries = new Map<GroupId, (Known | undefined)[]>()
 
   persisted(

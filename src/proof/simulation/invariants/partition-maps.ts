@@ -12,7 +12,7 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
  */
 export class PartitionMaps implements Invariant {
   readonly name = 'one partition for each key'
-  /** The newest that any node has applied. */
+  /** The newest partition maps that any node has applied. */
   readonly maps = new Map<string, PartitionMap>()
   readonly #systems = new Map<NodeId, Group>()
   readonly #ranges = new Map<GroupId, string>()

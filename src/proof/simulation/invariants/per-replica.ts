@@ -29,7 +29,7 @@ export class PerReplica<State> {
     for (const byNode of this.#byGroup) if (node < byNode.length) byNode[node] = undefined
   }
 
-  /** What is known of this node, one for each group. */
+  /** Yields this node's state in each of its groups. */
   *of(node: NodeId): Iterable<State> {
     for (const byNode of this.#byGroup) {
       const state = byNode[node]

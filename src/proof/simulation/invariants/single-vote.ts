@@ -12,7 +12,7 @@ import { PerReplica } from './per-replica.ts'
  */
 export class SingleVote implements Invariant {
   readonly name = 'single vote'
-  /** By term. */
+  /** Each replica's vote, by term. */
   readonly #votes = new PerReplica<Map<number, NodeId>>()
   readonly #terms = new PerReplica<number>()
   /** Whether the vote was checked since the node started. */

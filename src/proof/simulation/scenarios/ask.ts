@@ -35,7 +35,7 @@ export function writing(
   return { kind: 'command', command }
 }
 
-/** What one node answers to one request. */
+/** Sends one request to one node, and returns its response. */
 export function ask(
   cluster: ScenarioCluster,
   node: NodeId,

@@ -36,7 +36,7 @@ export interface ClusterShape
   readonly nodes: number
   /** The network loses a tenth of all messages and delays the others, from the beginning. */
   readonly unreliable?: boolean
-  /** What else the network does, until it is made reliable. */
+  /** Additional network faults, which apply until the network is made reliable. */
   readonly network?: Partial<NetworkFaults>
   /** Invariants in addition to those that every scenario checks. */
   readonly invariants?: readonly Invariant[]
@@ -149,7 +149,7 @@ export class ScenarioCluster {
     return this.#cluster.nodes.map(({ id }) => id)
   }
 
-  /** Up, and not cut off. */
+  /** The nodes that are running and not partitioned from the others. */
   get connected(): readonly NodeId[] {
     return this.ids.filter((id) => this.isUp(id) && !this.#cutOff.has(id))
   }
@@ -365,7 +365,7 @@ export class ScenarioCluster {
     return `v${String(++this.#keys).padStart(6, '0')}`
   }
 
-  /** Nodes that have applied it. */
+  /** The number of nodes that have applied the proposal. */
   holders({ key }: { readonly key: string }): number {
     const bytes = utf8(key)
     return this.ids.filter((id) => this.isUp(id) && this.group(id).stateMachine.get(bytes).exists).length

@@ -30,7 +30,7 @@ test('nodes are updated one by one, and the protocol version is raised when the 
 
 test('a member that does not answer holds the raise up until it is back', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
-    // Before any node can have been asked for its version.
+    // Act before any node can have been asked for its version.
     const [first] = cluster.ids
     cluster.cutOff(first!)
     cluster.agree({ on: 2 })

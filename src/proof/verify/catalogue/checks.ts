@@ -232,7 +232,7 @@ export const checks = {
 
 export type CheckName = keyof typeof checks
 
-/** In the order of the catalogue. */
+/** The names of the checks, in catalogue order. */
 export const checkNames = Object.keys(checks) as readonly CheckName[]
 
 export const describeCheck = (name: CheckName): CheckDescription => checks[name]

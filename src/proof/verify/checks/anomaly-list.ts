@@ -37,7 +37,7 @@ export class AnomalyList<Name extends string> {
     return this.#names.flatMap((name) => this.#told[name])
   }
 
-  /** `3 lost elements and 1 duplicate element`. */
+  /** Summarizes the anomalies, such as `3 lost elements and 1 duplicate element`. */
   toString(): string {
     const parts = this.#names
       .filter((name) => this.#counts[name] > 0)
@@ -59,12 +59,12 @@ function spoken(count: number, name: string): string {
   return count > 1 && many !== undefined ? `${count} ${many}` : counted(count, name.replaceAll('-', ' '))
 }
 
-/** `1 read`, `3 reads`. */
+/** Formats a count with its noun: `1 read`, `3 reads`. */
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
-/** `a, b and c`. */
+/** Joins the parts as an English list: `a, b and c`. */
 export function inWords(parts: readonly string[]): string {
   return parts.length < 2 ? parts.join('') : `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}`
 }
@@ -73,11 +73,11 @@ export function inWords(parts: readonly string[]): string {
 export function conclude(
   anomalies: AnomalyList<string>,
   parts: {
-    /** What was checked: `The set`. */
+    /** The subject of the summary sentence, such as `The set`. */
     readonly subject: string
     /** A sentence that explains why the result is unknown; undefined if it is not. */
     readonly unknown: string | undefined
-    /** What holds, as a sentence. */
+    /** The sentence to report if the history is valid. */
     readonly valid: string
     readonly spent: Spent
   },

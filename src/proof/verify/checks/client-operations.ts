@@ -7,7 +7,7 @@ import { formatValue } from '../history/value/format-value.ts'
 import { valueKey } from '../history/value/value-key.ts'
 import type { Spent } from '../verdict/verdict.ts'
 
-/** The operations of these functions, in the order of their calls. */
+/** Returns the operations whose `f` is in `functions`, in call order. */
 export function operationsOf(history: RecordedHistory, functions: readonly string[]): RecordedOperation[] {
   return pairEvents(history).filter(({ f }) => functions.includes(f))
 }

@@ -31,7 +31,7 @@ export class ElementIndex {
     return place
   }
 
-  /** -1 for one that was not added. */
+  /** Returns the element's index, or -1 if it was never added. */
   indexOf(value: HistoryValue): number {
     if (isSmall(value, ElementIndex.#smallMax))
       return value < this.#small.length ? this.#small[value]! - 1 : -1

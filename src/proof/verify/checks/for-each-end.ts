@@ -1,11 +1,11 @@
 import type { RecordedOperation } from '../history/recorded-operation.ts'
 
-/** Calls and returns in the order of their events. */
+/** Visits the calls and returns of the operations in event order. */
 export function forEachEnd(
   operations: readonly RecordedOperation[],
   visit: (operation: RecordedOperation, end: 'call' | 'return') => void,
 ): void {
-  // Returns come nearly in the order of calls already, which makes this sort all but linear.
+  // Returns are already nearly in call order, so this sort takes almost linear time.
   const returned = operations
     .filter((operation) => operation.return !== undefined)
     .sort((a, b) => a.return! - b.return!)

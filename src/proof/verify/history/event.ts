@@ -25,7 +25,7 @@ export interface HistoryEvent {
   readonly timeNs?: number
   /** The object that the call addresses, if the file names it separately from the value. */
   readonly key?: HistoryValue
-  /** Why it failed, where the file says. */
+  /** The reason for the failure, if the file records one. */
   readonly error?: HistoryValue
 }
 

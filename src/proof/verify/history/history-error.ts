@@ -14,7 +14,7 @@ export interface HistoryProblem {
   readonly expected: string
   /** What to do about it, as a sentence. */
   readonly advice: string
-  /** `index` of the event, where one is known. */
+  /** The `index` of the event, if it is known. */
   readonly index?: number
   readonly line?: number
   readonly column?: number
@@ -23,7 +23,7 @@ export interface HistoryProblem {
 }
 
 /**
- * A history that cannot be what a tool recorded: truncated, malformed, or contradicting itself.
+ * Thrown for a history that is truncated, malformed or self-contradictory.
  *
  * ```ts
  * try {

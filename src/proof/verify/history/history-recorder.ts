@@ -34,7 +34,7 @@ export class HistoryRecorder<Input, Output> {
     return this.#operations.length
   }
 
-  /** What was recorded so far; operations that are still open are `unknown`. */
+  /** Returns the history so far. Operations that are still open are `unknown`. */
   history(): History<Input, Output> {
     return this.#operations.map(({ process, input, call, return: returned, outcome, output }) => ({
       process,
@@ -50,9 +50,9 @@ export class HistoryRecorder<Input, Output> {
 /** Exactly one of the three methods must be called, once. */
 export interface OpenOperation<Output> {
   complete(output: Output): void
-  /** It certainly did not and will not happen. */
+  /** Records that the operation certainly did not and will not take effect. */
   fail(): void
-  /** It may have happened, or may happen yet. */
+  /** Records that the outcome is unknown: the operation may have taken effect, or still may. */
   unknown(): void
 }
 

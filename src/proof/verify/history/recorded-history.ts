@@ -9,7 +9,7 @@ import type { HistoryEvent } from './event.ts'
  */
 export interface RecordedHistory {
   readonly origin: HistoryOrigin
-  /** In the order of `index`. */
+  /** The events, sorted by `index`. */
   readonly events: readonly HistoryEvent[]
   /** The line on which each event begins, if the history came from a file. Errors and witnesses use it. */
   readonly lines?: ArrayLike<number>

@@ -6,15 +6,18 @@ export interface RecordedOperation {
   readonly process: number | string
   readonly f: string
   readonly key?: HistoryValue
-  /** What was asked: the value of the `invoke`. */
+  /** The request: the value of the `invoke` event. */
   readonly value: HistoryValue
-  /** What was answered: the value of the `ok`, or of the `fail`; undefined when nothing was. */
+  /** The response: the value of the `ok` or `fail` event; undefined if there was no response. */
   readonly answer: HistoryValue | undefined
   /** `ok`, `failed` for `fail`, `unknown` for `info` and for calls that never returned. */
   readonly outcome: OperationOutcome
-  /** `index` of the call. */
+  /** The `index` of the call event. */
   readonly call: number
-  /** `index` of the `ok` or `fail`; undefined for what is unknown, which may take effect at any later time. */
+  /**
+   * The `index` of the `ok` or `fail` event. Undefined if the outcome is unknown, so that it may take effect at any later
+   * time.
+   */
   readonly return: number | undefined
   readonly callTimeNs?: number
   readonly returnTimeNs?: number

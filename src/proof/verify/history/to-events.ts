@@ -5,7 +5,7 @@ import type { RecordedHistory } from './recorded-history.ts'
 /** How an operation is represented in a file. */
 export interface DescribedOperation {
   readonly f: string
-  /** What was asked. */
+  /** The request's value. */
   readonly value: HistoryValue
   /** The result of an `ok` operation. Defaults to `value`. */
   readonly answer?: HistoryValue

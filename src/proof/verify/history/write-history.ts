@@ -18,7 +18,7 @@ export interface WriteOptions {
   readonly format?: HistoryFormat
 }
 
-/** What is written: a whole history, or its events as they come. */
+/** The input of the writer: a whole history, or a stream of its events. */
 export interface WrittenHistory {
   readonly origin: HistoryOrigin
   readonly events: Iterable<HistoryEvent>

@@ -3,8 +3,8 @@ import type { Explained, Inferences } from './graph/explain-cycle.ts'
 import { OVERWRITTEN, READ_BEFORE, WRITE_CONFLICT } from './graph/inferred-edges.ts'
 
 /**
- * The standard name of a cycle: that of the level whose rule it needs, with `-process` if it depends on
- * session order.
+ * Returns the standard anomaly name of a cycle. The name depends on the isolation level whose rule produced the cycle, and
+ * ends in `-process` if the cycle depends on session order.
  */
 export function anomalyName({ history, level, edges }: Inferences, explained: Explained): string {
   const process = explained.usesSessions ? '-process' : ''

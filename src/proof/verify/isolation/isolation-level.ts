@@ -13,8 +13,8 @@ export const isolationLevels = [
 ] as const
 
 /**
- * A level as Biswas and Enea define it: with the order of each session kept, always. So `serializable` here is what the
- * lattice of consistency models calls `strong-session-serializable`.
+ * An isolation level as Biswas and Enea define it, which always respects session order. `serializable` here is therefore
+ * `strong-session-serializable` in the lattice of consistency models.
  */
 export type IsolationLevel = (typeof isolationLevels)[number]
 
@@ -51,7 +51,7 @@ export function levelTitle(level: IsolationLevel): string {
 }
 
 /**
- * The level of that name, or of its name in the lattice.
+ * Parses a level from its own name or from its name in the lattice of consistency models.
  *
  * ```ts
  * parseIsolationLevel('strong-session-serializable') // 'serializable'

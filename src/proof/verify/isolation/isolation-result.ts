@@ -12,7 +12,7 @@ export interface IsolationResult extends CheckResult {
   readonly model: ConsistencyModel
   /** For a cycle of transactions: how many of its edges depend on an overwritten version. */
   readonly inferred?: number
-  /** Where this level was not decided: a weaker one that certainly holds. */
+  /** If this level could not be decided: a weaker level that certainly holds. */
   readonly holds?: IsolationLevel
   /** For a valid history: a commit order that explains every read. */
   readonly order?: CommitOrder
@@ -21,11 +21,11 @@ export interface IsolationResult extends CheckResult {
 export interface CommitOrder {
   /** The transactions, by their numbers in the `IsolationHistory`, in the order in which they commit. */
   readonly transactions: Int32Array
-  /** The same by the events that called them. */
+  /** The `index` of each transaction's call event, in commit order. */
   readonly events: Int32Array
   /**
-   * For prefix consistency and snapshot isolation: for each transaction, by number, how many of the commits in `order`
-   * its snapshot has.
+   * For prefix consistency and snapshot isolation: the number of commits that each transaction's snapshot includes, indexed
+   * by transaction number.
    */
   readonly snapshots?: Int32Array
 }

@@ -7,10 +7,7 @@ import type { KeyValueInput, KeyValueOutput } from './key-value-operation.ts'
 
 type KeyValueHistory = History<KeyValueInput, KeyValueOutput>
 
-/**
- * A history as a drawing: one line for each client, `put a=1` from its first to its last column of dots.
- * `[client, call, return | outcome, input, output]`
- */
+/** Builds a history from rows of `[client, call, return | outcome, input, output]`. */
 function history(
   ...operations: [number, number, number | 'unknown' | 'failed', KeyValueInput, KeyValueOutput?][]
 ): KeyValueHistory {

@@ -16,10 +16,7 @@ export interface CheckOptions {
   readonly findAll?: boolean
 }
 
-/**
- * What a history can be checked against: a built-in model, a user's model, or a specification with its own
- * search.
- */
+/** Any model that a history can be checked against: a built-in model, a user's model, or a specification with its own search. */
 export type AnyModel<Input, Output> =
   // biome-ignore lint/suspicious/noExplicitAny: the states of a model concern the model alone.
   Model<any, Input, Output> | Specification<Input, Output>

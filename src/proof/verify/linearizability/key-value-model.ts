@@ -166,7 +166,7 @@ class KeyValuePartition implements CompiledModel<State> {
   observes(operation: number): boolean {
     const { kind, writes, existed } = this.#steps[operation]!
     if (kind === 'read' || kind === 'comparison-failed') return true
-    // A delete that found nothing is a read of nothing.
+    // A delete that found no value is equivalent to a read of an absent key.
     return kind === 'written' && writes.every(({ value }, i) => value === ABSENT && existed?.[i] === false)
   }
 
@@ -269,7 +269,7 @@ class KeyValuePartition implements CompiledModel<State> {
       }
       return differs ? learned : undefined
     }
-    // An unknown version is assumed to differ, which can only accept too much.
+    // An unknown version is assumed to differ. This may miss a violation, but never reports a false one.
     for (const { key, version } of comparisons) {
       const register = state[key]!
       const current = register.value === ABSENT ? ABSENT : register.version
@@ -366,8 +366,8 @@ function writesByVersion(steps: readonly Step[], keys: number): VersionedWrite[]
 }
 
 /**
- * By version: an acknowledged write comes after the one before it on the same key, and after all that saw a version
- * older than its own.
+ * Derives each operation's predecessors from versions. An acknowledged write follows the previous write of the same key, and
+ * every operation that saw an older version.
  */
 function predecessorsOf(steps: readonly Step[], writes: readonly VersionedWrite[][]): number[][] {
   const predecessors: number[][] = steps.map(() => [])
@@ -395,7 +395,7 @@ function firstNewer(writes: readonly VersionedWrite[], version: number): number 
   return writes[low]?.operation
 }
 
-/** The versions, not of absence, that keys had for certain when a required operation took effect. */
+/** Returns the versions that existing keys must have had when a required operation took effect. */
 function versionsSeen(step: Step): { readonly key: number; readonly version: number }[] {
   switch (step.kind) {
     case 'read':
@@ -417,7 +417,10 @@ function versionsSeen(step: Step): { readonly key: number; readonly version: num
 
 const NO_FACTS: readonly number[] = []
 
-/** Numbers for "this key has this version" and "this key has this value, which only one operation writes". */
+/**
+ * Assigns ids to facts of two kinds: "this key has this version" and "this key has this value, which only one operation
+ * writes".
+ */
 class Facts {
   count = 0
   readonly needs: readonly (readonly number[])[]

@@ -1,4 +1,4 @@
-/** What a client asked of a key-value store. Versions are plain numbers, 0 for "must not exist". */
+/** A client's request to a key-value store. Versions are plain numbers, and 0 means that the key must not exist. */
 export type KeyValueInput =
   | { readonly kind: 'get'; readonly key: string }
   | {
@@ -8,11 +8,11 @@ export type KeyValueInput =
       readonly ifVersion?: number | undefined
     }
   | { readonly kind: 'delete'; readonly key: string; readonly ifVersion?: number | undefined }
-  /** Each key is written once at most. */
+  /** A commit, which may write each key at most once. */
   | {
       readonly kind: 'commit'
       readonly comparisons: readonly { readonly key: string; readonly version: number }[]
-      /** `value` undefined removes the key. */
+      /** An operation whose `value` is undefined deletes the key. */
       readonly operations: readonly { readonly key: string; readonly value: string | undefined }[]
     }
 

@@ -36,7 +36,7 @@ export interface Model<State, Input, Output> {
    * content.
    */
   stateKey?(state: State): string | number
-  /** One line for a person: `read → 3`. */
+  /** Formats an operation as one line for reports, such as `read → 3`. */
   describe?(input: Input, output: Output | undefined): string
   describeState?(state: State): string
 }

@@ -29,19 +29,19 @@ export interface PreparedPart {
   search(chosen: Int32Array): PartSearch
 }
 
-/** The search of one part: it can be paused, so that parts take turns. */
+/** The search of one part. It can be paused, so that parts are searched round-robin. */
 export interface PartSearch {
   /** Runs for at most `stepsMax` steps. Returns undefined if the search is unfinished. */
   run(stepsMax: number): 'valid' | 'invalid' | undefined
   readonly steps: number
-  /** What its structures hold, as an estimate. */
+  /** The estimated memory of the search's data structures. */
   readonly memoryBytes: number
   /**
    * After `run` returns `valid`: the operation indexes in order, without unknown operations that had no
    * visible effect.
    */
   order(): ArrayLike<number>
-  /** The states that the last of these led to. */
+  /** Describes the state after each of the last `count` operations of `order()`. */
   lastStates(count: number): string[]
 }
 

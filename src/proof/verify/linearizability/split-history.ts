@@ -1,7 +1,7 @@
 import type { History, Operation } from '../history/operation.ts'
 import type { Specification } from './specification.ts'
 
-/** Operations that share no object with those of another part. Plain data: it can be handed to a worker thread. */
+/** A group of operations that shares no object with any other part. It is plain data, so it can be sent to a worker thread. */
 export interface Part<Input, Output> {
   readonly keys: readonly string[]
   /** In call order, without irrelevant operations. */

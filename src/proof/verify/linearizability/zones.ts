@@ -1,11 +1,11 @@
-/** One value of one key that a single operation writes, and everything that is known to have happened while it was there. */
+/** A value that only one operation writes to a key, with the operations that observed it. */
 export interface ValueSpan {
   /** The write's span. `returned` is infinite if its outcome is unknown. */
   readonly write: Span
   readonly reads: readonly Span[]
 }
 
-/** From call to return. */
+/** The interval from an operation's call to its return. */
 export interface Span {
   readonly call: number
   readonly returned: number
@@ -49,7 +49,7 @@ export function zonesContradict(values: readonly ValueSpan[], writes: readonly S
   })
 }
 
-/** The last zone that begins before a place. */
+/** Returns the last zone that begins before the event position `place`. */
 function lastBefore(zones: readonly Zone[], place: number): Zone | undefined {
   let low = 0
   let high = zones.length

@@ -9,7 +9,7 @@ export interface TinyTransactionsOptions {
   readonly transactionsMax: number
   readonly keys: number
   readonly stepsMax: number
-  /** How many end aborted, or unknown. */
+  /** The fraction of transactions that abort or have an unknown outcome. */
   readonly lostRate: number
   /** Whether a last transaction reads all keys, so that the order of all writes is known. */
   readonly readAllAtEnd?: boolean

@@ -42,14 +42,14 @@ export interface TransactionsOptions extends RegisterOptions {
   readonly budget?: Budget
   /** How many anomalies of each kind to explain (default 8). */
   readonly examplesMax?: number
-  /** Anti-dependencies by predicates that the caller knows of, between transactions by index. */
+  /** Predicate anti-dependencies that the caller knows about, as pairs of transaction indexes. */
   readonly predicateReads?: readonly { readonly reader: number; readonly writer: number }[]
 }
 
 export type TransactionsWorkload = 'list-append' | 'rw-register'
 
 export interface TransactionsResult extends CheckResult {
-  /** The model that was asked for. */
+  /** The requested consistency model. */
   readonly consistency: ConsistencyModel
   readonly anomalies: readonly TransactionAnomaly[]
   /** Anomalies that the requested model allows. */
@@ -63,13 +63,13 @@ export interface TransactionsResult extends CheckResult {
   readonly models: ModelStanding
   /** Every cycle that was found, as data. */
   readonly cycles: readonly Cycle[]
-  /** What `from` and `to` of cycles are indexes of. */
+  /** All transactions. The `from` and `to` of each cycle edge are indexes into this array. */
   readonly transactions: readonly Transaction[]
 }
 
 export interface TransactionAnomaly extends Anomaly {
   readonly name: AnomalyName
-  /** The weakest models that it rules out, with all above them. */
+  /** The weakest models that the anomaly rules out. All stronger models are ruled out too. */
   readonly rulesOut: readonly ConsistencyModel[]
   /** The transactions that are called T1, T2 … in the explanation. */
   readonly transactions: readonly number[]
@@ -127,7 +127,7 @@ const SUPPOSED_SHARE = 4
 interface Found {
   readonly findings: readonly Finding[]
   readonly cycles: readonly Cycle[]
-  /** Undefined when the budget ended before. */
+  /** The inferred dependencies. Undefined if the budget ran out first. */
   readonly inference?: Inference
 }
 
@@ -420,7 +420,7 @@ const isOfUncommitted = (model: ConsistencyModel): boolean => model.endsWith('re
 const withImplied = (models: readonly ConsistencyModel[]): ReadonlySet<ConsistencyModel> =>
   new Set(models.flatMap((model) => [model, ...impliedModels(model)]))
 
-/** The transaction that an event called. */
+/** Finds the transaction whose call is this event. */
 function calledBy(transactions: readonly Transaction[], event: number): number {
   return transactions.findIndex(({ call }) => call === event)
 }

@@ -51,7 +51,7 @@ export class Effort {
     }
   }
 
-  /** Adds what such a check has spent. */
+  /** Adds the steps and memory used by a check that was given `rest()` as its budget. */
   note({ steps, memoryBytes }: Spent): void {
     this.#steps += steps
     this.#memoryBytes = Math.max(this.#memoryBytes, memoryBytes)

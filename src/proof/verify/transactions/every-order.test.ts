@@ -36,7 +36,7 @@ const definitions: readonly Definition[] = [
   ['strong-snapshot-isolation', (all, accepts) => hasSnapshotOrder(all, true, 'realtime', accepts)],
   ['strong-session-snapshot-isolation', (all, accepts) => hasSnapshotOrder(all, true, 'process', accepts)],
   ['snapshot-isolation', (all, accepts) => hasSnapshotOrder(all, true, 'none', accepts)],
-  // Without predicates there is no difference.
+  // Without predicates, repeatable read is the same as serializability.
   ['repeatable-read', (all, accepts) => hasSerialOrder(all, 'none', accepts)],
   ['strong-session-repeatable-read', (all, accepts) => hasSerialOrder(all, 'process', accepts)],
   ['strong-repeatable-read', (all, accepts) => hasSerialOrder(all, 'realtime', accepts)],

@@ -16,13 +16,13 @@ import { formatValue } from '../history/value/format-value.ts'
  * ```
  */
 export interface Transaction {
-  /** Place among the transactions of the history, by call: 0 for the first. */
+  /** The transaction's position in call order, from 0. */
   readonly index: number
   readonly process: number | string
   /** `ok`: committed. `failed`: aborted, so its writes must never be visible. `unknown`: either. */
   readonly outcome: OperationOutcome
   readonly operations: readonly MicroOperation[]
-  /** `index` of the event that called it. */
+  /** The `index` of its call event. */
   readonly call: number
   /** `index` of its `ok` or `fail`; undefined when it may still take effect at any later time. */
   readonly return: number | undefined

@@ -1,5 +1,5 @@
 /**
- * What every checker answers:
+ * The verdict of every checker:
  *
  * - `valid`: nothing that was recorded contradicts the claim.
  * - `invalid`: a correct system cannot have produced this history; the anomalies say why.
@@ -10,7 +10,7 @@ export type Verdict = 'valid' | 'invalid' | 'unknown'
 /** The fields that every checker's result has. */
 export interface CheckResult {
   readonly verdict: Verdict
-  /** One sentence for a person: `The register's history is not linearizable: 2 operations cannot be ordered.` */
+  /** A one-sentence summary, such as `The register's history is not linearizable: 2 operations cannot be ordered.` */
   readonly summary: string
   /** The anomalies, most informative first. Empty unless `invalid`. */
   readonly anomalies: readonly Anomaly[]
@@ -21,17 +21,17 @@ export interface CheckResult {
 export interface Anomaly {
   /** The anomaly's standard name, in kebab case: `lost-update`, `G-single`, `stale-read`. */
   readonly name: string
-  /** Why it is one, in sentences, naming operations by their index. */
+  /** Explains why this is an anomaly, naming operations by their index. */
   readonly explanation: string
-  /** A picture in text, where one helps. */
+  /** A text diagram of the anomaly, if one is useful. */
   readonly drawing?: string
-  /** The `index` of each event that takes part (of a call where both are there). */
+  /** The `index` of each event involved. For an operation with both a call and a return, the call is listed. */
   readonly events: readonly number[]
 }
 
 export interface Spent {
   /** Units of work, each of bounded duration. Each checker defines its own unit. */
   readonly steps: number
-  /** The most memory that the checker's own structures held, as it estimates it. */
+  /** The checker's estimate of the peak memory of its own data structures. */
   readonly memoryBytes: number
 }

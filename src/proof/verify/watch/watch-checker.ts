@@ -5,7 +5,7 @@ export interface WatchedChange {
   readonly key: Uint8Array
   /** Undefined for a deletion. */
   readonly value: Uint8Array | undefined
-  /** Where in the order of commits; changes of one commit share it. */
+  /** The commit's position in the commit order. All changes of one commit share it. */
   readonly version: number
   /** Its number among the changes of its commit, from 1. */
   readonly ordinal: number

@@ -24,7 +24,7 @@ const LAST_TURN_MS = 20
 /** A lock or leadership that a worker holds, and the function that releases it. */
 interface Had {
   readonly claim: Claim
-  /** For a remote holder, whose `claim` is only a token: runs a commit with the claims that the token stands for. */
+  /** For a remote holder, whose `claim` is only a token: runs a commit with the claims that the token represents. */
   holding?(commit: (claims: readonly Claim[]) => Promise<void>, timeoutMs: number): Promise<void>
   end(): Promise<unknown>
 }

@@ -5,7 +5,7 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import { alwaysFails, isConfirmed, jobCountOf, resultOf } from './flow-process.ts'
 
 interface Found {
-  /** By the id of the saga. The one that continues as new has the id `loop`. */
+  /** The state of each saga, by id. The saga that continues as new has the id `loop`. */
   readonly states: ReadonlyMap<string, string>
   readonly results: ReadonlyMap<string, readonly (number | null)[]>
   /** How often each confirmed job had its effect, by `saga/index`. */

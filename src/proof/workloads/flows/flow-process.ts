@@ -84,7 +84,7 @@ export class FlowProcess {
     for (const _ of [1, 2]) await run.send('number', value, { idempotencyKey: `${value}`, timeoutMs })
   }
 
-  /** Its work passes to other processes, and it does not notice for a while. */
+  /** Simulates a crash: the process's work passes to others, and it does not notice for a while. */
   async die(): Promise<void> {
     await this.#session.close()
     void sleep(this.#context.runtime, UNAWARE_MS).then(() => this.close())

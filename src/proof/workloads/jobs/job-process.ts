@@ -54,7 +54,7 @@ const OVERWRITTEN = 1e9
 const tenantOf = ({ value }: JobData): string | undefined =>
   value % 3 === 0 ? undefined : `${TENANT}${Math.abs(value) % TENANTS}`
 
-/** Begins the names of the logs of keys. */
+/** The name prefix of each job key's log. */
 export const KEY_LOG = 'key '
 
 /**
@@ -67,7 +67,7 @@ export class JobProcess {
   readonly #session: ClaimSession
   readonly #transactions: Transactions
   readonly #queue: Queue<JobData, void>
-  /** Its jobs run one at a time for each key, and so in order. */
+  /** A queue whose jobs run one at a time for each key, and therefore in order. */
   readonly #ordered: Queue<JobData, void>
   readonly #logs: Keyspace<readonly number[]>
   readonly #changed: Keyspace<boolean>

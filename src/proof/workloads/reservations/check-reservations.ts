@@ -6,7 +6,7 @@ import { isRefused, SERVICES, type ServiceEffect } from './reserving-process.ts'
 
 interface Found {
   readonly decisions: ReadonlyMap<string, string>
-  /** By reservation and service. */
+  /** The effects, by reservation and service. */
   readonly holds: ReadonlyMap<string, readonly ServiceEffect[]>
 }
 

@@ -21,7 +21,7 @@ const PAUSE_MS_MAX = 3_000
 const FAILS_RATE = 0.02
 /** The maximum clock skew of a process. The process that runs the saga decides when it has timed out. */
 const CLOCK_OFF_MS_MAX = 1_000
-/** Callers and services overwrite the bodies that they have passed or received with this, which nobody else must see. */
+/** A marker that callers and services write into bodies after passing or receiving them. No other party may see it. */
 const MUTATED = -1
 const UNAWARE_MS = 5_000
 

@@ -17,7 +17,7 @@ export interface LoadOptions {
 
 export interface LoadWorker {
   readonly worker: number
-  /** Unique in the run. */
+  /** The client process's id, which is unique in the run. */
   readonly process: number
 }
 

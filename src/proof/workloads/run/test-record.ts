@@ -25,7 +25,7 @@ export interface TestSetup {
   /** The name of the run. By default, the workload and the engine: `bank-embedded`. */
   readonly name: string
   readonly workload: { readonly name: string; readonly description: string }
-  /** What was tested: `embedded`, `etcd`, `simulated`, a program of Maelstrom. */
+  /** The system under test: `embedded`, `etcd`, `simulated`, or a Maelstrom program. */
   readonly engine: string
   /** The version of Dure. */
   readonly version: string
@@ -66,7 +66,7 @@ export interface TestResults {
   readonly finalFrom?: number
   /** Events that the nemesis did not cause, such as nodes that exited unexpectedly. The summary includes them. */
   readonly surprises?: readonly string[]
-  /** From the first call to the last response. */
+  /** The time from the first call to the last response. */
   readonly durationMs: number
   /** Calls by function. */
   readonly calls: Readonly<Record<string, CallStatistics>>

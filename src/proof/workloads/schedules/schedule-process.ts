@@ -49,7 +49,7 @@ export class ScheduleProcess {
     return this.#transactions.run((tx) => schedules.put(id, when, id, { ...options, tx }), { timeoutMs })
   }
 
-  /** Ends the claims of the process, which does not know that yet, and goes on firing. */
+  /** Ends the process's claims. The process does not know that yet, and keeps firing schedules. */
   die(): Promise<void> {
     return this.#session.close()
   }

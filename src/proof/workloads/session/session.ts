@@ -35,7 +35,10 @@ export const session: Workload = {
   },
 }
 
-/** `session` for SQL replicas. They do not promise monotonic reads: a second read may lack what others wrote and the first one saw. */
+/**
+ * The `session` workload for SQL replicas. They do not promise monotonic reads: a second read may lack another client's
+ * write that the first read saw.
+ */
 export const sqlSession: Workload = {
   name: 'sql-session',
   description:

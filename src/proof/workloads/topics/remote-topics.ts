@@ -25,11 +25,11 @@ interface Delivered {
   readonly receipt: string
 }
 
-/** What the workers of one run share, as a load balancer would make them. */
+/** The state that the workers of one run share, as they would behind a load balancer. */
 interface Shared {
   /** Deliveries that one worker has received, and that the next worker to look will end. */
   readonly delivered: Delivered[]
-  /** In the order in which they were sent. */
+  /** The acknowledgements, in the order in which they were sent. */
   readonly acks: { readonly value: number; outcome: 'ok' | 'failed' | 'unknown' }[]
 }
 

@@ -14,7 +14,7 @@ export function schemaOf(schema: z.ZodType, io: 'input' | 'output' = 'output'): 
     override: ({ jsonSchema }) => {
       // A number in a query is validated as a string, but documented as a number.
       if (jsonSchema.type === 'integer') delete jsonSchema.pattern
-      // So is a boolean.
+      // A boolean parameter is likewise validated as a string, so convert its choices and its default.
       if (jsonSchema.type === 'boolean') {
         if (jsonSchema.enum) jsonSchema.enum = jsonSchema.enum.map((choice) => String(choice) === 'true')
         if (typeof jsonSchema.default === 'string') jsonSchema.default = jsonSchema.default === 'true'

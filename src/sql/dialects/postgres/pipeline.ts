@@ -4,7 +4,7 @@ import type { PoolClient, QueryConfig, QueryResult, Submittable } from 'pg'
 export interface ExtraStatement {
   readonly text: string
   readonly values?: string[]
-  /** With a name, each connection parses and plans it only once. A name must always stand for the same text. */
+  /** If the statement has a name, each connection parses and plans it only once. A name must always refer to the same text. */
   readonly name?: string | undefined
 }
 

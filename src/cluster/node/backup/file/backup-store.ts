@@ -23,7 +23,7 @@ export interface BackupOptions {
 
 export interface BackupResult extends Omit<BackupContents, 'missing'> {
   readonly sizeBytes: number
-  /** As `dure backup --verify` prints it. */
+  /** The SHA-256 checksum, as `dure backup --verify` prints it. */
   readonly sha256: string
 }
 
@@ -37,7 +37,7 @@ const advice: Readonly<Record<string, string>> = {
   cassandra: 'use nodetool snapshot',
 }
 
-/** For a store whose data lives in another system. */
+/** The error for backing up a store whose data is in another system. */
 function backupUnsupported(engine: string): DureError {
   const what =
     engine === 'remote'

@@ -15,7 +15,7 @@ const SALT_BYTES = 16
 const TAG_BYTES = 16
 const FRAME_BYTES_MAX = 1 << 20
 const LAST = 0x8000_0000
-/** About 100 ms and 32 MiB for each guess. */
+/** The scrypt parameters. Each passphrase guess costs about 100 ms and 32 MiB. */
 const SCRYPT_COST = { N: 1 << 15, r: 8, p: 1, maxmem: 64 << 20 }
 
 /** Encrypts a backup as it is written. */

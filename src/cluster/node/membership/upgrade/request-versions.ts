@@ -9,7 +9,7 @@ const RESPONSE_MS_MAX = 1_000
 
 /** The versions that a member runs. */
 export interface Versions {
-  /** Its Dure release. */
+  /** The node's Dure release. */
   readonly dure: string
   /** The highest protocol version that it supports. */
   readonly protocol: number

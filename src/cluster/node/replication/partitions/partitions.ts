@@ -50,7 +50,7 @@ export interface PartitionsDependencies extends PartitionSplitsDependencies {
   readonly open: OpenRequests
   /** Sends a request to the first group's current leader. */
   readonly ask: (request: Request, reply: (response: Response) => void) => void
-  /** Requests an iteration. */
+  /** Requests another iteration of the node's event loop. */
   readonly wake: () => void
 }
 

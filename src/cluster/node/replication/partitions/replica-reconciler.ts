@@ -29,7 +29,7 @@ export interface ReplicaReconcilerDependencies {
  */
 export class ReplicaReconciler {
   readonly #dependencies: ReplicaReconcilerDependencies
-  /** For how many polls each partition's preferred leader has been healthy. */
+  /** The number of polls for which each partition's preferred leader has been healthy. */
   #healthyPolls: ReadonlyMap<GroupId, number> = new Map()
   /**
    * Each partition's preferred leader at the last time it led or was offered leadership. A different one means that the

@@ -67,7 +67,10 @@ export class SuccessorCopy {
     return this.#isReady
   }
 
-  /** Also true if a snapshot has replaced the parent's rows. A new copy must then be started. */
+  /**
+   * Whether the copy was cancelled, or a snapshot has replaced the parent's rows. In the latter case a new copy must be
+   * started.
+   */
   get isCancelled(): boolean {
     return this.#isCancelled
   }

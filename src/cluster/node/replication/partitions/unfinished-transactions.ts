@@ -18,7 +18,7 @@ const RESOLVING_MAX = 64
 export class UnfinishedTransactions {
   readonly #groups: HostedGroups
   readonly #resolver: TransactionResolver
-  /** In how many polls the intents of each commit were seen. */
+  /** The number of polls in which each commit's intents were seen. */
   #polls: ReadonlyMap<string, number> = new Map()
   #resolving = 0
 

@@ -52,7 +52,7 @@ export class AbandonedGroups {
     return true
   }
 
-  /** Call it periodically. */
+  /** Reports abandoned groups. The caller runs this periodically. */
   report(): void {
     const { self, system, ask } = this.#dependencies
     for (const [name, lost] of [...this.#unreported]) {

@@ -42,7 +42,7 @@ export interface PrimaryReplicaDependencies extends CreateGroupDependencies {
   readonly ask: SendRequest
 }
 
-/** For operators and metrics. */
+/** Statistics of one replica, for operators and metrics. */
 export interface PrimaryReplicaStatistics {
   readonly name: string
   readonly epoch: number

@@ -46,7 +46,7 @@ import { TombstoneCollector } from './tombstone-collector.ts'
 
 const SETTINGS_READ_MS_MAX = 1_000
 
-/** For metrics. */
+/** Statistics of leaderless replication, for metrics. */
 export interface LeaderlessStatistics {
   /** The membership has changed, and not all members have their replicas yet. */
   readonly isMoving: boolean

@@ -1,6 +1,6 @@
 import { equalBytes, IN_HEAP_BYTES_MAX, smallCopy } from '../../../../foundation/bytes.ts'
 
-/** A power of two. */
+/** The number of cache slots, which must be a power of two. */
 const SLOTS = 64
 
 interface CachedRow {

@@ -13,7 +13,7 @@ import { WarmTables } from './warm-tables.ts'
 import { Writer } from './writer.ts'
 
 export interface LmdbTablesOptions {
-  /** Created durably if it is missing. */
+  /** The tables' directory. It is created durably if it is missing. */
   readonly directory: string
   /** Called on a failed write or sync, which is fatal. */
   readonly abort: (reason: Error) => void

@@ -9,7 +9,7 @@ import { address } from './location.ts'
 export interface Confirmation {
   /** A question that names the object, such as "Discard 3 jobs?". */
   readonly title: string
-  /** The consequence. */
+  /** Describes the consequence of the action. */
   readonly detail: string
   /** The text of the confirming button. */
   readonly verb: string

@@ -4,7 +4,7 @@ import { formatCount, formatDuration } from '../../common/scale.ts'
 import { age, language, messages, shellText } from '../language.tsx'
 import { now } from '../state.ts'
 
-/** What every section receives: the segments of the address after its own name. */
+/** The props of every section: the URL segments after the section's own name. */
 export interface SectionProps {
   readonly path: readonly string[]
 }
@@ -14,7 +14,7 @@ interface PageHeadProps {
   /** The pages above this one. */
   readonly crumbs?: readonly (readonly [text: string, href: string])[]
   readonly badge?: ComponentChildren
-  /** Buttons. */
+  /** The page's action buttons. */
   readonly children?: ComponentChildren
 }
 

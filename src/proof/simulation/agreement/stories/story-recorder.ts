@@ -2,7 +2,7 @@ import type { NodeId } from '../../../../foundation/ids.ts'
 import type { StoryStep, Words } from '../../../../protocols/story/story.ts'
 import { type Cast, nameNodes } from './node-names.ts'
 
-/** `WHO`, `WHOM` and `WHAT` stand for nodes and values. */
+/** A sentence template, in which `WHO`, `WHOM` and `WHAT` are placeholders for nodes and values. */
 export interface Sentence extends Words {
   readonly what?: Words
 }

@@ -24,7 +24,7 @@ export interface CausalRegisterResult extends CheckResult {
 export interface CausalRegisterStatistics {
   readonly writes: number
   readonly reads: number
-  /** Reads of nil that were taken to be of any value. */
+  /** The number of nil reads that were treated as matching any value. */
   readonly nilReads: number
   readonly wrongReads: number
 }

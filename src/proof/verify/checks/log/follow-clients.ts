@@ -3,7 +3,7 @@ import type { AnomalyList } from '../anomaly-list.ts'
 import type { LogMessage, LogOperation } from './log-operations.ts'
 import type { PartitionLog } from './partition-log.ts'
 
-/** In reporting order. */
+/** The anomalies of the log check, in reporting order. */
 export const logAnomalies = [
   'lost-message',
   'inconsistent-offset',
@@ -22,7 +22,7 @@ export const logAnomalies = [
 
 export type LogAnomalies = AnomalyList<(typeof logAnomalies)[number]>
 
-/** A message of a client, and the operation that it was part of. */
+/** A client's most recent message, with the operation that it belongs to. */
 interface Last {
   readonly message: LogMessage
   readonly call: number

@@ -2,7 +2,7 @@ import type { HistoryValue } from '../../history/event.ts'
 import type { ElementKey } from '../client-operations.ts'
 import type { LogMessage } from './log-operations.ts'
 
-/** What is known of one message of a partition. */
+/** The observations of one message in a partition. */
 export interface KnownMessage {
   readonly value: HistoryValue
   /** The first offset at which it was seen; -1 while none is known. */
@@ -11,15 +11,15 @@ export interface KnownMessage {
   offsets: Set<number> | undefined
   least: number
   greatest: number
-  /** The call of the first send that did not fail; -1 without one. */
+  /** The call event of the first send that did not fail; -1 if there is none. */
   sent: number
-  /** How many sends of it did not fail. */
+  /** The number of sends of this message that did not fail. */
   sends: number
-  /** The call of a send that was acknowledged; -1 without one. */
+  /** The call event of an acknowledged send; -1 if there is none. */
   acknowledged: number
-  /** The call of the first send that failed; -1 without one. */
+  /** The call event of the first failed send; -1 if there is none. */
   failed: number
-  /** The call of the first poll that found it; -1 without one. */
+  /** The call event of the first poll that returned the message; -1 if there is none. */
   polled: number
 }
 

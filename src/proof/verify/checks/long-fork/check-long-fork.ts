@@ -178,7 +178,7 @@ function whyUnwritten(
 
 type Part = readonly ['r' | 'w', key: HistoryValue, value: HistoryValue]
 
-/** Either reads only, or one write. */
+/** Parses a transaction, which must consist either of reads only or of one write. */
 function partsOf(history: RecordedHistory, operation: RecordedOperation): readonly Part[] {
   const parts = microOperations(operation.value)
   if (parts !== undefined && (parts.every(([f]) => f === 'r') || parts.length === 1)) return parts

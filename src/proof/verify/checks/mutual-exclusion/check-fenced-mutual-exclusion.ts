@@ -22,9 +22,9 @@ export interface FencedMutualExclusionResult extends CheckResult {
 
 export interface FencedMutualExclusionStatistics {
   readonly grants: number
-  /** Uses of the resource that it accepted. */
+  /** The number of uses that the resource accepted. */
   readonly accepted: number
-  /** Uses that it refused. */
+  /** The number of uses that the resource refused. */
   readonly refused: number
   /** Grants made before an earlier holder had released the lock. */
   readonly overlaps: number

@@ -33,9 +33,9 @@ export interface TotalQueueStatistics {
   readonly duplicated: number
   readonly unexpected: number
   readonly failed: number
-  /** Dequeued although no enqueue of it was acknowledged. */
+  /** The number of elements that were dequeued although no enqueue of them was acknowledged. */
   readonly recovered: number
-  /** Acknowledged and not dequeued, without a proof that the queue was empty afterwards. */
+  /** The number of acknowledged elements that were not dequeued, and may still be in the queue. */
   readonly leftInside: number
 }
 

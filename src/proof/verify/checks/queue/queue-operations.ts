@@ -7,7 +7,7 @@ import { didNotHappen, type ElementKey, elementKey, operationsOf, wrongShape } f
 /** An element returned by a dequeue or a drain. */
 export interface Dequeued {
   readonly value: HistoryValue
-  /** Call and return of the operation that it came out of. */
+  /** The call and return events of the operation that returned the element. */
   readonly call: number
   readonly return: number
 }
@@ -21,7 +21,7 @@ export interface QueuedElement {
   readonly failed: number[]
   /** The enqueues that were acknowledged, in the order of their calls. */
   readonly acknowledged: { readonly call: number; readonly return: number }[]
-  /** In the order of their returns, once `readQueue` is done. */
+  /** The dequeues of this value. `readQueue` sorts them by return. */
   readonly dequeues: Dequeued[]
 }
 
@@ -31,7 +31,7 @@ export interface QueueOperations {
   readonly lastEmptyCall: number
   /** Dequeues that may have removed an element without returning it. */
   readonly unansweredDequeues: number
-  /** Drains, each of which may have taken any number. */
+  /** The number of drains without a response. Each may have removed any number of elements. */
   readonly unansweredDrains: number
   readonly operations: number
 }

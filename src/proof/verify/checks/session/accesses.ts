@@ -10,7 +10,7 @@ export interface Access {
   readonly session: number | string
   readonly value: HistoryValue
   readonly id: ElementKey
-  /** Undefined where the history does not say. */
+  /** The version that was read or written; undefined if the history does not record it. */
   readonly version: Integer | undefined
   readonly operation: RecordedOperation
 }

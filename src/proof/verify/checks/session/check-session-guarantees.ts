@@ -137,7 +137,7 @@ function tellsVersion({ kind, value, version, operation }: Access): boolean {
   return kind === 'write' ? operation.outcome !== 'ok' : value === null
 }
 
-/** The newest that a session wrote, or read, of an object. */
+/** The newest version of an object that a session has written or read. */
 interface Newest {
   version: Integer
   operation: RecordedOperation
@@ -179,7 +179,7 @@ function compareVersions(
   }))
 }
 
-/** What the session did before, and after. */
+/** For each guarantee, the words that describe the session's earlier and later operation. */
 const operationWords: Readonly<Record<SessionGuarantee, readonly [string, string]>> = {
   'read-your-writes': ['wrote', 'read'],
   'monotonic-reads': ['read', 'read'],

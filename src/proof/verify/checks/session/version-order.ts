@@ -24,7 +24,7 @@ export class VersionOrder {
   readonly edges: Edge[] = []
   /** The write of each node; undefined for the nodes that summarize a session. */
   readonly writes: (Access | undefined)[] = []
-  /** True when some edges were left out, for there would have been too many. */
+  /** Whether some edges were omitted because there would have been too many. */
   isIncomplete = false
   readonly #nodes = new Map<ElementKey, number>()
   #ownOlder = 0
@@ -59,7 +59,7 @@ export class VersionOrder {
   }
 }
 
-/** What one session did to the object so far. */
+/** One session's accesses to the object so far. */
 interface Session {
   /**
    * The nodes of its acknowledged writes, oldest first, each with the node that summarizes all writes up to
@@ -70,7 +70,7 @@ interface Session {
   /** For each of its own writes that it reread, the last of its writes that has an edge to it. */
   readonly ownOlder: Map<number, number>
   lastRead: number | undefined
-  /** The node of all that it read. */
+  /** The node that summarizes all of the session's reads so far. */
   readUpTo: number | undefined
 }
 

@@ -11,7 +11,7 @@ import { type Quantiles, quantilesOf } from '../quantiles.ts'
 import { type AddedElement, addedElements, elementsRead, whyUnexpected } from './elements.ts'
 
 export interface SetFullOptions extends CheckOptions {
-  /** Whether an element must be in every read that begins after it is known to be there: a stale read is an anomaly. */
+  /** Whether a stale read is an anomaly: once an element is known to exist, every read that begins later must contain it. */
   readonly linearizable?: boolean
 }
 
@@ -21,11 +21,11 @@ export interface SetFullResult extends CheckResult {
 
 export interface SetFullStatistics {
   readonly attempted: number
-  /** Elements that, from some read on, were in every read. */
+  /** The number of elements that were in every read from some point on. */
   readonly stable: number
-  /** Elements that were known to be there and were in no read from some read on. */
+  /** The number of elements that were known to exist, but were missing from every read from some point on. */
   readonly lost: number
-  /** Elements of which no read says whether they stayed. */
+  /** The number of elements for which no read shows whether they were kept. */
   readonly neverRead: number
   /** Stable elements that a read missed although it began after they were known to be there. */
   readonly stale: number
@@ -39,7 +39,7 @@ export interface SetFullStatistics {
    * elements.
    */
   readonly stableLatencyMs: Quantiles | undefined
-  /** From when a lost element was known to when it was gone. */
+  /** The time from when a lost element was known to exist until it disappeared. */
   readonly lostLatencyMs: Quantiles | undefined
   /** The stale elements that took longest, worst first. */
   readonly worstStale: readonly StaleElement[]
@@ -195,7 +195,7 @@ function followElements(
   return { lives, values }
 }
 
-/** Once for each element, however many reads have it. */
+/** Reports an unexpected element once, however many reads contain it. */
 function tellUnexpected(
   read: RecordedOperation,
   value: HistoryValue,

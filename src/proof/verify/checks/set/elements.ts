@@ -7,9 +7,9 @@ import { didNotHappen, type ElementKey, elementKey, never, wrongShape } from '..
 /** The combined result of all adds of one element, which may be added repeatedly. */
 export interface AddedElement {
   readonly value: HistoryValue
-  /** The call of the first add that did not fail; `never` when all failed. */
+  /** The call event of the first add that did not fail; `never` if all failed. */
   call: number
-  /** The first return of an add that was acknowledged; `never` without one. */
+  /** The earliest return event of an acknowledged add; `never` if there is none. */
   acknowledged: number
   acknowledgedTimeNs: number | undefined
   /** The call of the first add, however it ended. */

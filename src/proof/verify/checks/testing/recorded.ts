@@ -1,7 +1,7 @@
 import type { EventType, HistoryEvent, HistoryValue } from '../../history/event.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 
-/** For tests: `[process, type, f, value]` a line; a millisecond passes between lines. */
+/** One event of a test history, as `[process, type, f, value]`. Events are one millisecond apart. */
 export type Line = readonly [process: number | string, type: EventType, f: string, value?: HistoryValue]
 
 export function recorded(lines: readonly Line[]): RecordedHistory {

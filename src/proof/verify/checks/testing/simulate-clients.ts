@@ -17,7 +17,7 @@ export interface SimulatedClients {
   readonly failRate?: number
   /** What a process calls next. */
   readonly next: (tools: Tools) => Call
-  /** Takes effect, between call and return; `undefined` fails the call. */
+  /** Applies a call at some point between its invocation and its return. Returning undefined fails the call. */
   readonly run: (call: Call, tools: Tools) => HistoryValue | undefined
   /** Calls made sequentially by a separate process after all others have ended. */
   readonly last?: readonly Call[]

@@ -3,7 +3,7 @@ import { pairEvents } from '../../history/pair-events.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import type { RecordedOperation } from '../../history/recorded-operation.ts'
 
-/** More: `DURE_CHECK_HISTORIES=100000`. */
+/** For a longer run, set `DURE_CHECK_HISTORIES=100000`. */
 const HISTORIES = Number(process.env.DURE_CHECK_HISTORIES ?? 1_500)
 
 /**

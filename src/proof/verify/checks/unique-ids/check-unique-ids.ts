@@ -54,7 +54,7 @@ export function checkUniqueIds(history: RecordedHistory, options: CheckOptions =
     if (repeat === undefined) repeats.set(key, { id, calls: [first, operation.call] })
     else repeat.calls.push(operation.call)
   }
-  // The ids given most often first.
+  // Report the most frequently duplicated ids first.
   for (const { id, calls } of [...repeats.values()].sort((a, b) => b.calls.length - a.calls.length))
     anomalies.add('duplicate-id', () => ({
       explanation: `Id ${formatValue(id)} was given ${calls.length} times, by operations ${inWords(calls.slice(0, 8).map(String))}.`,

@@ -7,7 +7,7 @@ const named = new Map([
   ['backspace', '\b'],
 ])
 
-/** The character that EDN writes as `\name`; undefined when there is none of that name. */
+/** Returns the character that EDN writes as `\name`, or undefined for an unknown name. */
 export function characterOf(name: string): string | undefined {
   if ([...name].length === 1) return name
   const known = named.get(name)

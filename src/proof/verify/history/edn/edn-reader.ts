@@ -77,7 +77,7 @@ export class EdnReader {
     return this.#form(this.next(), expected)
   }
 
-  /** The form whose first character is known already. */
+  /** Reads a form whose first character, `code`, has already been peeked. */
   #form(code: number, expected: string): HistoryValue {
     const source = this.#source
     this.#wasKeyword = false
@@ -267,7 +267,7 @@ export class EdnReader {
     return word
   }
 
-  /** A symbol, or a number that is more than a few digits. */
+  /** Reads a symbol, or a number that is too long for the fast path. */
   #symbol(expected: string): HistoryValue {
     const source = this.#source
     const length = this.#wordEnd(source.at) - source.at

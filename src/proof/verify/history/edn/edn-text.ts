@@ -13,7 +13,7 @@ export function ednText(value: HistoryValue): string {
   return textOf(value, false)
 }
 
-/** A name as a keyword where it can be one. */
+/** Formats a name as an EDN keyword if it is a valid one. */
 export function keywordText(name: string): string {
   return /^[A-Za-z][\w.+*!?<>=-]*$/.test(name) ? `:${name}` : JSON.stringify(name)
 }

@@ -57,7 +57,7 @@ function withoutBlanks(text: string): string {
   return text.replace(/^(?:[\s,]|;[^\n]*(?:\n|$))+/, '')
 }
 
-/** A key in quotes and a colon is JSON; a colon that belongs to a keyword is not. */
+/** A quoted key followed by a colon indicates JSON. A colon that starts a keyword does not. */
 function formatsOfObject(text: string): readonly HistoryFormat[] {
   if (/^\{\s*"dure-history"\s*:/.test(text)) return ['dure']
   if (/^\{\s*"(?:[^"\\]|\\.)*"\s*:\s*(?:["\d[{-]|(?:null|true|false)\b)/.test(text)) return ['json']

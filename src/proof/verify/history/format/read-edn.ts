@@ -11,7 +11,7 @@ const closers = new Map([
   [40, 41],
 ])
 
-/** Events of a history in EDN, as Jepsen, Knossos and Elle keep them: `{:type :invoke, :f :read, :process 0, …}`. */
+/** Reads the events of an EDN history, as written by Jepsen, Knossos and Elle: `{:type :invoke, :f :read, :process 0, …}`. */
 export function* readEdn(source: TextSource): Generator<HistoryEvent> {
   const reader = new EdnReader(source)
   const builder = new EventBuilder(source)

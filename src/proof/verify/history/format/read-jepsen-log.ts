@@ -56,7 +56,7 @@ function readOperation(text: string, found: RegExpExecArray, line: number, index
     : { index, process, type, f: f!, value }
 }
 
-/** The value and, where there is one, the error. */
+/** Reads the value of a log line, and its error if it has one. */
 function readParts(text: string, from: number, line: number): readonly HistoryValue[] {
   const plain = plainValue(text, from)
   if (plain !== undefined) return [plain]

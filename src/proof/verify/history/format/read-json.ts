@@ -13,7 +13,7 @@ export interface JsonOptions {
   readonly decode?: (value: HistoryValue) => HistoryValue
 }
 
-/** Events of a history in JSON: an array, or one object after the other, of Jepsen's fields. */
+/** Reads the events of a JSON history: an array or a sequence of objects with Jepsen's fields. */
 export function* readJson(source: TextSource, options: JsonOptions = {}): Generator<HistoryEvent> {
   const reader = new JsonReader(source)
   const builder = new EventBuilder(source)

@@ -3,7 +3,7 @@ import type { SessionsReader, SessionsVisitor } from './sessions-visitor.ts'
 
 interface Transaction {
   readonly line: number
-  /** Whether it writes, key and value, in turn. */
+  /** Three entries per step: whether it is a write, the key, and the value. */
   readonly steps: (boolean | number | bigint)[]
 }
 

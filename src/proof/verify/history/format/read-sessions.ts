@@ -185,7 +185,7 @@ class SessionsParser implements SessionsReader {
   }
 
   #withDigit(number: number | bigint, digit: number): number | bigint {
-    // 900719925474099 times ten, and a digit, is the last that is safe.
+    // Below 900719925474099, appending any digit still gives a safe integer.
     if (number < 900_719_925_474_099) return (number as number) * 10 + digit
     if (number >= numberMax) throw this.#error('a number of more than 39 digits')
     return withManyDigits(number, digit)

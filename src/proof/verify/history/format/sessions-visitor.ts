@@ -3,14 +3,14 @@
  * Empty transactions and sessions are not reported.
  */
 export interface SessionsVisitor {
-  /** Before the first transaction of each session: its number in the text, or counted from 0. */
+  /** Called before the first transaction of each session, with the session's number from the text or else counted from 0. */
   session(number: number): void
-  /** Before the first operation of each transaction; `event` is the index that its call has among events. */
+  /** Called before the first operation of each transaction. `event` is the index of the transaction's call event. */
   transaction(event: number): void
   /** Numbers that a double cannot hold are bigints. */
   read(key: number | bigint, value: number | bigint): void
   write(key: number | bigint, value: number | bigint): void
-  /** A write of a transaction that aborted, which `event` called. */
+  /** Reports a write of an aborted transaction. `event` is the index of that transaction's call event. */
   abortedWrite(key: number | bigint, value: number | bigint, event: number): void
 }
 

@@ -2,7 +2,7 @@ import type { HistoryEvent, HistoryValue } from '../event.ts'
 import { numberText, plainJsonText } from '../json/json-text.ts'
 import { unwritable } from './unwritable.ts'
 
-/** One event as an object of JSON, with Jepsen's fields. */
+/** Formats one event as a JSON object with Jepsen's fields. */
 export function jsonLine(event: HistoryEvent): string {
   const { index, process, type, f, value, timeNs, key, error } = event
   const who = typeof process === 'string' ? JSON.stringify(process) : process

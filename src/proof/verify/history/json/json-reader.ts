@@ -21,14 +21,14 @@ const closeArray = 93
 const openObject = 123
 const closeObject = 125
 
-/** 1 for what ends a number. */
+/** A lookup table with 1 for each character that ends a number. */
 const endsNumber = new Uint8Array(128).fill(1, 0, 33)
 for (const code of [comma, closeArray, closeObject]) endsNumber[code] = 1
 
 const number = /^-?(?:0|[1-9]\d*)(\.\d+)?([eE][+-]?\d+)?$/
 const cutOff = 'The input is truncated or malformed there: repair it, or record it again.'
 
-/** Reads JSON, value by value: objects become Maps, integers that a double cannot hold bigints. */
+/** Reads JSON one value at a time. Objects become Maps, and integers that a double cannot hold become bigints. */
 export class JsonReader {
   readonly #source: TextSource
   readonly #words = new InternedWords()
@@ -71,7 +71,7 @@ export class JsonReader {
     }
   }
 
-  /** After the opening bracket of an object: the next key, its colon read too; undefined after the closing bracket. */
+  /** Inside an object, reads the next key and its colon. Returns undefined after consuming the closing brace. */
   nextKey(isFirst: boolean): string | undefined {
     if (!this.nextPart(closeObject, isFirst, ', or }')) return undefined
     const source = this.#source
@@ -82,7 +82,7 @@ export class JsonReader {
     return key
   }
 
-  /** Whether another part of a collection follows; reads the comma before it, or what closes the collection. */
+  /** Consumes a comma or the closing bracket, and returns whether the collection has another item. */
   nextPart(close: number, isFirst: boolean, expected: string): boolean {
     const source = this.#source
     const code = this.next()

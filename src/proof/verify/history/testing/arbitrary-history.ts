@@ -2,7 +2,7 @@ import fc from 'fast-check'
 import type { HistoryEvent, HistoryValue } from '../event.ts'
 import type { RecordedHistory } from '../recorded-history.ts'
 
-/** For tests: values of every shape that a history may hold, nested a few deep. */
+/** Generates values of every shape that a history may hold, nested a few levels deep. */
 export function historyValues(): fc.Arbitrary<HistoryValue> {
   const { value } = fc.letrec<{ value: HistoryValue }>((tie) => ({
     value: fc.oneof(

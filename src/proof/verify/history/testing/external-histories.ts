@@ -4,7 +4,7 @@ import process from 'node:process'
 import { fileURLToPath } from 'node:url'
 
 export interface ExternalHistory {
-  /** With its folder: `elle/bank.edn`. */
+  /** The file name with its folder, such as `elle/bank.edn`. */
   readonly name: string
   readonly path: string
   readonly bytes: Uint8Array

@@ -17,7 +17,7 @@ export class OpenLists {
     this.#elements[this.#length++] = element
   }
 
-  /** The elements since the mark. */
+  /** Removes and returns the elements pushed since the mark. */
   take(mark: number): HistoryValue[] {
     const elements = this.#elements.slice(mark, this.#length)
     this.#length = mark

@@ -16,7 +16,7 @@ export class TextSource {
   #line = 1
   /** Where the pinned line begins in `text`; negative if its start was discarded. */
   #lineStart = 0
-  /** The first newline from `#pinned` on; the length of `text` when there is none yet. */
+  /** The index of the first newline at or after `#pinned`, or the length of `text` if none has been read yet. */
   #newline = 0
 
   constructor(chunks: Iterable<string>) {

@@ -6,7 +6,7 @@ export interface FormatOptions {
 }
 
 /**
- * A value for a person to read.
+ * Formats a value for display.
  *
  * ```ts
  * formatValue([['append', 'x', 1], ['r', 'y', null]]) // '[["append", "x", 1], ["r", "y", nil]]'
@@ -19,7 +19,7 @@ export function formatValue(value: HistoryValue | undefined, options: FormatOpti
   return text.length <= charactersMax ? text : `${text.slice(0, Math.max(0, charactersMax - 1))}…`
 }
 
-/** Stops adding once there is more than will be shown: lists of a history may hold every element ever written. */
+/** Stops formatting once the output exceeds `charactersMax`, because a list may hold every element ever written. */
 function format(value: HistoryValue | undefined, charactersMax: number): string {
   if (value === undefined || value === null) return 'nil'
   if (typeof value === 'string') return JSON.stringify(value)

@@ -27,7 +27,7 @@ export function valueKey(value: HistoryValue): string {
 }
 
 function numberKey(value: number): string {
-  // Past 10^21 numbers print with an exponent, bigints never.
+  // From 10^21 on, numbers are printed with an exponent, but bigints are not.
   if (Math.abs(value) >= 1e21 && Number.isFinite(value)) return String(BigInt(value))
   return String(value)
 }

@@ -10,17 +10,17 @@ export interface ChainGraph {
   /** Nodes of chain c are `chainStart[c]` up to (excluding) `chainStart[c + 1]`. */
   readonly chainStart: Int32Array
   readonly chainOf: Int32Array
-  /** What must come before node n: `predecessorStart[n]` up to (excluding) `predecessorStart[n + 1]`. */
+  /** The predecessors of node n are `predecessor[predecessorStart[n]]` up to (excluding) `predecessorStart[n + 1]`. */
   readonly predecessorStart: Int32Array
   readonly predecessor: Int32Array
-  /** Per entry of `predecessor`: `READS_FROM`, or the number of an inferred edge. */
+  /** The label of each entry of `predecessor`: `READS_FROM`, or the number of an inferred edge. */
   readonly label: Int32Array
 }
 
-/** Labels of edges that are no inferences. */
+/** Edges that were observed, not inferred, have negative labels. */
 export const READS_FROM = -1
 export const SAME_CHAIN = -2
-/** The first took effect before the second was called. */
+/** Labels an edge whose source took effect before its target was called. */
 export const EARLIER = -3
 
 export interface LabelledEdge {
@@ -149,9 +149,9 @@ function shortestCycleThrough(
 export interface PathOptions {
   /** Whether the search continues at this node. Called each time the node is reached. */
   readonly enter: (node: number) => boolean
-  /** Only paths shorter than this count. */
+  /** The search ignores paths of this length or more. */
   readonly lengthMax: number
-  /** Inferred edges from this number on are left out. */
+  /** The search ignores inferred edges with this number or a higher one. */
   readonly labelEnd?: number
 }
 

@@ -20,7 +20,7 @@ const REASONS_MAX = 16
 export interface Explained {
   readonly explanation: string
   readonly drawing: string
-  /** All transactions that are named, by number. */
+  /** The numbers of all transactions that the explanation mentions. */
   readonly transactions: readonly number[]
   readonly usesSessions: boolean
   /** The rules by which edges of the cycle, and of the reasons for them, were inferred. */
@@ -45,7 +45,7 @@ export function explainCycle(inferences: Inferences, cycle: readonly LabelledEdg
   return new Explanation(inferences).ofCycle(cycle)
 }
 
-/** Why a read of the initial state is too old. */
+/** Explains why a transaction should not have read the initial state. */
 export function explainStaleInitialRead(inferences: Inferences, read: StaleInitialRead): Explained {
   return new Explanation(inferences).ofStaleInitialRead(read)
 }
@@ -154,7 +154,7 @@ class Explanation {
     return `${this.#reads(reader, key, writer)}, and it must have seen ${this.#writes(seen, key)} of ${this.#transaction(seen)}${this.#howSeen(seen, reader, label)}: ${conclusion}`
   }
 
-  /** How a reader came to see what another wrote. */
+  /** Explains why the writes of transaction `seen` are visible to `reader`. */
   #howSeen(seen: number, reader: number, label: number): string {
     const { sessionOf } = this.#history.arrays
     switch (this.#level) {
@@ -299,7 +299,7 @@ class Explanation {
     }
   }
 
-  /** What a transaction did to the keys in question. */
+  /** Describes a transaction's operations on the keys that the explanation mentions. */
   #operations(transaction: number): string {
     if (transaction === this.#history.initial) return ''
     const { operationStart, kind, key, value } = this.#history.arrays

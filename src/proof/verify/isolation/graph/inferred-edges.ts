@@ -3,7 +3,7 @@ import type { IsolationHistory } from '../history/isolation-history.ts'
 import type { ChainGraph } from './chain-graph.ts'
 import { EARLIER, READS_FROM } from './chain-graph.ts'
 
-/** Why an inferred edge must hold; see `InferredEdges`. */
+/** The rules by which an edge can be inferred; see `InferredEdges`. */
 export const OVERWRITTEN = 0
 export const READ_BEFORE = 1
 export const WRITE_CONFLICT = 2
@@ -64,7 +64,10 @@ export class InferredEdges {
   }
 }
 
-/** How transactions become nodes: one each, or one for its reads (its snapshot) and one for its writes (its commit). */
+/**
+ * Maps transactions to graph nodes: either one node each, or one for its reads (its snapshot) and one for its writes (its
+ * commit).
+ */
 export class Nodes {
   readonly split: boolean
   readonly count: number
@@ -96,8 +99,8 @@ export class Nodes {
 }
 
 /**
- * The graph of what was read from whom, of what is known to be earlier, and of what was inferred; edges from and to the
- * initial state are left out.
+ * Builds the graph of reads-from edges, known ordering edges and inferred edges. Edges from and to the initial state are
+ * omitted.
  */
 export function buildGraph(
   history: IsolationHistory,

@@ -1,7 +1,8 @@
 import type { IsolationHistory } from '../history/isolation-history.ts'
 
 /**
- * For each key the sessions that write it, and for each of these the transactions that do, in their order.
+ * An index of writers: for each key, the sessions that write it, and for each such session its writing transactions in
+ * order.
  *
  * The groups of key x are `groupStart[x]` up to (excluding) `groupStart[x + 1]`; group g is of session `groupSession[g]`
  * and its writers are `writers[writerStart[g]]` up to (excluding) `writers[writerStart[g + 1]]`.

@@ -25,7 +25,7 @@ export class IntList {
     this.items[this.length++] = item
   }
 
-  /** A copy that holds no spare room. */
+  /** Returns a copy without unused capacity. */
   toArray(): Int32Array {
     return this.items.slice(0, this.length)
   }

@@ -21,8 +21,8 @@ const SMALL_VALUES_MAX = 1 << 30
 
 export interface IsolationHistoryOptions {
   /**
-   * The value before all transactions. A read of it that no transaction wrote is a read of the initial state,
-   * as a read of null always is.
+   * The value of every key before the first transaction. A read of this value is a read of the initial state if no
+   * transaction wrote it. A read of null always is.
    */
   readonly initialValue?: HistoryValue
 }
@@ -62,13 +62,13 @@ export class IsolationHistoryBuilder {
     this.#initialValue = options.initialValue ?? null
   }
 
-  /** What follows belongs to a new session. */
+  /** Starts a new session. Later calls add transactions to it. */
   session(name: number | string): void {
     this.#sessionStart.push(this.#eventOf.length)
     this.#sessionNames.push(name)
   }
 
-  /** What follows belongs to a new transaction of the session; `event` is the index of the event that called it. */
+  /** Starts a new transaction in the current session. `event` is the index of its call event. */
   transaction(event: number): void {
     assert(this.#sessionNames.length > 0, 'a transaction belongs to a session')
     this.#operationStart.push(this.#operations.length / 3)
@@ -153,7 +153,7 @@ export class IsolationHistoryBuilder {
   }
 }
 
-/** The same integer as a number, if it is one that numbers are coded for. */
+/** Converts a small bigint to a number, so that both representations of an integer get the same code. */
 function smallNumber(value: bigint): number | bigint {
   return value >= 0n && value < SMALL_VALUES_MAX ? Number(value) : value
 }

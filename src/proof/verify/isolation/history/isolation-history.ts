@@ -6,7 +6,7 @@ import type { ReadProblem } from './read-problem.ts'
 export const READ = 0
 /** A write that the same transaction overwrites later. */
 export const INTERMEDIATE_WRITE = 1
-/** The last write of its transaction to its key: what others may read. */
+/** A transaction's last write to a key, which is the only one that other transactions may read. */
 export const FINAL_WRITE = 2
 
 /** The typed arrays of an `IsolationHistory`; transactions, keys and operations are numbered from 0. */
@@ -18,24 +18,24 @@ export interface IsolationArrays {
   readonly operationStart: Int32Array
   readonly kind: Uint8Array
   readonly key: Int32Array
-  /** Codes of values, equal for equal values; `value()` has what they stand for. */
+  /** The numeric code of each operation's value. Equal values have equal codes, and `value()` decodes them. */
   readonly value: Int32Array
-  /** What transaction t read of others, in its order: `readStart[t]` up to (excluding) `readStart[t + 1]`. */
+  /** Transaction t's reads from other transactions, in order, are `readStart[t]` up to (excluding) `readStart[t + 1]`. */
   readonly readStart: Int32Array
   readonly readKey: Int32Array
-  /** The transaction that wrote what was read; `initial` for the state before all. Never the reader itself. */
+  /** For each read, the transaction that wrote the value, or `initial` for the initial state. It is never the reader itself. */
   readonly readWriter: Int32Array
   /** The keys that transaction t writes, each once: `writeStart[t]` up to (excluding) `writeStart[t + 1]`. */
   readonly writeStart: Int32Array
   readonly writeKey: Int32Array
-  /** `index` of the event that called transaction t; in files without events, its place in the file. */
+  /** For each transaction, the `index` of its call event, or its position in the file if the format has no events. */
   readonly eventOf: Int32Array
-  /** The name in the history of each session that `sessionOf` numbers, for messages. */
+  /** The original name of each session, indexed by the numbers in `sessionOf`. Used in messages. */
   readonly sessionNames: readonly (number | string)[]
 }
 
 /**
- * What is known of the order of transactions besides what they read.
+ * Ordering constraints between transactions, in addition to the reads-from relation.
  *
  * - `sessions`: the transactions of a session come one after the other, as its client called them.
  * - `time`: sessions are not those of clients; in each, every transaction had taken effect before the next was called.
@@ -44,22 +44,22 @@ export interface IsolationArrays {
 export interface KnownOrder {
   readonly within: 'sessions' | 'time' | 'reads'
   /**
-   * Transactions of other sessions that had taken effect before transaction t was called: `earlier[earlierStart[t]]` up
-   * to, without, `earlier[earlierStart[t + 1]]`. Those that follow from others may be left out.
+   * The transactions of other sessions that took effect before transaction t was called are `earlier[earlierStart[t]]` up to
+   * (excluding) `earlier[earlierStart[t + 1]]`. Entries that follow by transitivity may be omitted.
    */
   readonly earlierStart?: Int32Array
   readonly earlier?: Int32Array
 }
 
-/** What the numbers of keys and values stand for. */
+/** Maps the numeric codes of keys and values back to the originals. */
 export interface Dictionary {
   keyAt(key: number): HistoryValue
   valueAt(code: number): HistoryValue
 }
 
 /**
- * Sessions of transactions of reads and writes, with the writer of every value that was read: what all checks of
- * isolation work on. Numbers in typed arrays, about 21 bytes an operation and 20 a transaction.
+ * The input of all isolation checks: sessions of read-write transactions, with the writer of every value that was read. It
+ * is stored in typed arrays, at about 21 bytes per operation and 20 per transaction.
  *
  * ```ts
  * const history = readIsolationHistory([bytes])
@@ -97,7 +97,7 @@ export class IsolationHistory {
     this.#dictionary = dictionary
   }
 
-  /** The same history with more known of its order. */
+  /** Returns the same history with additional ordering constraints. */
   withOrder(order: KnownOrder): IsolationHistory {
     return new IsolationHistory(this.arrays, this.keys, this.#dictionary, this.problems, order)
   }
@@ -126,12 +126,12 @@ export class IsolationHistory {
     return this.#dictionary.valueAt(code)
   }
 
-  /** `T7`, by its event; the state before all is `initial`. */
+  /** Names a transaction after its call event, such as `T7`. The initial state is named `initial`. */
   transactionName(transaction: number): string {
     return transaction === this.initial ? 'initial' : `T${this.arrays.eventOf[transaction]}`
   }
 
-  /** `session 2` or the name of the process. */
+  /** Names a transaction's session: `session 2`, or the name of the process. */
   sessionName(transaction: number): string {
     return `session ${this.arrays.sessionNames[this.arrays.sessionOf[transaction]!]}`
   }

@@ -12,7 +12,7 @@ export class PairTable {
   #mask: number
   #size = 0
 
-  /** `expected` pairs fit without growing. */
+  /** Allocates enough space for `expected` pairs. */
   constructor(expected = 8) {
     let capacity = 16
     while (capacity < expected * 2) capacity *= 2
@@ -24,7 +24,7 @@ export class PairTable {
     return this.#slots.byteLength
   }
 
-  /** `first` is not negative. False if the pair is there already. */
+  /** Adds a pair, and returns false if it was already present. `first` must not be negative. */
   add(first: number, second: number): boolean {
     if (this.#size * 2 > this.#mask) this.#grow()
     const slot = this.#find(first, second)

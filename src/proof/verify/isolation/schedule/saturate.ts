@@ -19,10 +19,10 @@ export interface SaturationInput {
   readonly nodes: Nodes
   readonly slots: ReadSlots
   readonly byKey: WritersByKey
-  /** Transactions that write one key do not overlap. */
+  /** Whether transactions that write the same key must not overlap. */
   readonly forbidsWriteConflicts: boolean
   readonly memoryBytesMax: number
-  /** Called with the steps of each stretch of work. Returning true stops it. */
+  /** Called periodically with the number of steps done. Returning true stops the saturation. */
   readonly spend: (steps: number) => boolean
 }
 
@@ -201,7 +201,7 @@ class Round {
       const start = byKey.writerStart[group]!
       const end = byKey.writerStart[group + 1]!
       const first = sessionStart[session]!
-      // Transactions of the session that committed before the read: their writes are among its nodes' first.
+      // This session's transactions numbered below `committed` committed before the read, according to its vector clock.
       const committed = first + Math.floor(this.#clocks[readNode * this.#width + session]! / scale)
       const place = indexBelow(byKey.writers, start, end, committed, start)
       if (place > start) {
@@ -220,7 +220,10 @@ class Round {
     return groupEnd - byKey.groupStart[key]! + 1
   }
 
-  /** The first of some writers of one session that commits after a node; the initial state (-1) is before all. */
+  /**
+   * Binary search for the first writer, among those of one session from `start` to `end`, that commits after `node`. The
+   * initial state (-1) precedes all of them.
+   */
   #firstAfter(node: number, start: number, end: number): number {
     if (node === -1) return start
     const { byKey, nodes } = this.#input

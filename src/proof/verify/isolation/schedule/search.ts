@@ -17,7 +17,7 @@ export interface SearchInput {
   readonly rank: Int32Array
   readonly forbidsWriteConflicts: boolean
   readonly memoryBytesMax: number
-  /** Called with the steps of each stretch of work. Returning true stops the search. */
+  /** Called periodically with the number of steps done. Returning true stops the search. */
   readonly spend: (steps: number) => boolean
 }
 
@@ -58,7 +58,7 @@ class Search {
   readonly #version: Int32Array
   /** Per key: the running, uncommitted transaction that writes it; -1 if there is none. */
   readonly #lockedBy: Int32Array
-  /** Per key: writers that are not placed. */
+  /** Per key: the number of writers that are not placed yet. */
   readonly #writersLeft: Int32Array
   readonly #rank: Int32Array
   readonly #trail: Int32Array
@@ -80,9 +80,9 @@ class Search {
   #nextChain = 0
   #deadEnds = 0
   #deadEndsMax = DEAD_ENDS_MAX
-  /** Grows where the search met many dead ends. */
+  /** The current lookahead limit. It grows when the search meets many dead ends. */
   #walkMax = WALK_MIN
-  /** Changes the order of choices. */
+  /** A counter that varies the order in which choices are tried. */
   #turn = 0
 
   constructor(input: SearchInput) {
@@ -104,7 +104,8 @@ class Search {
   }
 
   run(): SearchResult {
-    // A frame: nodes to choose from, in `choices` from `start`, best last, and the trail's length before the choice.
+    // Each stack frame holds its candidate nodes (in `choices` from `start`, best last) and the length of the trail before
+    // the choice.
     const choices = new IntList()
     const frames: { start: number; trail: number }[] = []
     for (;;) {

@@ -4,7 +4,7 @@ import { ClockPool } from './clock-pool.ts'
 import { CommitConstraints } from './commit-constraints.ts'
 
 export interface CausalOptions {
-  /** Transactions in an order that keeps sessions, and reads after their writes. */
+  /** The transactions in a topological order of session order and reads-from. */
   readonly order: Int32Array
   /** The check returns undefined if the clocks would need more memory. */
   readonly memoryBytesMax: number
@@ -91,7 +91,7 @@ export function causalConstraints(
         const of = groupSession[group]!
         const before = clocks[base + of]!
         if (before === 0) continue
-        // A transaction that happened before the writer already precedes it.
+        // No edge is needed from a transaction that causally precedes the writer.
         if (writerBase >= 0 && of !== writerSession && clocks[writerBase + of]! >= before) continue
         const first = sessionStart[of]!
         const place = indexBelow(
@@ -123,7 +123,7 @@ export function causalConstraints(
   return constraints
 }
 
-/** How often the clock of each transaction is needed: by the next in its session, and by each read from it. */
+/** Counts the uses of each transaction's vector clock: one by its session successor, and one by each read from it. */
 function usesOf(history: IsolationHistory): Int32Array {
   const { sessionStart, readWriter } = history.arrays
   const uses = new Int32Array(history.transactions + 1).fill(1)

@@ -1,6 +1,6 @@
 /** A pool of vector clocks, each a row with one counter per session. */
 export class ClockPool {
-  /** Row r is from `r * width` on. Allocating may replace the array. */
+  /** All clocks in one array; row r starts at `r * width`. Allocating may replace the array. */
   clocks: Int32Array
   readonly #width: number
   readonly #rowsMax: number

@@ -30,7 +30,7 @@ export class CommitConstraints {
     this.#initial = history.initial
   }
 
-  /** `reader` read `key` from `writer` although it saw `overwriter`, which writes `key` too. */
+  /** Records that `reader` read `key` from `writer` although it saw `overwriter`, which also writes `key`. */
   overwritten(overwriter: number, writer: number, reader: number, key: number): void {
     if (writer === this.#initial) this.staleInitialRead ??= { reader, key, overwriter }
     else this.edges.add(overwriter, writer, OVERWRITTEN, reader, key)

@@ -15,7 +15,7 @@ import {
 } from './library-model.ts'
 import { longestRead } from './longest-read.ts'
 
-/** `key` where there are several lists. */
+/** A call on an append-only list. `key` is set if the history has several lists. */
 export type AppendOnlyListInput =
   | { readonly kind: 'append'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'read'; readonly key?: string }

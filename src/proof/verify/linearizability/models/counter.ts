@@ -1,7 +1,7 @@
 import { refused } from '../model.ts'
 import { callText, decodeWith, keyOf, keysOf, type LibraryModel, type ModelOptions } from './library-model.ts'
 
-/** `by` may be negative; `key` where there are several counters. */
+/** A call on a counter. `by` may be negative, and `key` is set if the history has several counters. */
 export type CounterInput =
   | { readonly kind: 'read'; readonly key?: string }
   | { readonly kind: 'add'; readonly by: number; readonly key?: string }

@@ -5,7 +5,7 @@ import { valueKey } from '../../history/value/value-key.ts'
 export type ElementKey = string | number
 
 export function elementKey(value: HistoryValue): ElementKey {
-  // Adding 0 makes -0 the 0 that it equals.
+  // Adding 0 normalizes -0 to 0.
   if (typeof value === 'number' && Number.isSafeInteger(value)) return value + 0
   if (typeof value === 'bigint' && Number.isSafeInteger(Number(value))) return Number(value)
   return valueKey(value)

@@ -55,7 +55,7 @@ export class ElementSet {
     if (!this.#has(number)) return this
     const bits = this.#bits.slice()
     bits[number >> 4]! &= ~(1 << (number & 15))
-    // Equal sets have equal keys.
+    // Ignore trailing zero words, so that equal sets have equal keys.
     let length = bits.length
     while (length > 0 && bits[length - 1] === 0) length--
     return new ElementSet(this.#universe, bits.subarray(0, length), this.size - 1)
@@ -63,13 +63,13 @@ export class ElementSet {
 
   /** Whether the set holds exactly these elements. */
   isOf(elements: readonly HistoryValue[]): boolean {
-    // Repeated ones count once.
+    // `elements` may contain duplicates, so it can be longer than the set but not shorter.
     if (elements.length < this.size) return false
     const numbers = this.#universe.numbersOf(elements)
     return numbers.length === this.size && numbers.every((number) => this.#has(number))
   }
 
-  /** The same for equal sets that came from one empty one. */
+  /** A string that is equal for equal sets, provided that they derive from the same empty set. */
   get key(): string {
     const bits = this.#bits
     if (bits.length <= KEY_PART) return String.fromCharCode(...bits)
@@ -88,5 +88,5 @@ export class ElementSet {
   }
 }
 
-/** A number of function arguments that every engine accepts. */
+/** A number of arguments per function call that every JavaScript engine accepts. */
 const KEY_PART = 4_096

@@ -1,7 +1,10 @@
 import { refused } from '../model.ts'
 import { callText, decodeWith, keyOf, keysOf, type LibraryModel, type ModelOptions } from './library-model.ts'
 
-/** `token` of a release: the one that the acquire gave. `key` where there are several locks. */
+/**
+ * A call on a fenced lock. A release carries the `token` that its acquire returned. `key` is set if the history has several
+ * locks.
+ */
 export interface FencedLockInput {
   readonly kind: 'acquire' | 'release'
   readonly token?: number

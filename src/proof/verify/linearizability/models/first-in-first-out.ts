@@ -90,7 +90,7 @@ interface Ranks {
 
 class FirstInFirstOut implements Pruning {
   readonly #queue: NumberedQueue
-  /** By element: takes, and enqueues, that are not placed yet; and all takes. */
+  /** Indexed by element: the numbers of unplaced takes, of unplaced enqueues, and of all takes. */
   readonly #takesLeft: Int32Array
   readonly #enqueuesLeft: Int32Array
   readonly #takes: Int32Array
@@ -98,17 +98,17 @@ class FirstInFirstOut implements Pruning {
   #enqueued = 0
   readonly #placed: Uint8Array
   readonly #isContradiction: boolean
-  /** By element, for takes; undefined when there are dequeues of unknown outcome. */
+  /** The possible ranks of each element's takes. Undefined if any dequeue has an unknown outcome. */
   readonly #ranks: readonly (readonly Ranks[])[] | undefined
   readonly #takesInAll: number
 
-  /** Elements that go in and come out once, by the return of their take. */
+  /** The enqueues of elements that are enqueued and dequeued exactly once, sorted by when the dequeue returned. */
   readonly #enqueues: readonly number[]
   readonly #takeCalls: Float64Array
   readonly #takeReturns: Float64Array
   /** For each enqueue, its index in `#enqueues`; -1 for other operations. */
   readonly #placeOf: Int32Array
-  /** The first of them that is not placed. */
+  /** The index in `#enqueues` of the first enqueue that is not placed yet. */
   #firstLeft = 0
 
   constructor(queue: NumberedQueue, chosen: Int32Array) {
@@ -139,7 +139,7 @@ class FirstInFirstOut implements Pruning {
     for (const [place, enqueue] of this.#enqueues.entries()) this.#placeOf[enqueue] = place
   }
 
-  /** An element came out more often than it went in. */
+  /** Whether an element was dequeued more often than it was enqueued. */
   isContradiction(): boolean {
     return this.#isContradiction
   }
@@ -224,7 +224,7 @@ function ranksOf(
   return ranks
 }
 
-/** How many of the sorted numbers are smaller. */
+/** Counts the numbers in `sorted` that are less than `than`. */
 function countBelow(sorted: Float64Array, than: number): number {
   let low = 0
   let high = sorted.length

@@ -8,7 +8,7 @@ import { type ElementKey, elementKey } from './element-key.ts'
  */
 export class GrownList {
   readonly length: number
-  /** Differs from those of all other lists that grew from the same beginning. */
+  /** An id that is unique among the lists that grew from the same root. */
   readonly number: number
   readonly #before: GrownList | undefined
   readonly #last: HistoryValue
@@ -37,7 +37,7 @@ export class GrownList {
     return list
   }
 
-  /** Whether another list begins with this one; the elements before `from` are known to be the same. */
+  /** Whether this list is a prefix of `whole`. The elements before `from` are already known to match. */
   begins(whole: readonly HistoryValue[], from = 0): boolean {
     if (this.length > whole.length) return false
     for (let list: GrownList = this; list.length > from; list = list.#before!)

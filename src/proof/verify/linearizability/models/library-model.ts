@@ -16,19 +16,19 @@ export interface LibraryModel<State, Input, Output> extends Model<State, Input, 
   readonly options: ModelOptions
   /** The same model, with unset options taken from the conventions of the tool that recorded the history. */
   forOrigin(origin: HistoryOrigin): LibraryModel<State, Input, Output>
-  /** The operations of a recorded history; a `HistoryError` names the event that does not fit the model. */
+  /** Decodes the operations of a recorded history. Throws a `HistoryError` that names any event that does not fit the model. */
   decode(history: RecordedHistory): History<Input, Output>
 }
 
 /** Unset options follow the origin of a recorded history; see `HistoryOrigin`. */
 export interface ModelOptions {
-  /** What a register, a key, a counter or a list holds at first. */
+  /** The initial value of a register, a key, a counter or a list. */
   readonly initial?: HistoryValue
   /** Whether a read of null means that the value was absent, or carries no information. */
   readonly nilRead?: 'absent' | 'any'
   /** Whether a compare-and-set that is recorded as failed did run and found another value. */
   readonly failedCas?: 'ran' | 'did-not-run'
-  /** Whether a lock is released by its holder alone: then the process that acquired it is its holder. */
+  /** Whether only the process that acquired a lock may release it. */
   readonly holders?: 'checked' | 'not-checked'
 }
 
@@ -42,8 +42,8 @@ export type Decode<Input, Output> = (
 ) => { readonly input: Input; readonly output: Output | undefined } | undefined
 
 /**
- * The operations of a recorded history. What is recorded as failed did not happen, unless `failed` reads it as an
- * answer.
+ * Decodes the operations of a recorded history. A failed operation is taken not to have happened, unless `failed` interprets
+ * the failure as a response.
  */
 export function decodeWith<Input, Output>(
   history: RecordedHistory,
@@ -96,7 +96,7 @@ function problemAt(
   return new HistoryError({ ...parts, index, ...(line === undefined ? {} : { line }) })
 }
 
-/** The object that an event names, as part of an input. */
+/** Returns an operation's key, if it has one, as an object to spread into the model's input. */
 export const keyOf = ({ key }: RecordedOperation): { readonly key?: string } =>
   key === undefined ? NO_KEY : { key: keyText(key) }
 
@@ -110,7 +110,7 @@ export const keysOf = ({ key }: { readonly key?: string | undefined }): readonly
 const NO_KEY = {}
 const ONE_OBJECT: readonly string[] = ['']
 
-/** `write 3`, or `write a 3` where the object has a name. */
+/** Formats a call as `write 3`, or as `write a 3` if it names an object. */
 export const callText = (name: string, key: string | undefined, ...parts: readonly string[]): string =>
   [name, ...(key === undefined ? [] : [key]), ...parts].join(' ')
 

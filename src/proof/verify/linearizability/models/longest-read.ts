@@ -46,7 +46,7 @@ export function longestRead<State, Read>(
 class LongestRead<State, Read> implements Pruning {
   readonly #states: readonly State[]
   readonly #growth: Growth<State, Read>
-  /** For each operation the length of what it reads, -1 for others. */
+  /** The length of each read's result, indexed by operation; -1 for operations that are not reads. */
   readonly #lengths: Int32Array
   readonly #longest: Read | undefined
   readonly #isContradiction: boolean

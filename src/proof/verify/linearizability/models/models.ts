@@ -11,7 +11,7 @@ import { casRegister, register } from './register.ts'
 import { set } from './set.ts'
 
 /**
- * The sequential objects that come with Dure.
+ * The built-in models of sequential objects.
  *
  * ```ts
  * checkLinearizable(readHistory(file), models.casRegister({ initial: null }))
@@ -45,7 +45,7 @@ const named: readonly ((options?: ModelOptions) => AnyLibraryModel)[] = [
   appendOnlyList,
 ]
 
-// biome-ignore lint/suspicious/noExplicitAny: whoever knows a model by name alone knows no more of its types.
+// biome-ignore lint/suspicious/noExplicitAny: a model that is looked up by name has no static types.
 export type AnyLibraryModel = LibraryModel<any, any, any>
 
 /** The names of the models that read recorded histories: `cas-register` and so on. */

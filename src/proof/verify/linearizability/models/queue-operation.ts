@@ -1,6 +1,6 @@
 import type { HistoryValue } from '../../history/event.ts'
 
-/** `key` where there are several queues. */
+/** A call on a queue. `key` is set if the history has several queues. */
 export type QueueInput =
   | { readonly kind: 'enqueue'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'dequeue'; readonly key?: string }

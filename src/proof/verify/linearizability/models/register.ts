@@ -18,7 +18,7 @@ import {
 } from './library-model.ts'
 import { singleWriters } from './single-writers.ts'
 
-/** `key` where there are several registers. */
+/** A call on a register. `key` is set if the history has several registers. */
 export type RegisterInput =
   | { readonly kind: 'read'; readonly key?: string }
   | { readonly kind: 'write'; readonly value: HistoryValue; readonly key?: string }

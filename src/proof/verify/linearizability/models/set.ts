@@ -16,7 +16,7 @@ import {
   shortText,
 } from './library-model.ts'
 
-/** `key` where there are several sets. */
+/** A call on a set. `key` is set if the history has several sets. */
 export type SetInput =
   | { readonly kind: 'add' | 'remove'; readonly element: HistoryValue; readonly key?: string }
   | { readonly kind: 'read'; readonly key?: string }
@@ -79,7 +79,10 @@ function setModel(
   }
 }
 
-/** For each operation, by numbers: the element that it adds or removes (-1: none), and those that it read. */
+/**
+ * A set history with numbered elements. For each operation it holds the element that is added or removed (-1 if none), and
+ * the elements that were read.
+ */
 class NumberedSet {
   readonly adds: Int32Array
   readonly removes: Uint8Array
@@ -114,7 +117,7 @@ class NumberedSet {
 class GrowingSet implements Pruning {
   readonly #set: NumberedSet
   readonly #grows: boolean
-  /** Reads that are not placed yet, and how many of them have each element. */
+  /** The number of unplaced reads, and how many of them contain each element. */
   #readsLeft = 0
   readonly #readsWith: Int32Array
 

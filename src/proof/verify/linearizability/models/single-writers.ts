@@ -40,14 +40,14 @@ export function singleWriters<State, Input, Output>(
   return (chosen) => new SingleWriters(numbered, chosen)
 }
 
-/** The values of cells as numbers, for all operations of a part. */
+/** The operations of one part, with the values of their cells encoded as numbers. */
 interface Cells {
   readonly effects: readonly NumberedEffects[]
   readonly isRequired: Uint8Array
   readonly spans: readonly Span[]
-  /** By number of a value: which cell holds it. */
+  /** The cell that holds each value, indexed by the value's number. */
   readonly cellOf: readonly number[]
-  /** By cell: the value that it begins with. */
+  /** The initial value of each cell. */
   readonly initial: readonly number[]
   /** The value of each cell in a state. */
   heldIn(state: number): readonly number[]

@@ -11,11 +11,11 @@ export interface CompiledModel {
   step(state: number, operation: number): number
   /** 1 for each operation that never changes the state. */
   readonly observes: Uint8Array
-  /** The same number for operations that are the same call. */
+  /** The id of each operation's input. Operations with equal inputs share an id. */
   readonly calls: Int32Array
-  /** The same number for operations that are the same call with the same answer. */
+  /** The id of each operation's input and output together. Operations that are equal in both share an id. */
   readonly answered: Int32Array
-  /** How many such numbers there are. */
+  /** The number of distinct ids in `calls` and `answered`. */
   readonly kinds: number
   /** The pruning hints for a subset of the operations, given in call order. */
   pruningFor(chosen: Int32Array): Pruning | undefined

@@ -11,7 +11,7 @@ export class FailedConfigurations {
   readonly #requiredWords: number
   readonly #words: number
   readonly #entryLength: number
-  /** By hash: the newest entry's number plus one; 0 for none. */
+  /** The hash buckets. Each holds the number of its newest entry plus one, or 0 if it is empty. */
   #heads = new Int32Array(1 << 6)
   /**
    * Each entry holds its hash, the previous entry of its bucket, the return, the state and the bits. Full

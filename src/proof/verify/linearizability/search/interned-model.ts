@@ -94,9 +94,9 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
 
 const NOT_KNOWN = -2
 
-/** Steps by state and kind of operation: open addressing in one block of integers. */
+/** An open-addressing hash table, in one integer array, that maps a state and a kind of operation to the next state. */
 class StepTable {
-  /** Each: state plus one (0 for none), kind, state after. */
+  /** Three integers per slot: the state plus one (0 if the slot is empty), the kind of operation, and the next state. */
   #slots = new Int32Array(3 << 6)
   #mask = (1 << 6) - 1
   #count = 0

@@ -1,11 +1,14 @@
 /** When operations were called and returned, in the order of all events. */
 export class Times {
   readonly calls: Float64Array
-  /** Infinite for those of unknown outcome, which may happen at any later time or never. */
+  /**
+   * The return time of each operation. It is infinite for an unknown outcome, which may take effect at any later time or
+   * never.
+   */
   readonly returns: Float64Array
   /** 1 for operations that either took effect by their return or never did. */
   readonly isSkippable: Uint8Array
-  /** Those that have a return, in order of it. */
+  /** The operations that returned, sorted by return time. */
   readonly byReturn: Int32Array
 
   constructor(calls: Float64Array, returns: Float64Array, isSkippable: Uint8Array) {
@@ -28,13 +31,13 @@ export class Schedule {
   readonly byReturn: Int32Array
   /** For each operation, its index in `byReturn`; -1 for optional ones. */
   readonly returnOf: Int32Array
-  /** For each return: how many required operations, in order of their calls, were called before it; and optional ones. */
+  /** For each return, the number of required operations and the number of optional operations that were called before it. */
   readonly calledBefore: Int32Array
   readonly optionalCalledBefore: Int32Array
-  /** By call. */
+  /** The required operations in call order. */
   readonly required: Int32Array
   readonly optional: Int32Array
-  /** The bit of each operation among its kind. */
+  /** Each operation's bit position. Required and optional operations are numbered separately. */
   readonly bitOf: Int32Array
   /** 1 for operations that need not be placed: optional ones, and those that may be skipped at their return. */
   readonly isFree: Uint8Array

@@ -26,12 +26,12 @@ export class Search {
   readonly #placed: Uint8Array
   /** 1 for placed operations that are assumed not to have happened. */
   readonly #skipped: Uint8Array
-  /** What was placed, in order. */
+  /** The operations placed so far, in order. */
   readonly #trail: Int32Array
   #trailLength = 0
   #placedRequired = 0
 
-  // The configuration.
+  // The model's current state. With the fields below, it forms the search's configuration.
   #state: number
   /** The first return whose operation is not placed. */
   #nextReturn = 0
@@ -143,7 +143,7 @@ export class Search {
     return NONE
   }
 
-  /** False when the operation cannot be placed, or need not be here. */
+  /** Places the operation. Returns false if it cannot be placed here, or does not need to be tried here. */
   #tryToPlace(operation: number): boolean {
     if (operation === SKIP) return this.#skip()
     const model = this.#model
@@ -253,7 +253,7 @@ export class Search {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === REFUSED) return false
     if (without === after) return true
-    // Two that commute and are both free to wait: the one with the lower number goes first.
+    // If two operations commute and either could wait, only the order with the lower number first is tried.
     if (isFree && this.#pending < operation) return false
     return this.#model.step(without, this.#pending) === after
   }
@@ -351,9 +351,9 @@ const FRAME_BEFORE = 5
 const FRAME_HASH = 6
 const FRAME_BITS = 7
 
-/** Interchangeable operations. */
+/** Finds operations that are interchangeable, so that the search tries only one of them. */
 class Twins {
-  /** For each place among the optional operations: the same call, optional too, that was called before it; or -1. */
+  /** For each optional operation, the previous optional operation with the same input; -1 if there is none. */
   readonly before: Int32Array
   /** 1 for operations that a required one can replace. */
   readonly has: Uint8Array

@@ -1,10 +1,7 @@
-/**
- * The sequential object of one partition. `step` is a function: same state, same operation, same answer. States are
- * never changed in place.
- */
+/** The sequential model of one partition. `step` is pure, and never modifies a state in place. */
 export interface CompiledModel<State> {
   readonly initial: State
-  /** True when it is plain without a search that no order is accepted; false says nothing. */
+  /** Returns true if no valid order can exist, as determined without a search. False is inconclusive. */
   isContradiction(): boolean
   /**
    * The state after the operation; undefined if this state cannot produce its result. For an operation with
@@ -26,7 +23,7 @@ export interface CompiledModel<State> {
    * written once, never holds again once it has ended.
    */
   needs(operation: number): readonly number[]
-  /** The facts of the state, of those that are needed at all, that the operation ends. */
+  /** Returns the facts that hold in `state` and that the operation ends. Facts that no operation needs are omitted. */
   ends(state: State, operation: number): readonly number[]
   /** How many facts there are. */
   readonly facts: number

@@ -1,7 +1,7 @@
 import { unreachable } from '../../../../foundation/assert.ts'
 import type { KeyValueInput, KeyValueOutput } from '../key-value-operation.ts'
 
-/** `put a = 1 if version 7` */
+/** Formats a request, such as `put a = 1 if version 7`. */
 export function describeInput(input: KeyValueInput): string {
   const condition = (version: number | undefined) => (version === undefined ? '' : ` if version ${version}`)
   switch (input.kind) {
@@ -23,7 +23,7 @@ export function describeInput(input: KeyValueInput): string {
   }
 }
 
-/** `version 8` */
+/** Formats a response, such as `version 8`. */
 export function describeOutput(output: KeyValueOutput): string {
   switch (output.kind) {
     case 'value': {

@@ -9,7 +9,7 @@ import type { KeySet } from './key-set.ts'
 export class FailedConfigurations<State> {
   readonly #model: Pick<CompiledModel<State>, 'equal' | 'hash'>
   readonly #byHash = new Map<number, Failed<State>[]>()
-  /** The operations that are placed now, as bits, and their hash: the exclusive or of one number for each. */
+  /** The currently placed operations as a bit set, and its hash: the XOR of one number per operation. */
   readonly #bits: Int32Array
   #bitsHash = 0
   #count = 0
@@ -19,12 +19,12 @@ export class FailedConfigurations<State> {
     this.#bits = new Int32Array((operations + 31) >> 5)
   }
 
-  /** A state is taken to be a few hundred bytes. */
+  /** Estimates each state at a few hundred bytes. */
   get memoryBytes(): number {
     return this.#count * (400 + this.#bits.byteLength)
   }
 
-  /** An operation was placed, or taken away again. */
+  /** Updates the bit set and the hash when an operation is placed or removed. */
   toggle(operation: number): void {
     this.#bits[operation >> 5]! ^= 1 << (operation & 31)
     this.#bitsHash ^= mix(operation + 1)
@@ -40,7 +40,10 @@ export class FailedConfigurations<State> {
     else bucket.push(entry)
   }
 
-  /** Why the configuration with one more operation placed is known to fail; undefined when it is not. */
+  /**
+   * Returns the keys responsible if the configuration that results from placing `operation` is known to fail; otherwise
+   * undefined.
+   */
   reasonWith(operation: number, state: State): KeySet | undefined {
     if (this.#byHash.size === 0) return undefined
     const bucket = this.#byHash.get(this.#bitsHash ^ mix(operation + 1) ^ this.#model.hash(state))

@@ -19,7 +19,7 @@ interface Frame<State> {
   readonly stateBeforePending: State
   readonly reach: KeySet | undefined
   readonly reason: KeySet
-  /** Nothing else needs to be tried in its place. */
+  /** Whether the choice was forced, so that backtracking need not try alternatives. */
   readonly forced: boolean
 }
 
@@ -35,7 +35,7 @@ export class VersionedSearch<State> implements PartSearch {
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #head: number
-  /** Operations of unknown outcome, by call. */
+  /** The operations with an unknown outcome, in call order. */
   readonly #optional: readonly number[]
   readonly #placed: Uint8Array
   /** For each fact, how many required operations that need it are not placed yet. */
@@ -49,14 +49,14 @@ export class VersionedSearch<State> implements PartSearch {
   steps = 0
 
   #state: State
-  /** An entry of the list (0 and up), or a place in `#optional` (-1 and down). */
+  /** The next candidate: an entry of the linked list (0 and up), or an index into `#optional` (-1 and down). */
   #cursor: number
   /** The optional operation that was placed last, if nothing followed it yet; else -1. */
   #pending = -1
   #stateBeforePending: State
-  /** The keys that can matter to the operation that returns next; undefined until it is asked for. */
+  /** The keys that can affect the next operation to return. Computed lazily. */
   #reach: KeySet | undefined = undefined
-  /** The keys in which the choices tried here so far have failed. */
+  /** The keys responsible for the failure of the choices tried so far in this configuration. */
   #reason: KeySet
   readonly #noKeys: KeySet
 
@@ -188,7 +188,7 @@ export class VersionedSearch<State> implements PartSearch {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === undefined) return false
     if (this.#model.equal(without, after)) return true
-    // Two that commute and are both free to wait: the one that comes first in the list goes first.
+    // If two operations commute and either could wait, only the order in which they are listed is tried.
     if (isOptional && this.#pending < operation) return false
     const swapped = this.#model.step(without, this.#pending)
     return swapped !== undefined && this.#model.equal(swapped, after)
@@ -216,7 +216,7 @@ export class VersionedSearch<State> implements PartSearch {
       if (frame === undefined) return false
       const { operation } = frame
       if (remember && this.#pending < 0) this.#failed.add(this.#state, reason)
-      // The configurations passed over below lead to the one remembered: no need to remember them too.
+      // The configurations that backtracking skips lead only to the memoized one, so they need not be memoized too.
       remember = false
       this.#unplace(operation)
       this.#state = frame.state
@@ -289,7 +289,7 @@ export class VersionedSearch<State> implements PartSearch {
     }
   }
 
-  /** Two of unknown outcome and the same effect: the one that was called first goes first. */
+  /** Whether an operation with an unknown outcome must wait for an equivalent one that was called earlier. */
   #standsBehindAnother(place: number): boolean {
     const operation = this.#optional[place]!
     for (let i = 0; i < place; i++) {

@@ -100,9 +100,9 @@ class Views<Input, Output> {
   readonly operations: readonly Operation<Input, Output>[]
   readonly #model: Specification<Input, Output>
   readonly #prepared: PreparedPart
-  /** Whether it matters when its outcome is unknown. */
+  /** For each operation, whether it may change the state while its outcome is unknown. */
   readonly #matters: readonly boolean[]
-  /** The same once its answer is known. */
+  /** For each operation, whether it is relevant once its response is known. */
   readonly #mattersLater: readonly boolean[]
 
   constructor({ operations, keys }: Part<Input, Output>, model: Specification<Input, Output>) {
@@ -223,7 +223,7 @@ interface Told {
   readonly lastSteps: readonly WitnessStep[]
   readonly hidden: number
   readonly conflict: readonly WitnessOperation[]
-  /** Whether the picture has all of it. */
+  /** Whether the drawing shows the whole conflict. */
   readonly isDrawn: boolean
   readonly isIrreducible: boolean
 }

@@ -33,11 +33,11 @@ export interface Witness {
 }
 
 export interface WitnessOperation {
-  /** Events of the history. */
+  /** The positions of the operation's call and return events in the history. */
   readonly call: number
   readonly return: number | undefined
   readonly process: number | string
-  /** `read → 3` */
+  /** The operation's description, such as `read → 3`. */
   readonly text: string
 }
 
@@ -45,7 +45,7 @@ export interface WitnessStep extends WitnessOperation {
   readonly stateAfter: string
 }
 
-/** Operations as bars, one row for each process; for drawings of any kind. */
+/** A timeline of operations as bars, with one row per process. It is independent of how it is drawn. */
 export interface Timeline {
   /** The events at which a bar begins or ends, in order. A bar's ends are indexes into this list. */
   readonly events: readonly number[]

@@ -1,13 +1,13 @@
 import type { ConsistencyModel } from './consistency-model.ts'
 
 /**
- * Anomalies of transactions. Those of cycles are Adya's, as Elle refines them, and Cerone's for the models between read
- * atomic and snapshot isolation. With `-process` the cycle needs the order of one client's own transactions, with
- * `-realtime` that one returned before the other was called.
+ * The names of transaction anomalies. Cycle names follow Adya as refined by Elle, and Cerone for the models between read
+ * atomic and snapshot isolation. The suffix `-process` means that the cycle uses the order of one client's transactions, and
+ * `-realtime` that it uses real-time order.
  */
 export type AnomalyName = DirectAnomaly | CycleAnomaly
 
-/** Seen at one key or one transaction, without a cycle. */
+/** An anomaly that shows in one key or one transaction, without a cycle. */
 export type DirectAnomaly = keyof typeof directAnomalies
 
 export type CycleAnomaly = keyof typeof cycleAnomalies
@@ -26,7 +26,7 @@ const directAnomalies = {
   'dirty-update': ['read-committed'],
   /** Two transactions read the same version and both replaced it. */
   'lost-update': ['cursor-stability', 'update-atomic'],
-  /** One element is there twice, though it was appended once. */
+  /** A list contains an element twice, although it was appended once. */
   'duplicate-elements': ['read-uncommitted'],
   /** Two reads of one list, neither of which is a prefix of the other. */
   'incompatible-order': ['read-committed'],
@@ -84,7 +84,7 @@ const cycleAnomalies = {
   'G2-realtime': ['strict-serializable'],
 } as const satisfies Record<string, readonly ConsistencyModel[]>
 
-/** The weakest models that a history with this anomaly cannot come from. */
+/** Returns the weakest models that this anomaly rules out. */
 export function modelsRuledOutBy(anomaly: AnomalyName): readonly ConsistencyModel[] {
   return anomaly in directAnomalies
     ? directAnomalies[anomaly as DirectAnomaly]

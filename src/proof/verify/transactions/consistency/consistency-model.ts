@@ -48,7 +48,7 @@ const definitions = {
     implies: ['read-committed'],
     aliases: ['PL-2L'],
   },
-  // For these two and monotonic view, nothing beyond read committed is checked.
+  // For monotonic snapshot read, monotonic atomic view and monotonic view, nothing beyond read committed is checked.
   'monotonic-snapshot-read': {
     title: 'monotonic snapshot read',
     scope: 'transactions',
@@ -241,21 +241,21 @@ const definitions = {
   'monotonic-writes': { title: 'monotonic writes', scope: 'session', implies: [] },
   'read-your-writes': { title: 'read your writes', scope: 'session', implies: [] },
   'writes-follow-reads': { title: 'writes follow reads', scope: 'session', implies: [] },
-  // Each client sees all writes in some order of its own that keeps to every client's: Lipton and Sandberg 1988.
+  // Each client sees all writes in some order that respects every client's program order (Lipton and Sandberg 1988).
   PRAM: {
     title: 'PRAM (pipelined random access memory)',
     scope: 'session',
     implies: ['monotonic-reads', 'monotonic-writes', 'read-your-writes'],
     aliases: ['pipelined-ram'],
   },
-  // One order of the steps of all clients, of all objects together: Lamport 1979.
+  // All steps of all clients, on all objects, have one total order (Lamport 1979).
   sequential: {
     title: 'sequential consistency of single objects',
     scope: 'object',
     implies: ['PRAM', 'writes-follow-reads'],
     aliases: ['sequential-consistency'],
   },
-  // The same in real time; a step may happen at any time of its transaction.
+  // Like `sequential`, but the order also respects real time. A step may take effect at any time during its transaction.
   linearizable: {
     title: 'linearizability of single objects',
     scope: 'object',
@@ -267,7 +267,7 @@ const definitions = {
 /** From the weakest to the strongest, so that a model comes after all that it implies. */
 export const consistencyModels: readonly ConsistencyModel[] = weakestFirst()
 
-/** `snapshot isolation` for `snapshot-isolation`. */
+/** Returns a model's display name, such as `snapshot isolation` for `snapshot-isolation`. */
 export function modelTitle(model: ConsistencyModel): string {
   return definitions[model].title
 }
@@ -304,7 +304,7 @@ const ofSteps: ReadonlySet<ConsistencyModel> = new Set([
   'linearizable',
 ] as const)
 
-/** Whether the model speaks of single steps, and not of transactions as a whole. */
+/** Whether the model constrains individual steps, and not whole transactions. */
 export function isOfSteps(model: ConsistencyModel): boolean {
   return ofSteps.has(model)
 }
@@ -315,7 +315,7 @@ export function impliedDirectly(model: ConsistencyModel): readonly ConsistencyMo
 }
 
 /**
- * The model of that name or alias; letters of either case.
+ * Parses a model's name or alias, ignoring case.
  *
  * ```ts
  * parseConsistencyModel('PL-3') // 'serializable'

@@ -2,7 +2,7 @@ import { type ConsistencyModel, consistencyModels, impliedDirectly, modelTitle }
 
 /** A history's position in the lattice of consistency models. */
 export interface ModelStanding {
-  /** What the history contradicts, weakest first: everything above `weakestViolated` too. */
+  /** All violated models, weakest first: `weakestViolated` and every stronger model. */
   readonly violated: readonly ConsistencyModel[]
   /** The weakest violated models. Every stronger model is violated too. */
   readonly weakestViolated: readonly ConsistencyModel[]
@@ -39,7 +39,7 @@ export function modelStanding(
   }
 }
 
-/** Every model that this one implies, itself not among them. */
+/** Returns every model that this one implies, excluding itself. */
 export function impliedModels(model: ConsistencyModel): ReadonlySet<ConsistencyModel> {
   return implied.get(model)!
 }
@@ -48,7 +48,7 @@ const implied: ReadonlyMap<ConsistencyModel, ReadonlySet<ConsistencyModel>> = cl
 
 function closure(): Map<ConsistencyModel, ReadonlySet<ConsistencyModel>> {
   const all = new Map<ConsistencyModel, ReadonlySet<ConsistencyModel>>()
-  // Weakest first: what each implies is known when a stronger one asks.
+  // Process the weakest first, so that stronger models can reuse their results.
   for (const model of consistencyModels) {
     const next = impliedDirectly(model)
     all.set(model, new Set([...next, ...next.flatMap((weaker) => [...all.get(weaker)!])]))
@@ -56,7 +56,7 @@ function closure(): Map<ConsistencyModel, ReadonlySet<ConsistencyModel>> {
   return all
 }
 
-/** Those of the models that imply no other of them. */
+/** Returns the weakest of the given models: those that imply none of the others. */
 function weakestModels(models: Iterable<ConsistencyModel>): ConsistencyModel[] {
   const all = new Set(models)
   return consistencyModels.filter(
@@ -71,7 +71,7 @@ export function isViolated(model: ConsistencyModel, ruledOut: Iterable<Consisten
   return false
 }
 
-/** `violates snapshot isolation and everything above it; satisfies read atomic`. */
+/** Summarizes a standing, such as `violates snapshot isolation and everything above it; satisfies read atomic`. */
 export function describeStanding({ weakestViolated, strongestPossible }: ModelStanding): string {
   const satisfied = strongestPossible.map(modelTitle)
   if (weakestViolated.length === 0) return `satisfies ${listed(satisfied)}`
@@ -80,7 +80,7 @@ export function describeStanding({ weakestViolated, strongestPossible }: ModelSt
   return satisfied.length === 0 ? violates : `${violates}; satisfies ${listed(satisfied)}`
 }
 
-/** `a`, `a and b`, `a, b and c`. */
+/** Joins words as an English list: `a`, `a and b`, `a, b and c`. */
 export function listed(words: readonly string[]): string {
   if (words.length <= 1) return words.join('')
   return `${words.slice(0, -1).join(', ')} and ${words.at(-1)}`

@@ -65,7 +65,7 @@ export class ComponentSearch {
     })
   }
 
-  /** G0 and G1c. */
+  /** Finds cycles without anti-dependencies (G0 and G1c). */
   #searchWithoutAnti(): void {
     const parts = findComponents(this.#graph, this.#base, this.#effort)
     if (parts === undefined || parts.length === 0) return
@@ -81,7 +81,7 @@ export class ComponentSearch {
     }
   }
 
-  /** Cycles with one anti-dependency, or several that are not adjacent. */
+  /** Finds cycles with one anti-dependency, or with several that are not adjacent. */
   #searchNonadjacent(anti: number): void {
     const product = nonadjacentProduct(this.#without(anti))
     const parts = findComponents(product, 255, this.#effort)
@@ -99,7 +99,7 @@ export class ComponentSearch {
     if (parts !== undefined && parts.length > 0) this.#add(this.#shortestOf(product, anti, parts))
   }
 
-  /** Cycles with one anti-dependency, those of the weakest models first. */
+  /** Finds cycles with exactly one anti-dependency, starting with those that violate the weakest models. */
   #searchSingle(anti: number, partOf: Int32Array): boolean {
     const ranks = ranksOf(this.#graph, this.#base)
     const visible = this.#base & ~WW
@@ -147,7 +147,7 @@ export class ComponentSearch {
     return best
   }
 
-  /** Any cycle with anti-dependencies: there is one through each. */
+  /** Finds any cycle with anti-dependencies. Every anti-dependency inside a component is on such a cycle. */
   #searchAny(anti: number): void {
     const graph = this.#without(anti)
     const parts = findComponents(graph, 255, this.#effort)
@@ -163,7 +163,10 @@ export class ComponentSearch {
     return walk?.map(({ from, to, kinds }) => ({ from: from % nodes, to: to % nodes, kinds }))
   }
 
-  /** A short cycle over `allowed` edges through one with a kind of `through`, inside the components `parts`. */
+  /**
+   * Finds a short cycle within the components `parts`. It uses only edge kinds in `allowed`, and at least one edge of a kind
+   * in `through`.
+   */
   #shortest(
     graph: Graph,
     paths: PathFinder,
@@ -226,11 +229,11 @@ function membership(nodes: number, parts: readonly Int32Array[]): Int32Array {
 }
 
 export interface CycleOptions extends TransactionFacts {
-  /** Nodes below this are transactions, the others auxiliary. */
+  /** The number of transactions. Nodes numbered from here on are auxiliary. */
   readonly transactions: number
-  /** The graph has the order of each client's transactions. */
+  /** Whether the graph has edges for the order of each client's transactions. */
   readonly process: boolean
-  /** It has the order of real time. */
+  /** Whether the graph has edges for real-time order. */
   readonly realTime: boolean
   /** How many cycles of one name to look for. */
   readonly examplesMax: number

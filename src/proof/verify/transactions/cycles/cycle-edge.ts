@@ -1,8 +1,8 @@
 import type { DependencyKind } from '../graph/edge-kind.ts'
 
-/** One transaction comes before another, and why. */
+/** An edge of a cycle: transaction `from` must precede transaction `to`, for the given reason. */
 export interface CycleEdge {
-  /** A transaction, by index. */
+  /** The index of the earlier transaction. */
   readonly from: number
   readonly to: number
   readonly kind: DependencyKind
@@ -11,9 +11,9 @@ export interface CycleEdge {
 export const isRw = ({ kind }: CycleEdge): boolean => kind === 'rw' || kind === 'rw-predicate'
 export const isVisible = ({ kind }: CycleEdge): boolean => kind === 'wr' || kind === 'process'
 
-/** Every anti-dependency comes right after what its transaction must have seen: no prefix of the commits fits. */
+/** Whether the cycle violates prefix consistency: every anti-dependency directly follows an edge that implies visibility. */
 export const isPrefixCycle = (edges: readonly CycleEdge[]): boolean =>
   edges.every((edge, at) => !isRw(edge) || isVisible(edges.at(at - 1)!))
 
-/** Which order beside the dependencies a cycle may use. */
+/** The suffix of an anomaly name: the order, if any, that the cycle may use in addition to dependencies. */
 export type Suffix = '' | '-process' | '-realtime'

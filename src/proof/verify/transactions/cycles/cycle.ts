@@ -10,7 +10,7 @@ import type { TransactionFacts } from './transaction-facts.ts'
 export interface Cycle {
   readonly name: CycleAnomaly
   readonly edges: readonly CycleEdge[]
-  /** The weakest models that no history with this cycle comes from. */
+  /** The weakest models that this cycle rules out. */
   readonly rulesOut: readonly ConsistencyModel[]
 }
 
@@ -26,7 +26,8 @@ export function cycleOf(walk: readonly Step[], transactions: number, facts: Tran
       ? '-process'
       : ''
   const name = nameOf(edges, suffix)
-  // A transaction of unknown outcome is known to have committed where only commits are read; else it may have aborted.
+  // A transaction with an unknown outcome is known to have committed only in models that forbid reading uncommitted data. In
+  // weaker models it may have aborted, so its G0 cycle rules out only what G1c does.
   const isCertain = !name.startsWith('G0') || !edges.some(({ from }) => facts.isUnknown(from))
   const rulesOut = new Set(modelsRuledOutBy(isCertain ? name : `G1c${suffix}`))
   for (const model of furtherRuledOut(edges, suffix, facts)) rulesOut.add(model)
@@ -100,13 +101,13 @@ function nameOf(edges: readonly CycleEdge[], suffix: Suffix): CycleAnomaly {
   return item ? `G-nonadjacent-item${suffix}` : `G-nonadjacent${suffix}`
 }
 
-/** Begins with the transaction that was called first. */
+/** Rotates the cycle to start with the transaction that was called first. */
 function rotated(edges: readonly CycleEdge[]): readonly CycleEdge[] {
   const first = edges.reduce((least, { from }, at) => (from < edges[least]!.from ? at : least), 0)
   return [...edges.slice(first), ...edges.slice(0, first)]
 }
 
-/** The bits of the orders that a suffix allows. */
+/** Returns the edge kinds, as bits, of the orders that a suffix allows. */
 export function orderBits(suffix: Suffix): number {
   switch (suffix) {
     case '':

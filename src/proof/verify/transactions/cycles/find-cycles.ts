@@ -11,8 +11,8 @@ import { type Cycle, orderBits } from './cycle.ts'
 import type { Suffix } from './cycle-edge.ts'
 
 /**
- * Short cycles of each class that the graph has, the strictest classes first. A model that forbids a class of cycles is
- * violated exactly when one is returned that rules it out, unless the effort was spent.
+ * Finds short cycles of each class in the graph, strictest class first. Unless the budget runs out, a model that forbids a
+ * class of cycles is violated if and only if a returned cycle rules it out.
  */
 export function findCycles(graph: Graph, options: CycleOptions, effort: Effort): Cycle[] {
   const search = new Found(options)
@@ -39,7 +39,7 @@ function searchStage(
   const allowed = WW | WR | ANY_RW | PASS | orderBits(suffix)
   const components = findComponents(graph, allowed, effort)
   if (components === undefined || components.length === 0) return
-  // Small ones first: they are cheap, and their cycles are easy to follow.
+  // Search small components first: they are cheap, and their cycles are easy to follow.
   components.sort((left, right) => left.length - right.length)
   const numbers = new Int32Array(graph.nodes)
   for (const component of components) {
@@ -68,7 +68,7 @@ class Found {
     return !this.#mayTell(name) && modelsRuledOutBy(name).every((model) => this.#violated.has(model))
   }
 
-  /** Whether a cycle of this name may yet rule out what is claimed of single objects. */
+  /** Whether a cycle with this name could still refute the claimed single-object model. */
   #mayTell(name: CycleAnomaly): boolean {
     if (!isOfSteps(this.#claimed) || this.#violated.has(this.#claimed)) return false
     return isOrdered(name) && (this.#counts.get(name) ?? 0) < this.#examplesMax

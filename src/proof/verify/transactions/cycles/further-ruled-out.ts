@@ -62,7 +62,7 @@ function objectsRuledOut(edges: readonly CycleEdge[], facts: TransactionFacts): 
       case 'wr':
         return ['PRAM', 'writes-follow-reads']
       case 'rw':
-        // It may have read what it wrote before it missed it.
+        // The client may also have read its own write before it missed it.
         return ['read-your-writes', ...missedAgain(edges, facts)]
     }
   }
@@ -88,7 +88,10 @@ function isFlow(edges: readonly CycleEdge[], { operationsOf, reasonFor }: Transa
   })
 }
 
-/** What is ruled out where a transaction missed what another, before it by an order alone, had read. */
+/**
+ * Returns the models ruled out when a transaction misses a write that an earlier transaction had read, where only process
+ * order or real time makes that one earlier.
+ */
 function missedAgain(
   edges: readonly CycleEdge[],
   { operationsOf, reasonFor }: TransactionFacts,
@@ -108,7 +111,7 @@ function missedAgain(
   return [...models]
 }
 
-/** Whether a step is of the key and value that a reason ends with, or of a list with that value. */
+/** Whether a step has the reason's key and its `after` value, either as the whole value or as a list element. */
 function shows({ key, value }: MicroOperation, { key: ofKey, after }: Reason): boolean {
   if (value === undefined || !equalValues(key, ofKey)) return false
   return Array.isArray(value)
@@ -116,7 +119,10 @@ function shows({ key, value }: MicroOperation, { key: ofKey, after }: Reason): b
     : equalValues(value, after)
 }
 
-/** Whether all but one missed write is by one client, even where its transactions read of each other too. */
+/**
+ * Whether the walk shows a client missing its own write: one anti-dependency, and otherwise only process order. This holds
+ * even if those transactions also read from each other.
+ */
 export function missesOwnWrite(walk: readonly Step[]): boolean {
   const others = walk.filter(({ kinds }) => (kinds & (PROCESS | PASS)) === 0)
   return others.length === 1 && others[0]!.kinds === RW && walk.some(({ kinds }) => (kinds & PROCESS) !== 0)

@@ -2,16 +2,16 @@ import { ANY_RW, PASS, PROCESS, REAL_TIME, WR, WW } from '../graph/edge-kind.ts'
 import { type Graph, GraphBuilder } from '../graph/graph.ts'
 
 /**
- * Graphs of twice the nodes, whose second half stands for the same nodes reached in another way. A cycle in one of them
- * is a cycle of a class in the graph itself, so that finding components decides the class in linear time.
+ * Product graphs, which have two copies of each node; the second copy records how the node was reached. A cycle in a product
+ * graph corresponds to a cycle of a specific class in the original, so finding components detects that class in linear time.
  */
 
 /**
- * Cycles whose anti-dependencies are not adjacent: a node of the second half was reached by one, and none leads on from
- * it. Snapshot isolation forbids just these (Cerone and Gotsman, "Analysing Snapshot Isolation", PODC 2016). Why: a
- * transaction takes its snapshot at a time s and commits at c > s. An edge of any other kind says that the first's c is
- * before the second's s; `rw` says that the first's s is before the second's c. So another edge with `rw` after it leads
- * from c to c, as another edge alone does, and a cycle of those would have a time before itself.
+ * Builds the product graph for cycles whose anti-dependencies are not adjacent. The second copy of a node is reached by an
+ * anti-dependency, and no anti-dependency leaves it. Snapshot isolation forbids exactly these cycles (Cerone and Gotsman,
+ * "Analysing Snapshot Isolation", PODC 2016). Reason: a transaction takes its snapshot at time s and commits at c > s. An
+ * `rw` edge means that the source's s precedes the target's c, and any other edge that the source's c precedes the target's
+ * s. So any other edge, alone or followed by `rw`, orders two commit times, and a cycle of them is impossible.
  */
 export function nonadjacentProduct(graph: Graph): Graph {
   return product(graph, (add, from, to, kinds, half) => {
@@ -22,9 +22,10 @@ export function nonadjacentProduct(graph: Graph): Graph {
 }
 
 /**
- * Cycles whose anti-dependencies each come right after a read dependency or order: a node of the second half was reached
- * by one of those. Prefix consistency forbids just these: as above, but that `ww` only says c before c, because commits
- * are not refused for what came in between. (Tests hold both against every order there is.)
+ * Builds the product graph for cycles in which each anti-dependency directly follows a read dependency or an order edge,
+ * which lead to the second copy of a node. Prefix consistency forbids exactly these cycles. The argument is that of
+ * `nonadjacentProduct`, except that `ww` only orders two commit times, because write conflicts do not abort a transaction.
+ * Tests compare both products with an exhaustive search.
  */
 export function prefixProduct(graph: Graph): Graph {
   return product(graph, (add, from, to, kinds, half) => {

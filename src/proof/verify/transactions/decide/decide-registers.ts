@@ -13,32 +13,32 @@ import type { Transaction } from '../transaction.ts'
 import { decidedByReads, registerLevels } from './register-levels.ts'
 
 export interface DecideOptions {
-  /** The model that was asked for. */
+  /** The requested consistency model. */
   readonly asked: ConsistencyModel
-  /** What is known to be violated already. */
+  /** The models that are already known to be violated. */
   readonly ruledOut: readonly ConsistencyModel[]
   readonly initial: HistoryValue
   /** Whether the initial value comes before all others. */
   readonly initialState: boolean
-  /** Whether the order of the events is that of time. */
+  /** Whether the events are in real-time order. */
   readonly hasTime: boolean
   /** Whether there are predicate dependencies. The search ignores them, so it can then only refute. */
   readonly hasPredicates: boolean
-  /** Whether the asked model holds if the versions of each key came in the order in which their transactions returned. */
+  /** Whether the requested model holds if each key's versions are ordered by when their transactions returned. */
   readonly holdsByReturns: () => boolean
 }
 
 export interface Decided {
-  /** What the history certainly satisfies. */
+  /** The models that the history certainly satisfies. */
   readonly satisfied: ReadonlySet<ConsistencyModel>
-  /** Why the history violates other models, although no known dependency shows it. */
+  /** Evidence that the history violates further models, which no known dependency shows. */
   readonly refutations: readonly Refutation[]
-  /** Whether the budget ended a search for the model that was asked for. */
+  /** Whether the budget ran out during a search for the requested model. */
   readonly isSpent: boolean
 }
 
 export interface Refutation {
-  /** The weakest models that it rules out. */
+  /** The weakest models that this refutation rules out. */
   readonly models: readonly ConsistencyModel[]
   readonly name: CycleAnomaly
   readonly explanation: string
@@ -220,7 +220,7 @@ const singles: Readonly<Partial<Record<CycleAnomaly, CycleAnomaly>>> = {
   'G-nonadjacent-item-realtime': 'G-single-item-realtime',
 }
 
-/** What the anomaly is called where a single write was missed. */
+/** Returns the name that the anomaly has when only one write was missed. */
 const withOneMissed = (anomaly: CycleAnomaly): CycleAnomaly => singles[anomaly] ?? anomaly
 
 /** If the initial value can be written again, a read of it carries no information. */

@@ -3,7 +3,7 @@ import type { IsolationLevel } from '../../isolation/isolation-level.ts'
 import type { CycleAnomaly } from '../consistency/anomaly-name.ts'
 import type { ConsistencyModel } from '../consistency/consistency-model.ts'
 
-/** How a model is decided for registers, and what a history that violates it shows. */
+/** Describes how a model is decided for registers, and which anomaly a violation is reported as. */
 export interface RegisterLevel {
   readonly level: IsolationLevel
   readonly kept: KeptOrder

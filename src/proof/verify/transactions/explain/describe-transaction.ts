@@ -2,7 +2,7 @@ import type { HistoryValue } from '../../history/event.ts'
 import { formatValue } from '../../history/value/format-value.ts'
 import type { MicroOperation, Transaction } from '../transaction.ts'
 
-/** `read 5 = [1, 2] · append 5 ← 3`, cut to the width. */
+/** Formats a transaction's steps, such as `read 5 = [1, 2] · append 5 ← 3`, truncated to `width`. */
 export function describeSteps({ operations }: Transaction, width: number): string {
   let text = ''
   for (const operation of operations) {
@@ -33,7 +33,7 @@ export function shortValue(value: HistoryValue | undefined): string {
   return formatValue(value.slice(-4), { charactersMax: 36 }).replace('[', '[… ')
 }
 
-/** `event 12, process 3`. */
+/** Locates a transaction in the history, such as `event 12, process 3`. */
 export function describeLocation({ call, process, outcome }: Transaction): string {
   const ending = outcome === 'ok' ? '' : outcome === 'failed' ? ', aborted' : ', outcome unknown'
   return `event ${call}, process ${process}${ending}`

@@ -10,7 +10,7 @@ import { describeLocation, describeSteps } from './describe-transaction.ts'
 /** Leaves two columns of an 80-column terminal free. */
 const WIDTH = 78
 
-/** A cycle in sentences, one to a line, and as a picture of at most 78 columns. */
+/** The explanation of a cycle: one sentence per line, and a drawing of at most 78 columns. */
 export interface Explained {
   readonly explanation: string
   readonly drawing: string
@@ -108,7 +108,7 @@ const titles = {
   G2: 'A cycle with missed writes, by predicate too (G2)',
 } as const
 
-/** Transactions one below the other, T1 first, with their steps. */
+/** Draws transactions and their steps vertically, starting with T1. */
 export function drawTransactions(transactions: readonly Transaction[]): string {
   return transactions
     .flatMap((transaction, at) => [

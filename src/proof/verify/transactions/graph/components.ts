@@ -2,14 +2,15 @@ import type { Effort } from '../effort.ts'
 import type { Graph } from './graph.ts'
 
 /**
- * The strongly connected components of more than one node, over the edges with a kind in `allowed`: Tarjan (1972), with
- * a stack of its own so that a long history does not overflow the program's. Undefined when the effort is spent.
+ * Finds the strongly connected components with more than one node, using only edge kinds in `allowed`. This is Tarjan's
+ * algorithm (1972) with an explicit stack, so that a long history cannot overflow the call stack. Returns undefined if the
+ * budget runs out.
  */
 export function findComponents(graph: Graph, allowed: number, effort: Effort): Int32Array[] | undefined {
   const { nodes, offsets, targets, kinds } = graph
   if (!effort.spend(nodes + targets.length)) return undefined
   const components: Int32Array[] = []
-  /** 0 before it is seen; when its component is complete, more than any number of a node. */
+  /** Each node's visit number: 0 until it is visited, and higher than any visit number once its component is complete. */
   const order = new Int32Array(nodes)
   const low = new Int32Array(nodes)
   const next = new Int32Array(nodes)

@@ -30,7 +30,7 @@ const names: readonly (readonly [bit: number, name: DependencyKind])[] = [
   [RW_PREDICATE, 'rw-predicate'],
 ]
 
-/** The kind that an edge of these bits is shown as. */
+/** Returns the kind that is displayed for an edge with these bits. */
 export function dependencyKind(bits: number): DependencyKind {
   return names.find(([bit]) => (bits & bit) !== 0)?.[1] ?? 'realtime'
 }

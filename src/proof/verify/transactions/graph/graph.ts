@@ -12,7 +12,7 @@ export interface Graph {
   readonly kinds: Uint8Array
 }
 
-/** Collects edges in any order; edges between the same nodes become one, with the kinds of all. */
+/** Collects edges in any order. Parallel edges are merged into one that has all their kinds. */
 export class GraphBuilder {
   #nodes: number
   #edges = 0
@@ -31,7 +31,7 @@ export class GraphBuilder {
     return this.#nodes
   }
 
-  /** What the graph will hold, in bytes, while it is built. */
+  /** The memory, in bytes, that building the graph will need. */
   get memoryBytes(): number {
     return this.#from.length * 9 + this.#edges * 5 + this.#nodes * 8
   }
@@ -74,7 +74,7 @@ export class GraphBuilder {
   }
 }
 
-/** In place: the rows only get shorter. */
+/** Merges parallel edges. This works in place, because rows only get shorter. */
 function mergeParallel({ nodes, offsets, targets, kinds }: Graph): Graph {
   /**
    * The index of the edge to each node in the current row. Indexes from earlier rows are lower than the row's

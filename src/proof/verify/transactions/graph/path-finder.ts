@@ -2,7 +2,7 @@ import type { Effort } from '../effort.ts'
 import { PASS } from './edge-kind.ts'
 import type { Graph } from './graph.ts'
 
-/** One step of a path: an edge with the kinds that it was taken for. */
+/** One edge of a path, with the edge kinds that allowed the path to use it. */
 export interface Step {
   readonly from: number
   readonly to: number
@@ -12,7 +12,7 @@ export interface Step {
 export interface PathLimits {
   /** The maximum number of edges. A path through auxiliary nodes counts as one. */
   readonly lengthMax: number
-  /** Nodes in an order that every allowed edge goes along: what comes after the goal cannot lead to it. */
+  /** A topological ranking over the allowed edges. Nodes ranked after the goal cannot reach it, and are skipped. */
   readonly ranks?: Int32Array | undefined
 }
 
@@ -33,7 +33,7 @@ export class PathFinder {
     this.#cameFrom = new Int32Array(graph.nodes)
   }
 
-  /** A shortest path over edges with a kind in `allowed`; undefined when there is none within the limits or effort. */
+  /** Finds a shortest path over edge kinds in `allowed`. Returns undefined if there is none within the limits or the budget. */
   find(from: number, to: number, allowed: number, { lengthMax, ranks }: PathLimits): Step[] | undefined {
     const search = ++this.#search
     const seen = this.#seen

@@ -6,7 +6,10 @@ export interface Subgraph extends Graph {
   readonly names: Int32Array
 }
 
-/** The part of a graph on `members`, with the kinds of edges in `allowed`. `numbers` is scratch of all its nodes. */
+/**
+ * Returns the subgraph induced by `members`, keeping only edge kinds in `allowed`. `numbers` is a scratch array with one
+ * entry per node of `graph`.
+ */
 export function subgraph(graph: Graph, members: Int32Array, allowed: number, numbers: Int32Array): Subgraph {
   const names = members.slice().sort()
   for (let node = 0; node < names.length; node++) numbers[names[node]!] = node + 1

@@ -1,11 +1,11 @@
 import type { KeyOrder, ListObservations } from './observe-lists.ts'
 
-/** Whether the element at this place of the order was appended by what committed, or may have. */
+/** Whether the append belongs to a transaction that committed, or may have committed. */
 export function isLive({ transactions, appends }: ListObservations, append: number): boolean {
   return append >= 0 && transactions[appends.transaction[append]!]!.outcome !== 'failed'
 }
 
-/** The last append of the order that committed, or may have; -1 if there is none. */
+/** Returns the last append in the key's order whose transaction committed or may have; -1 if there is none. */
 export function lastLive(observed: ListObservations, order: KeyOrder): number {
   for (let place = order.appends.length - 1; place >= 0; place--) {
     if (isLive(observed, order.appends[place]!)) return order.appends[place]!

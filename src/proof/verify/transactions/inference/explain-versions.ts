@@ -6,12 +6,12 @@ import { FOLLOWS_READ, hasHappened, LINEARIZABLE, leaves, SEQUENTIAL } from './v
 /** The evidence and the assumption that order one version before another. */
 export interface VersionWitness {
   readonly assumption: 'writes-follow-reads' | 'sequential' | 'linearizable'
-  /** The touch that had the earlier version, and the one that had the later. */
+  /** The indexes of the touches (accesses to the key) that had the earlier and the later version. */
   readonly earlier: number
   readonly later: number
 }
 
-/** What an edge from one version to another of the same key came from. */
+/** Finds the evidence for an edge between two versions of the same key. */
 export function versionWitness(
   observed: RegisterObservations,
   kinds: number,
@@ -24,7 +24,7 @@ export function versionWitness(
   return undefined
 }
 
-/** A clause; `nameOf` says what transactions are called in it. */
+/** Describes the evidence as a clause of a sentence. `nameOf` formats a transaction. */
 export function describeWitness(
   observed: RegisterObservations,
   { assumption, earlier, later }: VersionWitness,

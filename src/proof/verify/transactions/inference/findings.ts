@@ -3,7 +3,7 @@ import type { DirectAnomaly } from '../consistency/anomaly-name.ts'
 /** An anomaly that was seen without a cycle. */
 export interface Finding {
   readonly name: DirectAnomaly
-  /** The transactions that take part, by index. */
+  /** The indexes of the transactions involved. */
   readonly transactions: readonly number[]
   readonly explanation: string
 }
@@ -22,7 +22,7 @@ export class Findings {
     return this.#counts
   }
 
-  /** Whether one more of this name would be kept: others need no explanation. */
+  /** Whether another finding with this name would be kept. If not, the caller need not build its explanation. */
   isShown(name: DirectAnomaly): boolean {
     return (this.#counts.get(name) ?? 0) < this.#examplesMax
   }

@@ -10,27 +10,27 @@ export interface SupposedOrder {
 
 /** The dependencies that can be inferred between the transactions of a history. */
 export interface Inference {
-  /** Nodes are the transactions by index, auxiliary nodes after them. */
+  /** The dependency graph. Its first nodes are the transactions, by index, and the rest are auxiliary. */
   readonly graph: GraphBuilder
   readonly findings: Findings
   /** Whether the order of the committed writes of every key is known. */
   readonly isOrderKnown: boolean
   /** Adds transitive edges between the transactions in cycles, where that reveals stricter anomalies. */
   readonly linkMissed?: (isMember: Uint8Array) => void
-  /** Why there is an edge of this kind. */
+  /** Returns the reason for an edge of this kind between two transactions. */
   reasonFor(from: number, to: number, kind: DependencyKind): Reason | undefined
 }
 
-/** What an edge was inferred from. */
+/** The evidence from which an edge was inferred. */
 export interface Reason {
   /** The key that both transactions touched. */
   readonly key: HistoryValue
-  /** What the first wrote, or read; undefined where the key was not written yet. */
+  /** The value that the first transaction wrote or read; undefined if the key had not been written yet. */
   readonly before: HistoryValue | undefined
-  /** What the second wrote, or read. */
+  /** The value that the second transaction wrote or read. */
   readonly after: HistoryValue
-  /** A clause that completes `T1 < T2, because …`, with the names of both put in. */
+  /** Returns a clause that completes `T1 < T2, because …`, given the names of both transactions. */
   explain(from: string, to: string): string
-  /** The same in a few words, for the drawing. */
+  /** A short form of the explanation, for the drawing. */
   readonly label: string
 }

@@ -21,7 +21,7 @@ export class ValueMap<Item> {
   }
 }
 
-/** Keys of a history as numbers from 0 on. */
+/** Numbers the keys of a history consecutively from 0. */
 export class KeyNumbers {
   readonly #numbers = new ValueMap<number>()
   readonly values: HistoryValue[] = []

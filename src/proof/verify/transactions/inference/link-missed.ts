@@ -66,7 +66,7 @@ function linkKey(
       graph.add(reader, chain[first]!, RW)
       continue
     }
-    // What comes after its own append does so by write dependencies.
+    // Stop at the reader's own append: write dependencies already order the later appends after it.
     for (let at = first; at < writers.length && at < first + DIRECT_EDGES_MAX; at++) {
       if (writers[at] === reader) break
       graph.add(reader, writers[at]!, RW)
@@ -83,7 +83,7 @@ function addChain(graph: GraphBuilder, writers: readonly number[], chain: number
   }
 }
 
-/** The first of the sorted places that is not before `place`. */
+/** Returns the index of the first entry of the sorted `places` that is at least `place`. */
 function firstFrom(places: readonly number[], place: number): number {
   let low = 0
   let high = places.length

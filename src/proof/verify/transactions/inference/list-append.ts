@@ -126,7 +126,7 @@ function linkLast(
   if (observed.appends.isIntermediate[last]!) addIntermediate(observed, order, reader, last)
 }
 
-/** The append after the first `version` elements, passing over what aborted; -1 at the end. */
+/** Returns the append after the first `version` elements, skipping aborted ones; -1 at the end. */
 function nextLive(observed: ListObservations, order: KeyOrder, version: number): number {
   for (let place = version; place < order.appends.length; place++) {
     if (isLive(observed, order.appends[place]!)) return order.appends[place]!
@@ -172,7 +172,7 @@ function linkUnread(
 ): void {
   const { appends, keys } = observed
   for (const [key, order] of keys.entries()) {
-    // Only where every read fits the order is an append outside of it a later one.
+    // An append that was never read is known to be later only if every read fits the key's order.
     if (!order.isWhole || unread[key]!.length === 0) continue
     const last = lastLive(observed, order)
     if (last >= 0) linkAll(graph, [appends.transaction[last]!], unread[key]!, WW)
@@ -181,8 +181,8 @@ function linkUnread(
 }
 
 /**
- * A reader that saw one append of a transaction and missed another comes before it, even where others appended in
- * between: that edge makes the fractured read a cycle of two.
+ * Adds an edge from a reader to a transaction of which it saw one append and missed another, even if others appended in
+ * between. That edge turns the fractured read into a cycle of length two.
  */
 function linkFractured(graph: GraphBuilder, { transactions, reads, appends, keys }: ListObservations): void {
   const firstAppend = firstOf(appends.transaction, transactions.length)

@@ -8,8 +8,8 @@ import { Findings } from './findings.ts'
 import { KeyNumbers, ValueMap } from './interner.ts'
 
 /**
- * What a history of appends and reads of lists says of one key: the order of its versions is the longest list that was
- * read, since no element ever moves (Kingsbury and Alvaro, "Elle", VLDB 2020, on traceability).
+ * The version order of one key in a list-append history. It is the longest list that was read, because elements never move
+ * (Kingsbury and Alvaro, "Elle", VLDB 2020, on traceability).
  */
 export interface KeyOrder {
   readonly key: HistoryValue
@@ -19,13 +19,13 @@ export interface KeyOrder {
   reader: number
   /** The longest list that ended with the reader's own elements. */
   ownRead: OwnRead | undefined
-  /** Whether every read fits into this order, so that what is not in it comes after it. */
+  /** Whether every read is consistent with this order. If so, appends that it lacks come after it. */
   isWhole: boolean
-  /** The append of each element, by number; -1 for garbage. */
+  /** The index of the append that wrote each element; -1 if no transaction appended it. */
   appends: Int32Array
-  /** Whether one of the appends is of a transaction that aborted. */
+  /** Whether any of these appends belongs to an aborted transaction. */
   hasAborted: boolean
-  /** Numbers of all appends to the key. */
+  /** Maps each element appended to this key to the index of its append. */
   readonly appendOf: ValueMap<number>
 }
 
@@ -61,25 +61,25 @@ export interface Appends {
   readonly element: HistoryValue[]
   /** Whether the transaction appended to the key again afterwards. */
   readonly isIntermediate: boolean[]
-  /** The number of what the transaction appended to the key before; -1 for nothing. */
+  /** The index of the same transaction's previous append to the key; -1 if there is none. */
   readonly previous: number[]
   /** The 0-based position in the key's order; -1 if it was never read. */
   place: Int32Array
 }
 
-/** A history of list-append with the orders of its versions. */
+/** A list-append history, with the version order of each key. */
 export interface ListObservations {
   readonly transactions: readonly Transaction[]
   readonly keys: readonly KeyOrder[]
   readonly reads: Reads
   readonly oddReads: readonly OddRead[]
   readonly appends: Appends
-  /** Read and next append of the same transaction at the same key: [read, append], numbers in turn. */
+  /** Alternating read and append indexes: a read, then the same transaction's next append to that key. */
   readonly updates: readonly number[]
   readonly findings: Findings
 }
 
-/** Reads the steps and finds the orders; undefined when the effort is spent. */
+/** Collects the reads and appends, and derives each key's version order. Returns undefined if the budget runs out. */
 export function observeLists(
   transactions: readonly Transaction[],
   examplesMax: number,
@@ -303,7 +303,10 @@ class ListObserver {
     }
   }
 
-  /** What a transaction appends to a key comes in its own order, whatever else becomes of it. */
+  /**
+   * Reports an append that was read without the same transaction's previous append. A transaction's appends to a key stay in
+   * order, whatever its outcome.
+   */
   #requirePrevious({ elements, key, reader }: KeyOrder, append: number): void {
     const { place, element, previous, transaction } = this.#appends
     const before = previous[append]!

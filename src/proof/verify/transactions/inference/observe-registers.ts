@@ -21,21 +21,21 @@ export interface Versions {
 export interface Touches {
   readonly transaction: number[]
   readonly key: number[]
-  /** Version that it read first, before any write of its own; -1 for none. */
+  /** The version that the transaction read before its first write of the key; -1 if there is none. */
   readonly read: number[]
   /** A second, different version that it read, if it contradicts itself; otherwise -1. */
   readonly readAgain: number[]
-  /** Version that it wrote last; -1 for none. */
+  /** The version that the transaction wrote last; -1 if there is none. */
   readonly written: number[]
 }
 
-/** Reads of others' versions that no touch has, because the transaction contradicts itself by them. */
+/** Reads of other transactions' versions that contradict the reader's own earlier steps, and so belong to no touch. */
 export interface OddReads {
   readonly transaction: number[]
   readonly version: number[]
 }
 
-/** A history of rw-register. */
+/** The versions and accesses observed in an rw-register history. */
 export interface RegisterObservations {
   readonly transactions: readonly Transaction[]
   readonly keys: readonly HistoryValue[]
@@ -71,7 +71,7 @@ class RegisterObserver {
   readonly #oddReads: OddReads = { transaction: [], version: [] }
   readonly observations: RegisterObservations
 
-  // The touch and the known version of the transaction at hand, by the key's number.
+  // The current transaction's touch and known version for each key, indexed by key number.
   readonly #touchOf: number[] = []
   readonly #known: number[] = []
   readonly #lastWriter: number[] = []
@@ -187,7 +187,7 @@ class RegisterObserver {
     return `read ${formatValue(this.#versions.value[version])} at key ${key}`
   }
 
-  /** What a commit wrote, or may have, or the initial value. */
+  /** Whether the version is an initial value, or was written by a transaction that committed or may have. */
   #isCommitted(version: number): boolean {
     const writer = this.#versions.writer[version]!
     return writer < 0
@@ -250,7 +250,7 @@ function wrongStep({ call }: Transaction): HistoryError {
   })
 }
 
-/** The versions that a transaction read from outside at one key: one, or two where it contradicts itself. */
+/** Returns the versions of one key that a transaction read from other transactions: one, or two if it contradicts itself. */
 export function readsOf({ touches }: RegisterObservations, touch: number): readonly number[] {
   const [read, again] = [touches.read[touch]!, touches.readAgain[touch]!]
   if (read < 0) return []

@@ -89,9 +89,9 @@ function describe({ observed }: VersionOrder, version: number) {
   return { key, value: versions.value[version]!, where: `key ${short(key)}` }
 }
 
-/** Why a version comes before another of the same key, if it is known to. */
+/** The reason why one version of a key is known to precede another. */
 interface Why {
-  /** A clause of its own, with the names of the two transactions put in. */
+  /** Returns the reason as a clause, given the names of both transactions. */
   explain(first: string, second: string): string
   /** Whether the clause describes the writes of both transactions. */
   readonly isOfWrites: boolean

@@ -19,7 +19,7 @@ import {
   type VersionOrder,
 } from './version-order.ts'
 
-/** What is known of the registers besides the values that were read. */
+/** Assumptions about the registers, in addition to the values that were read. */
 export interface RegisterOptions {
   /** A key's value before its first write (default null, for absent). */
   readonly initial?: HistoryValue
@@ -34,9 +34,9 @@ export interface RegisterOptions {
 }
 
 /**
- * The dependencies of a history of registers. A read says whose value it was (wr). The order of versions is known in
- * part only, by what the options allow to infer; ww and rw follow from it (Elle, VLDB 2020, on recoverability).
- * Undefined when the effort is spent.
+ * Infers the dependencies of a register history. Each read identifies its writer (wr). The version order is known only as
+ * far as the options allow it to be inferred, and ww and rw edges follow from it (Elle, VLDB 2020, on recoverability).
+ * Returns undefined if the budget runs out.
  */
 export function inferRegisters(
   transactions: readonly Transaction[],
@@ -169,8 +169,9 @@ function linkInitial(
 }
 
 /**
- * The writers of the versions that come next, passing over those that aborted or were never written. Where only the
- * reader's own write says so, the read dependency says more than a write dependency would.
+ * Returns the writers of the next versions, skipping versions that aborted or were never written. Writers that follow only
+ * because they read this version are listed in `followsRead`: their read dependency is more informative than a write
+ * dependency.
  */
 function nextLive(
   { graph, observed }: VersionOrder,

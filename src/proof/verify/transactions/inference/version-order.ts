@@ -2,7 +2,7 @@ import type { Graph, GraphBuilder } from '../graph/graph.ts'
 import type { Transaction } from '../transaction.ts'
 import type { RegisterObservations } from './observe-registers.ts'
 
-/** Why one version of a register is taken to come before another, as bits. */
+/** The reasons for ordering one version of a register before another, as bit flags. */
 export const FOLLOWS_READ = 1
 export const SEQUENTIAL = 2
 export const LINEARIZABLE = 4
@@ -46,8 +46,8 @@ export function addLinearizableKeys(graph: GraphBuilder, observed: RegisterObser
 }
 
 /**
- * The reduction of an interval order: a touch follows those that returned before its call, but not those that returned
- * before the call of another of them, which it follows through that one.
+ * Adds the transitive reduction of real-time order: each touch gets an edge from the touches that returned before its call,
+ * except those that already precede another of them.
  */
 function addRealTime(graph: GraphBuilder, observed: RegisterObservations, byCall: readonly number[]): void {
   const transactionOf = (touch: number): Transaction =>
@@ -103,7 +103,7 @@ export function leaves({ touches }: RegisterObservations, touch: number): number
   return touches.written[touch]! >= 0 ? touches.written[touch]! : touches.read[touch]!
 }
 
-/** Whether the transaction committed, by what is known. */
+/** Whether the transaction is known to have committed. */
 export function hasHappened(
   { touches, transactions, wasRead }: RegisterObservations,
   touch: number,
@@ -112,7 +112,7 @@ export function hasHappened(
   return transactions[transaction]!.outcome === 'ok' || wasRead[transaction] !== 0
 }
 
-/** What is known of the order of the versions of all keys. */
+/** The known part of the version order of all keys. */
 export interface VersionOrder {
   readonly observed: RegisterObservations
   /** The graph of versions. Initial versions have no edges. */

@@ -86,7 +86,7 @@ export abstract class CheckedOutConnection extends EventEmitter {
   }
 }
 
-/** What `query` returns when it was given a callback. */
+/** Builds the object that `query` returns when it is given a callback. */
 export function commandOf(result: Promise<StatementResult>, callback: Callback): EventEmitter {
   const command = new EventEmitter()
   const end = (error: Error | null, rows?: unknown, fields?: unknown): void => {

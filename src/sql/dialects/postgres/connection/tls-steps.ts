@@ -2,7 +2,7 @@ import { parameterOf } from './postgres-url.ts'
 
 /** One way to connect to a host. A later step is tried only if the previous one failed in the way that it expects. */
 export interface TlsStep {
-  /** In libpq's meaning. Undefined leaves the decision to the `ssl` setting of pg. */
+  /** The `sslmode`, as libpq defines it. Undefined leaves the decision to the `ssl` setting of pg. */
   readonly sslmode: string | undefined
   readonly follows?: (error: unknown) => boolean
   /** Logged when this step succeeds, because pg alone would have refused the connection. */

@@ -4,7 +4,7 @@ import { isTransientServerError } from '../server-errors.ts'
 import { clientSettingsOf, parameterOf, serverNameOf, splitHosts } from './postgres-url.ts'
 import { type TlsStep, tlsStepsOf } from './tls-steps.ts'
 
-/** What `pg` exports. */
+/** The type of the `pg` module. */
 export type Driver = typeof pg
 
 export interface UrlPool {

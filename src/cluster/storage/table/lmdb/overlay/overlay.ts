@@ -13,7 +13,7 @@ export interface OverlayView {
   before(key: Uint8Array | undefined): IterableIterator<readonly [string, RowChange]>
 }
 
-/** What an overlay held when it was frozen. */
+/** The contents of an overlay at the time it was frozen. */
 export interface FrozenOverlay extends OverlayView {
   /** Releases the view, which must not be used afterwards. */
   close(): void

@@ -18,7 +18,7 @@ export class RowIndex {
   #mask: number
   #count = 0
 
-  /** With room for `countExpected` keys. */
+  /** Creates an index with capacity for `countExpected` keys. */
   constructor(arena: RowArena, countExpected: number) {
     this.#arena = arena
     let capacity = CAPACITY_MIN

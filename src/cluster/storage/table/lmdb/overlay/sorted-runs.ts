@@ -173,7 +173,7 @@ export function* inReverse(
 
 interface Head {
   readonly run: SortedRun
-  /** Larger means newer. */
+  /** The run's sequence number; a larger one is newer. */
   readonly age: number
   at: number
 }
