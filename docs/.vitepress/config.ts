@@ -53,7 +53,7 @@ export default defineConfig({
     ],
     sidebar: sections.map(({ title, entries }, index) => ({
       text: title,
-      // The section of the current page opens by itself.
+      // The section of the current page opens automatically.
       collapsed: index > 0,
       items: entries.map(sidebarItem),
     })),

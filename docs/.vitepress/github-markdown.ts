@@ -13,6 +13,8 @@ export function githubMarkdown(md: MarkdownRenderer): void {
     if (page === undefined) return
     for (const token of tokens.flatMap((each) => [each, ...(each.children ?? [])])) {
       if (token.type.startsWith('html_') && !HTML.test(token.content)) token.type = 'text'
+      // Screen readers and font fallback need the language, and VitePress sets it only for a whole folder.
+      if (page.endsWith('.ko.md') && token.block && token.nesting === 1) token.attrSet('lang', 'ko')
       const attribute = token.type === 'link_open' ? 'href' : token.type === 'image' ? 'src' : undefined
       const href = attribute && token.attrGet(attribute)
       if (!attribute || !href || href.startsWith('#')) continue
@@ -23,6 +25,11 @@ export function githubMarkdown(md: MarkdownRenderer): void {
       token.attrSet(attribute, token.type === 'image' ? image : `/${pageOf(target.path)}${anchor}`)
     }
   })
+
+  // A browser would break the line between `--` and the name of a flag.
+  const renderCode = md.renderer.rules.code_inline!
+  md.renderer.rules.code_inline = (...args) =>
+    renderCode(...args).replace(/(?<=[> ])--[a-z][a-z\d-]*/g, '<span class="cli-flag">$&</span>')
 
   // Vue would evaluate `{{ … }}`.
   for (const type of ['text', 'code_inline']) {
