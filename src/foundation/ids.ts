@@ -4,7 +4,10 @@ export type Branded<Value, Name extends string> = Value & { readonly [brand]: Na
 
 /** A cluster member, from 1. An ID is never reused after its member is removed. */
 export type NodeId = Branded<number, 'NodeId'>
-/** A Raft group; a node hosts many. 0 is the system group. */
+/**
+ * The id of a Raft group; a node hosts many. Group 0 is the system group, also called the first group. It holds the
+ * membership, the keyspace settings, the leases, and every keyspace that is not stored elsewhere.
+ */
 export type GroupId = Branded<number, 'GroupId'>
 /** A Raft term, from 0 (before the first election). */
 export type Term = Branded<number, 'Term'>

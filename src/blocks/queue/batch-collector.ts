@@ -23,7 +23,7 @@ export interface WorkManyOptions<Data = unknown> extends WorkOptions<Data> {
   readonly concurrency?: number
 }
 
-/** Nothing if all jobs are done, or one outcome for each job, as from `Promise.allSettled`. */
+/** The handler's result: undefined if all jobs are done, or one outcome per job, as from `Promise.allSettled`. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a handler without a return statement has the type void.
 export type BatchOutcomes<Result> = readonly PromiseSettledResult<Result>[] | void
 

@@ -12,7 +12,7 @@ export class ConcurrencySlots {
     return Math.max(0, this.#limit - this.#used)
   }
 
-  /** Slots that are in use stay so, even above the new limit. */
+  /** Changes the limit. Slots that are in use remain in use, even above the new limit. */
   resize(limit: number): void {
     this.#limit = limit
     this.wake()

@@ -86,7 +86,7 @@ export function withdraw(runtime: BlockRuntime, queue: string, job: StoredJob): 
   const operations = dequeue(runtime, queue, job)
   if (job.group === undefined || isDue(job, 0)) return operations
   const hash = hashOf(job.group)
-  // Another job may share the turn. The notice has it written again.
+  // Another job may share this turn row. The notice makes a worker write the turn again if so.
   return [...operations, { kind: 'delete', key: turnKey(queue, turnFor(hash, job)) }, putNotice(queue, hash)]
 }
 

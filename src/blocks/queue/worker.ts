@@ -211,7 +211,7 @@ export class Worker<Data, Result> implements AsyncDisposable {
   }
 }
 
-/** `more` names the options that the call has beside those of `queue.work`. */
+/** Validates worker options. `more` lists the options that the caller accepts in addition to those of `queue.work`. */
 export function checkWorkOptions<Data>(
   context: BlockContext,
   call: string,

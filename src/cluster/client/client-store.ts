@@ -55,7 +55,7 @@ import { requestRemoval } from './request-removal.ts'
 
 /**
  * Implements the key-value port on a cluster by routing each key to its Raft group. Most keys belong to the
- * first group; the client learns of other groups when a node refuses a key.
+ * system group; the client learns of other groups when a node refuses a key.
  */
 export class ClientStore implements KeyValueStore {
   readonly guarantees: Guarantees
@@ -71,7 +71,7 @@ export class ClientStore implements KeyValueStore {
     ofRange: (range) => this.#groupsWithin(range),
   }
 
-  /** `client` is the client of the first group. */
+  /** `client` is the client of the system group. */
   constructor(runtime: Runtime, client: Client, guarantees: Guarantees, onClose?: () => Promise<void>) {
     this.guarantees = guarantees
     this.#runtime = runtime
@@ -150,7 +150,7 @@ export class ClientStore implements KeyValueStore {
     )
   }
 
-  /** The first group applies a claim natively. Any other claim is emulated with `range` and `commit`; see DESIGN.md. */
+  /** The system group applies a claim natively. Any other claim is emulated with `range` and `commit`; see DESIGN.md. */
   async claim(request: ClaimRequest, options: CallOptions = {}): Promise<ClaimResult> {
     validateClaim(request, options)
     const isSplit = request.selections.some(({ sources }) =>
@@ -227,7 +227,7 @@ export class ClientStore implements KeyValueStore {
   }
 
   /**
-   * Returns undefined if the watch must start in the first group: the keyspace is not known to be split, or
+   * Returns undefined if the watch must start in the system group: the keyspace is not known to be split, or
    * was not yet split at the cursor.
    */
   #watchSplit(name: string, range: BoundedRange, { from, signal }: WatchOptions = {}): Watch | undefined {
@@ -310,7 +310,7 @@ export class ClientStore implements KeyValueStore {
     return isRefusal(error) && (await this.#maps.grewSince(revision, options))
   }
 
-  /** Invalid arguments go to the first group's store, which validates and rejects them. */
+  /** Invalid arguments go to the system group's store, which validates and rejects them. */
   #groupsOf(keys: readonly Uint8Array[]): ReadonlySet<GroupId> {
     if (this.#maps.all.size === 0 || !Array.isArray(keys)) return firstOnly
     return new Set(keys.map((key) => this.#groupOf(key)))

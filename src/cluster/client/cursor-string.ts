@@ -36,7 +36,7 @@ export function readCursor(cursor: Cursor): { readonly group: GroupId; readonly 
   return found
 }
 
-/** Parses a cursor of the first group. Throws `invalid` if it is malformed or belongs to another group. */
+/** Parses a cursor of the system group. Throws `invalid` if it is malformed or belongs to another group. */
 export function positionOf(cursor: Cursor): CursorPosition {
   const { group, position } = readCursor(cursor)
   requireFirstGroup(group, `the cursor ${cursor}`)

@@ -85,7 +85,7 @@ const NEW_READS_VERSION = 4
 
 /** What a partition's store needs when a cross-partition transaction holds one of its keys. */
 export interface PartitionSupport {
-  /** The store of the first group, which has the leases. */
+  /** The store of the system group, which has the leases. */
   readonly first: GroupStore
   /** Whether a read that found these intents missed a transaction that had already committed. */
   isOld(intents: readonly StoredRow[], options: CallOptions): Promise<boolean>

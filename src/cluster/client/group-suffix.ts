@@ -5,7 +5,7 @@ import { refuseArgument } from '../../ports/key-value/limits.ts'
 export const FIRST_GROUP = groupId(0)
 
 /**
- * The Raft group suffix of a cursor or lease id. It is empty for the first group, so strings from releases
+ * The Raft group suffix of a cursor or lease id. It is empty for the system group, so strings from releases
  * without groups stay valid, and those releases can parse the strings of a single-group store.
  *
  * ```ts
@@ -16,7 +16,7 @@ export const FIRST_GROUP = groupId(0)
 export const groupSuffix = (group: GroupId, radix: 10 | 36): string =>
   group === FIRST_GROUP ? '' : `-${group.toString(radix)}`
 
-/** Throws `invalid` for any group but the first. */
+/** Throws `invalid` for any group but the system group. */
 export function requireFirstGroup(group: GroupId, what: string): void {
   if (group === FIRST_GROUP) return
   const advice = 'use it with the store that returned it'

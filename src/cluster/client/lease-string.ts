@@ -28,7 +28,7 @@ export function parseLeaseString(text: string): { readonly group: GroupId; reado
   )
 }
 
-/** Parses a lease id of the first group. Throws `invalid` if it is malformed or belongs to another group. */
+/** Parses a lease id of the system group. Throws `invalid` if it is malformed or belongs to another group. */
 export function leaseOf(text: string): LeaseId {
   const { group, id } = parseLeaseString(text)
   requireFirstGroup(group, `the lease ${text}`)

@@ -7,7 +7,7 @@ import { isRefusal } from './is-refusal.ts'
 import { owned } from './read-range.ts'
 import type { RunCall } from './run-call.ts'
 
-/** Sends claims to the state machine of the first group. */
+/** Sends claims to the state machine of the system group. */
 export class NativeClaims {
   readonly #client: Client
   readonly #run: RunCall

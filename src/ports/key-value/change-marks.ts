@@ -33,7 +33,7 @@ export class IndexKeys {
   readonly definitions: Uint8Array
   readonly entryPrefix: Uint8Array
   readonly rowPrefix: Uint8Array
-  /** The prefix of the change marks, and itself the key of the mark for every row. */
+  /** The key prefix of the change marks. The prefix alone is the key of the mark that covers all rows. */
   readonly markPrefix: Uint8Array
   readonly synced: Uint8Array
 

@@ -42,7 +42,7 @@ export interface CrashTest<World, Result> extends VirtualTimeOptions {
   readonly settleMs?: number
   /** Virtual time after which a `run` that has not finished fails (default a year). */
   readonly timeoutMs?: number
-  /** Replays one run, and shows its whole timeline. A failure names the value. */
+  /** Replays one run, and shows its whole timeline. A failure report gives the value to pass here. */
   readonly only?: number | readonly [number, number]
 }
 

@@ -21,7 +21,7 @@ export class Timeline {
     this.#entries.push({ atMs: this.#elapsedMs(), process, text: text.split('\n')[0]!, isFault })
   }
 
-  /** Unless `isWhole`, only the entries around each fault, and the last ones. */
+  /** Formats the timeline. Unless `isWhole` is set, it shows only the entries around each fault and at the end. */
   format(isWhole: boolean): string {
     const entries = this.#entries
     const faults = entries.flatMap(({ isFault }, at) => (isFault ? [at] : []))

@@ -31,7 +31,7 @@ export interface TestCluster extends AsyncDisposable {
   readonly underTest: ClusterUnderTest
   /** Opens a client of the whole cluster, or of one node. It is closed with the cluster at the latest. */
   open(options?: { readonly node?: number }): Promise<Dure>
-  /** The node that leads, among these or all; waits until there is one. */
+  /** Returns the leader among the given nodes (default all), waiting until there is one. */
   leader(options?: { readonly among?: readonly number[]; readonly timeoutMs?: number }): Promise<number>
   /** Kills a node immediately, as a power failure would. */
   kill(node: number): Promise<void>

@@ -228,7 +228,7 @@ const idempotencyKeys: DataKind = {
   has: async (...write) => (await writeOnce(...write)) && hasOneEffect(...write),
 }
 
-/** For one run: the kinds remember what they have seen. */
+/** Creates the data kinds for one run. They cannot be shared, because they remember what they have seen. */
 export const blockKinds = (): readonly DataKind[] => [
   ...[queue, topic, saga, schedule, storedSchedule, limiter, eventStore, projection, reservation],
   ...[timeToLive, fencingTokens(), idempotencyKeys, secondaryIndex],

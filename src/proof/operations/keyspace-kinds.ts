@@ -79,7 +79,7 @@ function created(name: string, options: Options, access: Access): DataKind {
     hasSingleReplicaWrites:
       ('write' in settings && settings.write === 1) ||
       ('acknowledge' in settings && settings.acknowledge === 1),
-    // A substitute hands its writes over some time after the replica is back.
+    // A fallback node delivers its hinted writes only some time after the replica is back.
     isEventual: settings.copy === 'quorum' && usesSloppyQuorum(settings),
   }
 }

@@ -20,7 +20,7 @@ import { writeReport } from './write-report.ts'
 export interface RunHooks {
   readonly onPhase?: (phase: 'start' | TestPhase) => void
   readonly onEvent?: (event: HistoryEvent) => void
-  /** The first Ctrl-C: ends the load, undoes all faults, and checks the history so far. */
+  /** Aborts on the first Ctrl-C, which ends the load, undoes all faults, and checks the history so far. */
   readonly interrupted: AbortSignal
   /** The second Ctrl-C: immediately kills the processes that were started here. */
   readonly killed: AbortSignal
@@ -125,7 +125,7 @@ async function load(
   const events: HistoryEvent[] = []
   const judge = async (): Promise<CheckResult> => {
     await files.close()
-    // A Ctrl-C before the check starts the check, and one during the check aborts it.
+    // A Ctrl-C during the load starts the check, and a Ctrl-C during the check aborts it.
     const signal = interrupted.aborted ? killed : interrupted
     return checkInThread(directory.at('history.jsonl'), plan.workload.name, signal)
   }

@@ -47,11 +47,11 @@ export interface SeedReport {
   readonly traceHash: string
   readonly virtualMs: number
   readonly events: number
-  /** Calls that were made, and how many of them were answered. */
+  /** The number of calls that were made, and the number that got a response. */
   readonly operations: number
   readonly acknowledged: number
   readonly faults: { readonly [Kind in keyof NemesisCounts]: number } & ClusterFaultCounts & ChurnCounts
-  /** How often each marked path was passed; those that were not are left out. */
+  /** How often each marked code path ran. Paths that never ran are omitted. */
   readonly marks: Partial<Record<MarkName, number>>
 }
 
@@ -293,7 +293,7 @@ function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wa
   }
 }
 
-/** All nodes hold what was committed, and nothing else. */
+/** Asserts that all nodes hold exactly the committed state. */
 function compareStates(world: Simulation, cluster: SimulatedCluster, { truth, wrongCopy }: Churn): void {
   if (wrongCopy !== undefined)
     throw world.failure(new BrokenInvariant('listed rows plus watched changes match the store', wrongCopy))
@@ -330,7 +330,7 @@ function replayCommand(
   return `npx dure simulate${load} --seed ${seed} --nodes ${nodeCount}${seconds}${left}`
 }
 
-/** The name of what broke: an invariant's, or what an assertion states. */
+/** Returns the name of the violated invariant, or the message of the failed assertion. */
 export function brokenBy(error: unknown): string {
   const cause = error instanceof SimulationError ? error.cause : error
   if (cause instanceof BrokenInvariant) return cause.invariant

@@ -34,7 +34,7 @@ export interface Tally {
   readonly acknowledged: number
   readonly faults: SeedReport['faults']
   readonly marks: Readonly<Record<MarkName, number>>
-  /** Marked paths that no seed reached; rare ones only once there were many seeds. */
+  /** The marked code paths that no seed reached. Rare paths are listed only after many seeds. */
   readonly unreached: readonly MarkName[]
 }
 

@@ -32,7 +32,7 @@ export interface Ancestor extends Pick<Partition, 'id' | 'founders'> {
 export interface PartitionMap {
   readonly rule: SplitRule
   /**
-   * An index in the first group's log shortly before the first map was stored. A watch positioned before it has seen no
+   * An index in the system group's log shortly before the first map was stored. A watch positioned before it has seen no
    * events of the partitions.
    */
   readonly wholeUntil?: number

@@ -15,7 +15,7 @@ export class Incarnation {
   readonly number: number
   isDead = false
   isPaused = false
-  /** Drawn at the crash: whether its in-flight messages are lost too. */
+  /** Whether this incarnation's in-flight messages are lost too. Decided randomly when it crashes. */
   outputLost = false
   /** The events that were deferred while it was paused. */
   backlog: SimulationEvent[] = []

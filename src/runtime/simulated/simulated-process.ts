@@ -138,7 +138,7 @@ export class SimulatedProcess {
     this.disk.crash()
   }
 
-  /** Starts it again with the same `main`, crashing it first if it is running. */
+  /** Restarts the process with the same `main`, crashing it first if it is running. */
   restart(): void {
     assert(this.#main !== undefined, `${this.name} was started before it is restarted`)
     assert(!this.#isRetired, `${this.name} was removed permanently, and cannot restart`)

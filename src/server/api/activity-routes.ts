@@ -64,7 +64,7 @@ export const activityRoutes: readonly Route[] = [
     tag: 'queues',
     summary: 'Returns the throughput, failures, latency and busiest keys of a queue in the last hour.',
     description: 'Workers store their counts every 5 to 10 seconds, so the latest attempts are missing.',
-    // Keys are application data.
+    // Job keys are application data, so this route requires read access.
     access: 'read',
     params: queueParams,
     response: queueActivity,

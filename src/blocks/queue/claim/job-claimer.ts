@@ -30,7 +30,10 @@ import { WorkFinder } from './work-finder.ts'
 
 const NOTICES_PER_CLAIM = 64
 const ROWS_PER_CLAIM = limits.claimRowsMax - NOTICES_PER_CLAIM
-/** Turns that start no job cost no slot, so a claim that follows such turns asks for up to this many rows. */
+/**
+ * A turn (a key's position in the round-robin order) that starts no job uses no slot, so the claim after such turns
+ * requests up to this many rows.
+ */
 const SURPLUS_TURNS_MAX = 64
 
 interface ClaimerOptions {

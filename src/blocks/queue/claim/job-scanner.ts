@@ -88,7 +88,7 @@ export class JobScanner {
     if (head === undefined || compareBytes(key, head) < 0) this.#heads.set(priority, key)
   }
 
-  /** The rows before one that a claim has moved are gone. */
+  /** Records that a claim has moved this row, which means that all rows before it are gone too. */
   noticeClaimed(key: Uint8Array): void {
     const priority = positionOf(key)?.priority
     if (priority !== undefined) this.#heads.set(priority, key)

@@ -65,7 +65,7 @@ export function decodeLocator({ value }: StoredRow): {
     const position = at === undefined ? undefined : positionOf(Buffer.from(`\0${at}`))
     return { location: position && { ...position, hash }, hasEnded }
   } catch {
-    // The job is then searched for like one of an earlier release, which has no locator either.
+    // Without a locator, the job is searched for in the same way as a job from an earlier release.
     return {}
   }
 }

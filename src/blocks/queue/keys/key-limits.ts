@@ -106,7 +106,7 @@ export function warnOfMissingKey<Data>(
   try {
     if (key?.(data) === undefined) return
   } catch {
-    // The job has no key, and the function has none for it either.
+    // The job has no key, and the `key` function does not assign one either.
     return
   }
   logOf(context).warnOnce(

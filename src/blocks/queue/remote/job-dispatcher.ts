@@ -193,7 +193,7 @@ class JobDispatcher {
     this.keepRunning()
   }
 
-  /** A scan that begins now may end the polls that are due now. Returns the function that does so. */
+  /** Called when a scan starts. Returns a function that ends the polls whose wait had already expired at that time. */
   #beginCheck(): (() => void) | undefined {
     const due = [...this.#polls].filter(({ isDue, isServed }) => isDue && !isServed)
     if (due.length === 0) return undefined

@@ -19,7 +19,7 @@ import { failureCompletion, outcomesOf } from './remote-failures.ts'
 import { putLease, REMOTE_WORKER, type RemoteLease } from './remote-lease.ts'
 import type { RemoteJob } from './remote-types.ts'
 
-/** The queue as one caller of `claim` has declared it, and the options of that caller. */
+/** The queue definition and the options of one caller of `claim`. */
 export interface Recipient<Data = unknown> {
   readonly reader: QueueReader<Data>
   readonly lease: RemoteLease

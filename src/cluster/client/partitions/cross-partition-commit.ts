@@ -373,7 +373,7 @@ function partsOf(
       throw notOver('a list', 'list only keys of one partition; --by keeps related keys together')
     partOf(groups[0]!).ranges.push(range)
   }
-  // The first group is always the home, so it never holds intents: clients that predate partitions use it.
+  // The system group is always the home, so it never holds intents: clients that predate partitions use it.
   const inOrder = [...parts.values()].sort((a, b) => rankOf(a) - rankOf(b))
   for (const part of inOrder.slice(1)) {
     if (part.ranges.length > 0) throw notOver('lists in two partitions', 'list in one partition only')

@@ -24,7 +24,7 @@ export class PartitionMapCache {
   #revision = 0
   #refreshing: Promise<void> | undefined
 
-  /** `first` is the store of the first group, which holds the maps. */
+  /** `first` is the store of the system group, which holds the maps. */
   constructor(first: Pick<KeyValueStore, 'range'>) {
     this.#first = first
   }

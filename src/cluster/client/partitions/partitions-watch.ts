@@ -154,7 +154,7 @@ export class PartitionsWatch implements Watch {
     return found().size > 0
   }
 
-  /** Refreshes the partition map, with retries, because the first group may be leaderless for a while. */
+  /** Refreshes the partition map, with retries, because the system group may be leaderless for a while. */
   async #learn(): Promise<void> {
     for (;;) {
       try {

@@ -266,7 +266,7 @@ describe('the guard', () => {
     expect(admit(elsewhere, grant(session))).toEqual(expired)
     expect(admit(elsewhere, grant(sessionId(9)))).toEqual(expired)
 
-    // A partition opens its own sessions, and its log may be far ahead of the first group's.
+    // A partition opens its own sessions, and its log may be far ahead of the system group's.
     const late = told(writer, { kind: 'session-opened', session: sessionId(1e9) }) as typeof opened
     const asked = grant((late as { session: SessionId }).session)
     expect(admit(writer, asked, PARTITION)).toEqual(grant(sessionId(1e9)))

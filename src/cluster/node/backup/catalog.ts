@@ -7,7 +7,7 @@ import { historyOf } from '../replication/primary/initial-placement.ts'
 import { staying } from '../state-machine/leaving-members.ts'
 import type { QuorumKeyspace, QuorumMembers } from './quorum-scan.ts'
 
-/** Everything that a backup must read besides the first group. Plain data, so that two catalogs can be compared as JSON. */
+/** Everything that a backup must read besides the system group. Plain data, so that two catalogs can be compared as JSON. */
 export interface Catalog {
   readonly partitions: readonly GroupId[]
   /** The quorum keyspaces, in key order. */

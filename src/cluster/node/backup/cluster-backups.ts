@@ -57,7 +57,7 @@ interface Attempt {
   readonly allowIncomplete: boolean
 }
 
-/** The snapshots of the first group and of the responsive partitions. */
+/** The snapshots of the system group and of the responsive partitions. */
 interface Opened {
   readonly parts: readonly Part[]
   readonly silent: readonly GroupId[]
@@ -65,7 +65,7 @@ interface Opened {
 }
 
 /**
- * Backups of a whole cluster, which any node can serve. Without partitions, a backup is a snapshot of the first group.
+ * Backups of a whole cluster, which any node can serve. Without partitions, a backup is a snapshot of the system group.
  * With partitions:
  *
  * 1. Once every partition has responded, decisions of cross-partition transactions are paused everywhere
@@ -149,7 +149,7 @@ export class ClusterBackups {
     const opened =
       (silent: readonly GroupId[]): OpenCallback<readonly Part[]> =>
       (problem, parts) => {
-        // The snapshot of the first group followed a strong read, so the catalog is now current and can be compared.
+        // The snapshot of the system group followed a strong read, so the catalog is now current and can be compared.
         if (parts !== undefined && JSON.stringify(current()) === JSON.stringify(catalog)) {
           return done(undefined, { parts, silent, catalog })
         }

@@ -27,7 +27,7 @@ export class DecisionPause {
   }
 
   /**
-   * The first group is paused first, so that only one of two concurrent backups proceeds. That backup overwrites any
+   * The system group is paused first, so that only one of two concurrent backups proceeds. That backup overwrites any
    * pause it finds in a partition, because a split copies a pause into successors that its owner does not know of.
    */
   begin(partitions: readonly GroupId[], timeoutMs: number, done: (hasBegun: boolean) => void): void {

@@ -74,7 +74,7 @@ export class Isolation {
         yield rows
         continue
       }
-      // Sequences sort before all keys of users, so it is known by now whether there is an outbox.
+      // Sequence rows sort before all user keys, so by now it is known whether there is an outbox.
       isPastOutboxPause = true
       yield* [rows.slice(0, at), this.#outboxPause(), rows.slice(at)]
     }

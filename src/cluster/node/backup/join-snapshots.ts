@@ -54,7 +54,7 @@ export function joinSnapshots(parts: readonly Part[], scan: QuorumScan, found: F
 function headerOf(parts: readonly Part[], { catalog, missing }: Found): BackupHeader {
   const headers = new Map(parts.map(({ id, source }) => [id as number, source.header]))
   const first = headers.get(0)!
-  // A partition that is missing is restored empty, at the position of the first group.
+  // A partition that is missing is restored empty, at the position of the system group.
   const positionOf = (id: GroupId): PartitionHeader => {
     const { index, term, logTimeMs } = headers.get(id) ?? first
     return { id, index, term, logTimeMs }

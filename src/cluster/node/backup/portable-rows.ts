@@ -38,7 +38,7 @@ export function belongsToLease(found: Row): boolean {
   return rowAttachment(value)?.kind === 'lease' || name === '+shared' || name === '+sharing'
 }
 
-/** The record of a row of the first group. Undefined for a row that only the state machine needs. */
+/** The record of a row of the system group. Undefined for a row that only the state machine needs. */
 export function recordOf(row: Row, logTimeMs: number): StoreRecord | undefined {
   if (row.key[0] === space.sequence)
     return { kind: 'sequence', key: row.key.subarray(1), last: numberAt(row.value, 0) }

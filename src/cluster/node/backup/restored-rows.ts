@@ -23,7 +23,7 @@ const taken: Readonly<Record<keyof typeof space, boolean>> = {
   idempotencyExpiry: true,
   lease: true,
   leaseKey: true,
-  // The first group is the authority on which leases exist.
+  // The system group is the authority on which leases exist.
   endedLease: false,
   expiry: true,
   // Without these rows the feed starts at the table's position, and older cursors get `compacted`.

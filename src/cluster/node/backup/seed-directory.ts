@@ -34,7 +34,7 @@ export const RESTORED_INDEX_GAP = 1_000_000_000
 export type RestoredPositions = ReadonlyMap<GroupId, TablePosition>
 
 /**
- * The positions of one node's groups: the first group, its partitions, its primary keyspaces, and its table of quorum
+ * The positions of one node's groups: the system group, its partitions, its primary keyspaces, and its table of quorum
  * replicas.
  */
 export function restoredPositions(

@@ -62,7 +62,7 @@ type Survey = ReadonlyMap<NodeId, TransitionStatus | undefined>
 type Progress =
   | { readonly state: 'done' }
   | { readonly state: 'moving'; readonly keyspaces: readonly string[] }
-  /** No handover is possible now. `atRisk` is what could be lost if the node were removed anyway. */
+  /** No handover is possible now. `atRisk` is the data that could be lost if the node were removed anyway. */
   | {
       readonly state: 'blocked'
       readonly isDead: boolean
@@ -73,7 +73,7 @@ type Progress =
 
 /**
  * Moves every kind of data away from a node before it is drained or removed. Runs on the leader of the cluster, one step per request:
- * the caller repeats its request until the handover is complete. All progress is in the strong store, so a new leader continues it.
+ * the caller repeats its request until the handover is complete. All progress is in the system group, so a new leader continues it.
  */
 export class DataHandover {
   readonly replicas: ReplicaMap

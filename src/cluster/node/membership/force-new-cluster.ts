@@ -61,7 +61,7 @@ type Done<Value> = (error: Error | undefined, value: Value | undefined) => void
 
 const GROUPS = 1
 
-/** Inspects the directory of a stopped node. Errors: those of opening it. */
+/** Inspects the directory of a stopped node. It fails with the same errors as opening the directory. */
 export function inspectDirectory(stopped: StoppedNode, done: Done<DirectoryReport>): void {
   openStopped(stopped, (error, opened) => {
     if (opened === undefined) return done(error, undefined)

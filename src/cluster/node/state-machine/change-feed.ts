@@ -62,7 +62,7 @@ export class ChangeFeed {
     this.#bounds = bounds
   }
 
-  /** Changes of entries up to this one are gone. */
+  /** The changes of log entries up to and including this index have been discarded. */
   get compactedIndex(): LogIndex {
     return this.#compactedIndex
   }
@@ -248,7 +248,7 @@ export class ChangeFeed {
     return this.#blocks[0]!
   }
 
-  /** The first block with something after `index`. */
+  /** Finds the first block that holds an entry after `index`. */
   #blockAfter(index: number): number {
     let low = 0
     let high = this.#blocks.length

@@ -17,7 +17,7 @@ const SKIPPED_BYTES_MAX = 8 << 20
 export interface Move {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** The index of its source, counted over all selections. */
+  /** The index of the row's source, counted over all selections. */
   readonly source: number
 }
 

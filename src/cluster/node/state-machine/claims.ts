@@ -22,7 +22,7 @@ const RESERVED_PREFIXES: readonly Uint8Array[] = [
 
 interface ClaimDependencies {
   readonly table: Table
-  /** Undefined in any group but the first. */
+  /** Undefined in any group but the system group. */
   readonly keyspaces: Keyspaces | undefined
   readonly tracked: TrackedKeyspaces | undefined
   /** Applies a put or delete in the same way as an operation of a commit. */

@@ -37,7 +37,7 @@ export class ExpiringRecords {
     this.#oldest = new Uint8Array([this.#expirySpace])
   }
 
-  /** Reads all rows, expired ones that were not dropped yet included. */
+  /** Counts the records by reading all rows, including expired ones that were not dropped yet. */
   count(): number {
     let count = 0
     const from = new Uint8Array([this.#space])

@@ -53,7 +53,7 @@ export class Expiry {
     this.#index.load()
   }
 
-  /** Lets this partition accept puts with leases that the first Raft group granted. */
+  /** Lets this partition accept puts with leases that the system group granted. */
   share(): void {
     if (this.#held === undefined) return
     this.shared = new SharedLeases()

@@ -40,7 +40,7 @@ export interface Extra {
   readonly removed: readonly Uint8Array[]
   /** Operations, by number from 0, that found nothing to delete. */
   readonly missed: readonly number[] | undefined
-  /** For each operation, the number of an append, else 0; undefined when nothing was appended. */
+  /** For each operation, the sequence number of its append, or 0. Undefined if nothing was appended. */
   readonly numbers: readonly number[] | undefined
   readonly moved: Moved | undefined
   readonly marks?: readonly Mark[] | undefined

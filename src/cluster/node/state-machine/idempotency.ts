@@ -17,7 +17,7 @@ const FINGERPRINT_BYTES = 4
  * the same response, and at most one request commits under each key. No record is dropped before it expires.
  */
 export class IdempotencyRecords {
-  /** By key: the request that was committed. Before `REFUSALS_APART` the first request, whatever its answer. */
+  /** The committed request for each idempotency key. Before `REFUSALS_APART` it is the first request, whatever its result. */
   readonly #first: ExpiringRecords
   /** By key and fingerprint: requests that were refused. */
   readonly #refused: ExpiringRecords

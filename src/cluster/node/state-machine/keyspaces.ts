@@ -40,7 +40,7 @@ import { storedRow, userRowKey } from './row.ts'
 
 /**
  * The keyspace map: which keyspaces are leaderless, with their settings, and which are partitioned, with
- * their placement. It is derived from the first group's rows, so all nodes that have applied the same entries
+ * their placement. It is derived from the system group's rows, so all nodes that have applied the same entries
  * have the same map.
  */
 export class Keyspaces implements OwnedKeyRange {
@@ -49,7 +49,7 @@ export class Keyspaces implements OwnedKeyRange {
   readonly #maps = new Map<string, PartitionMap>()
   /** The keys of each split keyspace, and the version of its map. */
   readonly #splitRanges = new Map<string, VersionedRange>()
-  /** The keys of each keyspace that has settings, and the version of those. */
+  /** The key range of each keyspace that has settings, with the version of those settings. */
   readonly #createdRanges = new Map<string, VersionedRange>()
   readonly #removals = new Map<string, PendingRemoval>()
   #reservedIds = 0
@@ -240,7 +240,7 @@ export interface StableMembers {
 }
 
 /**
- * Stored in the first group, so that a starting or joining node knows which former members may have data that
+ * Stored in the system group, so that a starting or joining node knows which former members may have data that
  * the current ones lack.
  */
 export const stableMembersKey: Uint8Array = utf8('+copies\0members')

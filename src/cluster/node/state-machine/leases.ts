@@ -34,7 +34,7 @@ export class Leases {
     return this.#heap.earliestMs
   }
 
-  /** When the next one expires; `Infinity` when there is none. */
+  /** The time at which the next lease expires; `Infinity` if there are no leases. */
   get nextExpiryMs(): number {
     return this.#heap.first()?.expiresAtMs ?? Number.POSITIVE_INFINITY
   }

@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { KeyspaceLoss } from '../../../ports/key-value/node-removal.ts'
 
-/** The row of the strong store that records which nodes give up their replicas of leaderless and primary keyspaces. */
+/** The row of the system group that records which nodes give up their replicas of leaderless and primary keyspaces. */
 export interface LeavingMembers {
   /** Nodes that are drained or about to be removed. They are assigned no replicas. */
   readonly leaving: readonly NodeId[]

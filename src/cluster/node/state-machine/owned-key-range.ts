@@ -15,7 +15,7 @@ import type { Command } from '../../wire/command/command.ts'
 export interface OwnedKeyRange {
   /** Whether commits must be checked before they are proposed. In most clusters one group owns every key. */
   readonly isDivided: boolean
-  /** Left out for the first group, and for a keyspace with a primary. */
+  /** Set for a partition. Omitted for the system group, and for a keyspace with a primary. */
   readonly isPartition?: true
   /** Set once a partition has been split and owns no keys. */
   isSealed: boolean

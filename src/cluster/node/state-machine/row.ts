@@ -33,9 +33,9 @@ export const space = {
   refusalExpiry: 0x0c,
   /** By the name of a sequence: the last number that an append was given. */
   sequence: 0x0d,
-  /** In a partition, by lease: when it was ended there. */
+  /** Used in partitions: the time at which each lease was ended there. */
   endedLease: 0x0e,
-  /** Users' keys; the last space, so that a range to the end needs no bound. */
+  /** User keys. This is the last space, so that a range to the end needs no upper bound. */
   user: 0x10,
 } as const
 

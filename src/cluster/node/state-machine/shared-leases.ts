@@ -8,7 +8,7 @@ import { numberAt, putNumber, space, systemRowKey } from './row.ts'
  */
 const ENDED_MAX = 1_024
 
-/** A partition's view of the first group's leases: how many keys each has here, and which have ended recently. */
+/** A partition's view of the system group's leases: how many keys each has here, and which have ended recently. */
 export class SharedLeases {
   readonly #keyCounts = new Map<LeaseId, number>()
   /** The leases that have ended, oldest first. */

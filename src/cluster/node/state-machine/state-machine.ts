@@ -91,11 +91,11 @@ export class StateMachine {
   /** The keys that this group owns: those of a partition, or all that the map does not assign elsewhere. */
   readonly ownedRange: OwnedKeyRange
   /**
-   * Only in partitions. The first group holds no intents, because it is the home of every transaction that it
+   * Only in partitions. The system group holds no intents, because it is the home of every transaction that it
    * is part of.
    */
   readonly lockedKeys: LockedKeys | undefined
-  /** Only in the first group. */
+  /** Only in the system group. */
   readonly #tracked: TrackedKeyspaces | undefined
   /** The protocol version before any entry raised it. */
   readonly #firstProtocolVersion: number
@@ -109,7 +109,7 @@ export class StateMachine {
   /**
    * `log` is the recovered log, whose applied entries the table may refer to (see `ChangeFeed`).
    * `knownVersion` is the newest protocol version that this node can apply. `partition` is the key range of
-   * any group but the first.
+   * any group but the system group.
    */
   constructor(
     table: Table,

@@ -19,7 +19,7 @@ const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {
   idempotencyExpiry: 'each',
   refusal: 'each',
   refusalExpiry: 'each',
-  // Leases live in the first group, and a partition has only their keys.
+  // Leases live in the system group, and a partition has only their keys.
   lease: 'none',
   leaseKey: 9,
   endedLease: 'each',

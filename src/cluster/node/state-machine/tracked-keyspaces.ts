@@ -25,7 +25,7 @@ export interface Mark {
 }
 
 /**
- * The keyspaces of the first group whose foreign writes are marked (`ports/key-value/change-marks.ts`).
+ * The keyspaces of the system group whose foreign writes are marked (`ports/key-value/change-marks.ts`).
  *
  * Memory holds only candidates, so that a write to any other keyspace costs no table read. The table decides, because a
  * `defs` row can also expire, and a node that restarts afterwards must behave like one that does not.
@@ -88,7 +88,7 @@ export class TrackedKeyspaces {
     return marks
   }
 
-  /** Refuses a commit after which a tracked keyspace would be stored outside the first group, where nothing marks. */
+  /** Refuses a commit after which a tracked keyspace would be stored outside the system group, where nothing marks. */
   refusalOf(operations: readonly RowOperation[]): CommandResult | undefined {
     if (!this.isInUse) return undefined
     for (const { kind, key } of operations) {

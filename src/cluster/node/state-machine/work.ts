@@ -17,7 +17,7 @@ export interface Work {
   commits: boolean
   /** The indexes of the delete operations that found no row. */
   missed: number[] | undefined
-  /** For each operation, the number of an append; undefined when nothing was appended. */
+  /** For each operation, the sequence number of its append. Undefined if nothing was appended. */
   numbers: readonly number[] | undefined
   /** The rows that a claim moved. */
   moved: Moved | undefined

@@ -30,7 +30,7 @@ export class WatchedRange {
   readonly caughtUp = new Set<Watcher>()
   /** The number of its watchers, in any state. */
   size = 0
-  /** The changes that the current iteration has found for it. */
+  /** The changes that the current iteration has found in this range. */
   pending: WireChange[] = []
 
   constructor(from: Uint8Array, to: Uint8Array | undefined, number: number) {

@@ -22,7 +22,7 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  *
  * A backup holds every row of the table, from all its spaces; the restore selects among them.
  *
- * Rows of partitions follow those of the first group (`partition-rows.ts`), and the header records the position of each
+ * Rows of partitions follow those of the system group (`partition-rows.ts`), and the header records the position of each
  * partition. The groups of primary keyspaces follow in the same way, and the merged replicas of all quorum keyspaces
  * come last, under the group id 0xffffffff.
  */
@@ -58,7 +58,7 @@ export interface BackupHeader {
   readonly createdAtMs: number
   /** The partitions of split keyspaces. */
   readonly partitions?: readonly PartitionHeader[]
-  /** The keyspaces outside the first group and its partitions. Present exactly in format 3. */
+  /** The keyspaces outside the system group and its partitions. Present exactly in format 3. */
   readonly keyspaces?: {
     readonly quorum: readonly KeyspaceHeader[]
     readonly primary: readonly (KeyspaceHeader & PartitionHeader)[]

@@ -7,7 +7,7 @@ import { decodeChunk, encodeChunk } from './chunk-codec.ts'
 const PARTITION = 0xff
 const PREFIX_BYTES = 5
 
-/** Prefixes a partition's rows for a backup, so that they sort after those of the first group, by partition ID. */
+/** Prefixes a partition's rows for a backup, so that they sort after those of the system group, by partition ID. */
 export function chunkOfPartition(id: GroupId, chunk: Uint8Array): Uint8Array {
   const prefix = new Uint8Array(PREFIX_BYTES)
   prefix[0] = PARTITION

@@ -53,7 +53,7 @@ export class Nemesis {
     this.#options = options
   }
 
-  /** Resolves once everything is undone; rejects when something could not be. */
+  /** Injects faults until it is stopped. Resolves once all faults are undone, and rejects if one could not be. */
   async run(): Promise<void> {
     // A kind whose fault cannot be undone stops. The others continue, and the error is thrown after all are
     // undone.

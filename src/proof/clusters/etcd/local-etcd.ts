@@ -26,7 +26,7 @@ export interface LocalEtcdOptions {
   readonly nodes: number
   /** Draws the delays of faulty links. */
   readonly random: Random
-  /** For logs: `node-1.log` and so on. */
+  /** The directory for the logs, `node-1.log` and so on. */
   readonly logDirectory: string
   /** Called with a description of an unplanned event. */
   readonly onSurprise: (described: string) => void

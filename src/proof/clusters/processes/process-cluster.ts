@@ -261,7 +261,7 @@ export class ProcessCluster implements AsyncDisposable {
     })
   }
 
-  /** Resolves once one of these leads in a later term. */
+  /** Resolves once one of the nodes in `among` is the leader of a later term. */
   async electedAfter(term: number, among: readonly number[]): Promise<void> {
     await waitFor(`a leader after term ${term}`, WAIT_MS_MAX, async () => {
       const statuses = await Promise.all(among.map((node) => this.status(node)))

@@ -16,7 +16,7 @@ export interface Message {
 /** Between nodes, a body may hold anything. For clients and services, `type` identifies it. */
 export interface Body {
   readonly type?: unknown
-  /** Unique among the messages of its sender; asks for a reply. */
+  /** The message's id, unique per sender. Its presence requests a reply. */
   readonly msg_id?: unknown
   /** The `msg_id` that this answers. */
   readonly in_reply_to?: unknown
@@ -29,7 +29,7 @@ export interface Senders {
   isClient(name: string): boolean
 }
 
-/** A line that a node wrote. Throws `MalformedMessage`, which says what was expected. */
+/** Parses a line that a node wrote. Throws `MalformedMessage`, which says what was expected. */
 export function parseMessage(line: string, node: string, senders: Senders): Message {
   const expected = `{"src": "${node}", "dest": "…", "body": {"type": "…", …}} on a line of its own`
   let message: unknown

@@ -27,7 +27,7 @@ export interface MaelstromTestOptions
   extends Pick<PlanOptions, 'consistencyModels' | 'keyCount' | 'transactionLengthMax' | 'writesPerKeyMax'> {
   readonly workload: MaelstromWorkload
   readonly nodeCount: number
-  /** Clients, spread over the nodes evenly; each makes one call at a time. */
+  /** The number of clients. They are spread evenly over the nodes, and each makes one call at a time. */
   readonly workers: number
   /** The total calls per second of all clients. */
   readonly ratePerSecond: number

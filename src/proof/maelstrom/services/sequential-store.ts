@@ -4,7 +4,7 @@ import type { Body } from '../protocol/message.ts'
 import { type Found, keyOf, keyValueStep } from './key-value-request.ts'
 import type { Service } from './service.ts'
 
-/** How many states may answer: the newest, and those before it. */
+/** A request may be served from any of this many most recent states. */
 const STATES_MAX = 32
 
 /**

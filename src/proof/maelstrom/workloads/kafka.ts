@@ -27,7 +27,7 @@ const MESSAGES_PER_KEY_MAX = 256
 /** Bounds the polling of a program that lost data. A slow program still returns new messages now and then. */
 const WITHOUT_NEWS_MS_MAX = 10_000
 
-/** Logs of messages: what is acknowledged stays, in one order, and polls show it without gaps. */
+/** A Kafka-style log workload: acknowledged messages must persist in one order, and polls must return them without gaps. */
 export const kafka: MaelstromWorkload = {
   ...described('kafka'),
   plan({ keyCount = KEYS, writesPerKeyMax = MESSAGES_PER_KEY_MAX, crashClients }) {
@@ -117,7 +117,7 @@ function startWithAssign(keys: LogKeys, load: Generator): Generator {
  * client that reached the end of every log has seen everything.
  */
 function isPolledOut({ events }: RecordedHistory, finalFrom = Number.POSITIVE_INFINITY): boolean {
-  /** By process: from when to when its last polls brought nothing. */
+  /** For each process, the interval in which its last polls returned no messages. */
   const empty = new Map<HistoryEvent['process'], { readonly fromNs: number; toNs: number }>()
   for (const { process, type, f, value, timeNs = 0 } of events.slice(Math.min(finalFrom, events.length))) {
     if (f !== 'poll' || type !== 'ok') continue

@@ -17,7 +17,7 @@ import type { Topology } from '../network/topology.ts'
  */
 export interface MaelstromWorkload {
   readonly name: string
-  /** One line: what is asked, and what must hold. */
+  /** A one-line description of the requests, and of the property that must hold. */
   readonly description: string
   /** Whether every node is read at the end. */
   readonly readsEachNode?: boolean

@@ -1,7 +1,7 @@
 import { z } from 'zod'
 import type { Rpc } from '../client/rpc.ts'
 
-/** A request that is answered by `<type>_ok`, with these fields. */
+/** Defines a request whose response has the type `<type>_ok` and these fields. */
 export function rpc<Fields extends z.ZodRawShape>(
   type: string,
   fields: Fields,

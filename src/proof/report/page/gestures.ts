@@ -4,7 +4,7 @@ import type { View } from './view.ts'
 const CLICK_PIXELS = 4
 
 export interface ChartActions {
-  /** The operation at a point; -1 for none. */
+  /** Returns the row of the operation at a point; -1 if there is none. */
   rowAt(x: number, y: number): number
   onHover?(row: number, event: PointerEvent | undefined): void
 }

@@ -36,7 +36,7 @@ export function rateBins(
 export interface QuantileLine {
   /** Middle of each bin, in microseconds. */
   readonly at: Float64Array
-  /** Latencies; NaN where nothing was acknowledged. */
+  /** The latencies of each bin; NaN if no call was acknowledged in it. */
   readonly median: Float64Array
   readonly p99: Float64Array
 }

@@ -7,7 +7,7 @@ export interface CheckJob {
   readonly path: string
   readonly workload: string
   readonly memoryBytes: number
-  /** Milliseconds since 1970: threads have no other clock in common. */
+  /** The deadline in Unix milliseconds, because threads share no other clock. */
   readonly deadlineMs: number
 }
 

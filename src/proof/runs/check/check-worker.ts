@@ -20,5 +20,5 @@ function judge({ path, workload, memoryBytes, deadlineMs }: CheckJob): CheckJobR
   }
 }
 
-// A thread with one job: a history in, its verdict out.
+// This worker thread checks one history and posts the verdict.
 parentPort!.postMessage(judge(workerData as CheckJob))

@@ -5,7 +5,7 @@ const BOUND_BYTES = 16 << 10
 const WRITE_BYTES = 1 << 10
 /** Without faults, a write commits within a few of these intervals. */
 const WRITE_EVERY_MS = 2
-/** Three times what the bound leaves room for. */
+/** Three times as many writes as the bound allows. */
 const WRITES = 48
 
 /**

@@ -18,7 +18,7 @@ export interface MixedClientOptions {
   readonly acknowledged?: (version: Version) => void
 }
 
-/** Values over several sectors, so that writes of the log can tear. */
+/** The fraction of values that span several sectors, so that log writes can be torn. */
 const LARGE_SHARE = 0.08
 
 export type Recorder = HistoryRecorder<KeyValueInput, KeyValueOutput>

@@ -7,7 +7,7 @@ import type { ScenarioCluster } from './scenario-cluster.ts'
 
 const TIMEOUT_MS = 5_000
 
-/** Writes through one node, and expects that it is acknowledged; `value` undefined deletes. */
+/** Writes through one node, and expects an acknowledgement. An undefined `value` deletes the key. */
 export function write(
   cluster: ScenarioCluster,
   node: NodeId,

@@ -57,7 +57,7 @@ class Swarm {
     }
   }
 
-  /** The states in which some nodes see some others. */
+  /** Returns the liveness states that the nodes in `of` report for the nodes in `about`. */
   opinions(about: readonly NodeId[], of = this.ids): (Liveness | undefined)[] {
     const all = of.flatMap((id) =>
       about.filter((other) => other !== id).map((other) => this.cores.get(id)!.view.get(other)?.liveness),

@@ -9,7 +9,7 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-/** Among this many candidate keys, those that these nodes store. */
+/** Returns those of `count` candidate keys that are stored on these nodes. */
 function keysOf(nodes: readonly number[], count: number): string[] {
   const all = ring(Array.from({ length: count }, (_, i) => `${i + 1}`))
   const isKept = (key: string): boolean => {

@@ -147,7 +147,7 @@ test(
 test(
   'keys that come and go are not all read as absent',
   schedule(async ({ first, second, wait }) => {
-    // One of the two always exists, and never the one that is being read.
+    // One of the two keys always exists, but never the one that is being read.
     const leave = async (from: Uint8Array, to: Uint8Array): Promise<void> => {
       await first.store.put(to, utf8('here'))
       await first.store.delete(from)

@@ -15,7 +15,7 @@ export interface WatchingOptions {
   readonly thinkMs?: number
 }
 
-/** A process that watches a range for as long as the scenario lasts, and checks all that it is given. */
+/** A process that watches a range throughout the scenario, and checks every change that it receives. */
 export class WatchingClient {
   /** How often it had to restart after `compacted`. */
   compacted = 0

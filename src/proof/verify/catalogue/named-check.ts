@@ -42,7 +42,7 @@ export interface NamedCheck extends CheckRequest {
   readonly family: CheckFamily
 }
 
-/** The check for origins whose files allow only one. */
+/** The default check for each tool whose histories suit only one check. */
 const impliedBy: Readonly<Partial<Record<HistoryOrigin, CheckName>>> = {
   isolation: 'isolation',
   porcupine: 'key-value',

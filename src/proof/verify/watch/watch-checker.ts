@@ -66,7 +66,7 @@ export class WatchChecker {
     return differs(expected, `nothing more up to ${place.index}.${place.ordinal}`)
   }
 
-  /** All that was committed of its range so far was shown. */
+  /** Whether the watcher has received every change committed in its range so far. */
   get isCaughtUp(): boolean {
     return this.#expected() === undefined
   }

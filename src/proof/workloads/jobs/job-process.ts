@@ -19,7 +19,7 @@ const HOPELESS_ONE_IN = 20
 const DEAD_LETTER_RATE = 0.5
 /** Keeps the time for which the circuit breaker holds back a retry well below the time that counts as starvation. */
 const OUTAGE_MS = 10_000
-/** The shares of the attempts that fail before and after their effect. */
+/** The fractions of attempts that fail before and after their effect. */
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40

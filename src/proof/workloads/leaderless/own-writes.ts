@@ -9,7 +9,7 @@ import type { Workload } from '../workload.ts'
 /** More keys than a session token tracks individually. */
 const KEYS = 20
 
-/** Each client passes a token from call to call, as services would. */
+/** A read-your-writes workload. Each client passes a session token from call to call, as services would. */
 export const ownWritesLoad: Workload = {
   name: 'own-writes',
   description: 'session tokens on a keyspace that allows stale reads; every client reads its own writes',

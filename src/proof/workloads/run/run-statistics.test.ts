@@ -36,7 +36,7 @@ describe('statistics of calls', () => {
     )
     expect(callStatistics(events)).toEqual({
       read: { acknowledged: 2, failed: 0, unknown: 0, latencyMs: { median: 10, p99: 10, greatest: 10 } },
-      // One of unknown outcome, and one that never returned.
+      // One write has an unknown outcome, and one never returned.
       write: { acknowledged: 0, failed: 1, unknown: 2 },
     })
   })

@@ -11,7 +11,7 @@ import type { HistoryValue } from '../../verify/history/event.ts'
 import { WorkerGroup } from '../worker-group.ts'
 import type { WorkerContext } from '../workload.ts'
 
-/** The shares of the attempts that fail before and after their effect. */
+/** The fractions of attempts that fail before and after their effect. */
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40

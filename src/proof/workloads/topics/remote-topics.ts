@@ -27,7 +27,7 @@ interface Delivered {
 
 /** The state that the workers of one run share, as they would behind a load balancer. */
 interface Shared {
-  /** Deliveries that one worker has received, and that the next worker to look will end. */
+  /** Deliveries that one worker has received. The next worker that polls completes them. */
   readonly delivered: Delivered[]
   /** The acknowledgements, in the order in which they were sent. */
   readonly acks: { readonly value: number; outcome: 'ok' | 'failed' | 'unknown' }[]

@@ -18,7 +18,7 @@ import { checkEvents, isBlocked, isPoison } from './check-events.ts'
 
 const KEYS = 16
 const GROUP = 'group'
-/** The shares of the attempts that fail before and after their effect. */
+/** The fractions of attempts that fail before and after their effect. */
 const FAILS_BEFORE = 0.06
 const FAILS_AFTER = 0.03
 /**

@@ -95,7 +95,7 @@ test('a client of a cluster is told how to take a backup', async () => {
   })
 })
 
-/** The same data as an older release backs it up: the first group alone. */
+/** The same data as an older release backs it up: the system group alone. */
 function inOldFormat(): Uint8Array {
   const reader = new BackupReader('live.dure', createHash('sha256'))
   const chunks = reader.push(readFileSync(at('live.dure'))).filter(([row]) => rowOfGroup(row!).group === 0)

@@ -12,7 +12,7 @@ interface BalancerDependencies extends VotersDependencies {
 }
 
 /**
- * With automatic balancing on, the first group's leader starts one move at a time, and only while all nodes are
+ * With automatic balancing on, the system group's leader starts one move at a time, and only while all nodes are
  * reachable and nothing else is moving or splitting.
  */
 export class Balancer {

@@ -21,7 +21,7 @@ const REQUEST_MS_MAX = 1_000
 const RECORDS_PER_POLL = 256
 const BACKGROUND_TASKS_MAX = 1_024
 /**
- * A share record in the first group (`+shared`, lease, partition) says that the lease may have keys in that partition.
+ * A share record in the system group (`+shared`, lease, partition) says that the lease may have keys in that partition.
  * It outlives the lease.
  */
 const SHARE_RECORD_PREFIX = '+shared\0'
@@ -45,7 +45,7 @@ interface Dependencies extends Pick<PartitionSplitsDependencies, 'runtime' | 'gr
 }
 
 /**
- * Lets leases of the first group have keys in partitions, and removes those keys when the lease ends. See DESIGN.md.
+ * Lets leases of the system group have keys in partitions, and removes those keys when the lease ends. See DESIGN.md.
  */
 export class LeaseShares {
   readonly #dependencies: Dependencies
@@ -120,7 +120,7 @@ export class LeaseShares {
     })
   }
 
-  /** An ID beyond the first group's log must not be ended in a partition, because a later lease may get it. */
+  /** An ID beyond the system group's log must not be ended in a partition, because a later lease may get it. */
   async #requireGranted(lease: LeaseId): Promise<void> {
     const response = await this.#request(groupId(0), { kind: 'cursor' })
     if (response.status !== 'cursor') throw silent(groupId(0))

@@ -40,7 +40,7 @@ const POLL_INTERVAL_MS = 500
 
 export interface PartitionsDependencies extends PartitionSplitsDependencies {
   readonly self: NodeId
-  /** The first group, whose rows hold the map. */
+  /** The system group, whose rows hold the map. */
   readonly system: Group
   readonly groups: HostedGroups
   readonly log: Log
@@ -48,14 +48,14 @@ export interface PartitionsDependencies extends PartitionSplitsDependencies {
   readonly host: (id: GroupId, voters: readonly NodeId[], ownedRange: OwnedKeyRange) => Group
   readonly router: Router
   readonly open: OpenRequests
-  /** Sends a request to the first group's current leader. */
+  /** Sends a request to the system group's current leader. */
   readonly ask: (request: Request, reply: (response: Response) => void) => void
   /** Requests another iteration of the node's event loop. */
   readonly wake: () => void
 }
 
 /**
- * The partitions of a node: follows the map in the first group, hosts the partitions assigned to this node, and locates
+ * The partitions of a node: follows the map in the system group, hosts the partitions assigned to this node, and locates
  * the others.
  */
 export class Partitions {
@@ -154,7 +154,7 @@ export class Partitions {
     }
   }
 
-  /** The IDs of all partitions in the first group's current state. */
+  /** The IDs of all partitions in the system group's current state. */
   get ids(): readonly GroupId[] {
     const { maps } = this.#dependencies.system.stateMachine.keyspaces
     return [...maps.values()].flatMap(({ partitions }) => partitions.map(({ id }) => id))
@@ -304,8 +304,8 @@ export class Partitions {
   }
 
   /**
-   * The usable local replica. That excludes one that was moved away, which receives no updates, and one that is still
-   * joining, which may be empty.
+   * Returns the local replica if it is usable. That excludes one that was moved away, which receives no updates, and one
+   * that is still joining, which may be empty.
    */
   localReplica(id: GroupId): Group | undefined {
     const { self, groups, system } = this.#dependencies

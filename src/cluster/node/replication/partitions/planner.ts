@@ -23,7 +23,7 @@ interface PlannerDependencies {
 }
 
 /**
- * On the first group's leader: creates the partitions of new split keyspaces, and replaces nodes that have left. Each
+ * On the system group's leader: creates the partitions of new split keyspaces, and replaces nodes that have left. Each
  * decision is one commit that compares everything it has read, so a deposed leader changes nothing.
  */
 export class Planner {

@@ -143,7 +143,10 @@ export class SuccessorCopy {
   }
 }
 
-/** Copies the rows that it keeps, because a view's rows are valid only until its iterator advances. */
+/**
+ * Takes the next rows that satisfy `isKept`. They are copied, because a view's rows are valid only until its iterator
+ * advances.
+ */
 function takeSome(rows: Iterator<RowChange>, isKept: (key: Uint8Array) => boolean) {
   const some: RowChange[] = []
   for (let left = STEP_BYTES; left > 0; ) {

@@ -212,7 +212,7 @@ export class TransactionResolver {
   }
 
   async #intentsOn(group: GroupId, keys: readonly Uint8Array[]): Promise<FoundIntent[]> {
-    // The first group holds no intents.
+    // The system group holds no intents.
     if (group === 0 || !(await this.#stores.exists(group))) return []
     const rows = keys.flatMap((key) => [intentKey(key), intentKey(key, 'read')])
     const found = await this.#stores.of(group).getMany(rows, { consistency: 'strong' })

@@ -43,7 +43,7 @@ interface FoundingDependencies {
 }
 
 /**
- * Places new primary keyspaces, one at a time. Runs on the strong store's leader; if leadership changes meanwhile, the
+ * Places new primary keyspaces, one at a time. Runs on the system group's leader; if leadership changes meanwhile, the
  * comparisons let only one commit succeed.
  */
 export function placeNewKeyspaces(

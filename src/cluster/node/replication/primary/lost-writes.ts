@@ -29,7 +29,7 @@ export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
   return { count, isComplete: feed.compactedIndex <= after, writes }
 }
 
-/** Records lost writes in the strong store, once per epoch. */
+/** Records lost writes in the system group, once per epoch. */
 export function recordLostWrites(
   ask: SendRequest,
   {

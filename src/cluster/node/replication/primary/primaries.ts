@@ -28,7 +28,7 @@ import {
 import { targetKeyspace, unsupported } from './target-keyspace.ts'
 
 const POLL_INTERVAL_MS = 250
-/** A primary steps down after its node has heard no leader of the strong store for this long. */
+/** A primary steps down after its node has heard no leader of the system group for this long. */
 const WITHOUT_STORE_MS_MAX = 2_000
 
 interface PrimariesDependencies extends Omit<PrimaryReplicaDependencies, 'members' | 'self'> {
@@ -41,7 +41,7 @@ interface PrimariesDependencies extends Omit<PrimaryReplicaDependencies, 'member
 
 /**
  * A node's primary keyspaces: hosts its replicas, forwards requests to the primaries, and records changes of the
- * primary and the in-sync set in the strong store.
+ * primary and the in-sync set in the system group.
  */
 export class Primaries {
   readonly #dependencies: PrimariesDependencies & PrimaryReplicaDependencies

@@ -72,13 +72,13 @@ export function ownedRangeOf(name: string): OwnedKeyRange {
   }
 }
 
-/** The row of the strong store that holds the keyspace's placement. */
+/** The row of the system group that holds the keyspace's placement. */
 export interface PlacementRow {
   readonly placement: PrimaryPlacement
   readonly version: Version
 }
 
-/** This node's replica of one primary keyspace: hosts its group, and follows its placement in the strong store. */
+/** This node's replica of one primary keyspace: hosts its group, and follows its placement in the system group. */
 export class PrimaryReplica {
   readonly #name: string
   readonly #settings: PrimarySettings
@@ -88,7 +88,7 @@ export class PrimaryReplica {
   #row: PlacementRow
   /** The membership last passed to the Raft core. */
   #members = ''
-  /** Whether a placement write to the strong store is in flight. */
+  /** Whether a placement write to the system group is in flight. */
   #isWriting = false
   /** The proposed in-sync set, and the version of the placement row that it is to replace. */
   #change: { readonly inStep: readonly NodeId[]; readonly version: Version } | undefined
@@ -205,7 +205,7 @@ export class PrimaryReplica {
     this.#setMembers(membershipOf(row.placement))
   }
 
-  /** Called four times a second. `isAlone` means that the strong store is unreachable. */
+  /** Called four times a second. `isAlone` means that the system group is unreachable. */
   poll(nowMs: number, isAlone: boolean): void {
     const { raft } = this.#group
     if (this.#isUnreachable) return
@@ -273,7 +273,7 @@ export class PrimaryReplica {
   }
 
   /**
-   * Claims the next epoch in the strong store. If the claim commits, this replica campaigns in an epoch that no other
+   * Claims the next epoch in the system group. If the claim commits, this replica campaigns in an epoch that no other
    * has.
    */
   #claim(): void {

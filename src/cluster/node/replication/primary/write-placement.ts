@@ -26,7 +26,7 @@ interface PlacementChange {
 }
 
 /**
- * Replaces a keyspace's placement in the strong store if it is unchanged. `isWritten` is false if it had changed, or
+ * Replaces a keyspace's placement in the system group if it is unchanged. `isWritten` is false if it had changed, or
  * the outcome is unknown.
  */
 export function writePlacement(

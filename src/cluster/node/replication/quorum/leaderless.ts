@@ -63,9 +63,9 @@ export interface LeaderlessStatistics {
 interface LeaderlessDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
-  /** The strong store's group, which holds the membership. */
+  /** The system group, which holds the membership. */
   readonly raft: Pick<Raft, 'membership'>
-  /** Sends a request to the strong store. */
+  /** Sends a request to the system group. */
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
   readonly keyspaces: Keyspaces
   readonly log: Log

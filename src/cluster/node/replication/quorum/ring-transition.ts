@@ -29,7 +29,7 @@ interface RingTransitionDependencies {
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly repairs: RepairScheduler
-  /** Sends a request to the strong store. */
+  /** Sends a request to the system group. */
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
 }
 
@@ -37,7 +37,7 @@ interface RingTransitionDependencies {
 export interface TransitionStatus {
   /** The ring members that it knows. */
   readonly members: string
-  /** It has run anti-entropy with all other nodes since they all learned of these members. */
+  /** Whether the node has run anti-entropy with all other nodes since they all learned of these members. */
   readonly isSettled: boolean
   /**
    * It is leaving, holds no replicas and accepts none. Missing in the response of a version that cannot hand over its
@@ -48,7 +48,7 @@ export interface TransitionStatus {
 
 /**
  * After a membership change, a key's old and new owners both count, until all members report that they have their
- * replicas and the strong store records that. So no read misses a write acknowledged during the transition, even if
+ * replicas and the system group records that. So no read misses a write acknowledged during the transition, even if
  * nodes restart.
  */
 export class RingTransition {

@@ -38,13 +38,13 @@ interface KeyspaceRemovalsDependencies {
   readonly runtime: Runtime
   readonly self: NodeId
   readonly system: Group
-  /** The first group and the partitions. */
+  /** The system group and the partitions. */
   readonly groups: HostedGroups
   readonly log: Log
   readonly tableOf: (id: GroupId) => Table
   readonly router: Router
   readonly open: OpenRequests
-  /** Sends a request to the first group. */
+  /** Sends a request to the system group. */
   readonly ask: (request: Request, timeoutMs: number, reply: Reply) => void
   readonly wake: () => void
   /** Stops hosting a partition. */

@@ -69,7 +69,7 @@ function reusesPartitionId(keyspaces: Keyspaces, request: Request): boolean {
 
 const MAPS_PREFIX = Buffer.from(partitionsKey(''))
 
-/** The keyspaces that a request to the first group reads, writes or creates. */
+/** The keyspaces that a request to the system group reads, writes or creates. */
 function keyspacesIn(request: Request): readonly string[] {
   switch (request.kind) {
     case 'get':

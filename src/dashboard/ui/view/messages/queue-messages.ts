@@ -245,7 +245,7 @@ export const queueMessages = sectionMessages(
         done: (what) => `${what} 폐기했습니다.`,
       },
     },
-    // The first three include the object particle, which depends on their last syllable.
+    // The first three Korean strings include the object particle, which depends on their last syllable.
     changes: {
       job: (id) => `${id} 작업을`,
       jobs: (n) => `작업 ${count(n)}개를`,

@@ -23,7 +23,7 @@ const DIES_AT_MS = 15
 const SPLITS_AT_MS = 25
 const FAULT_LASTS_MS = 1_000
 
-/** Node 1 coordinates one transaction, and the fault strikes where it hurts most. */
+/** Simulates one transaction that node 1 coordinates, with the fault injected at the worst moment. */
 export function playCommitStory(phases: 2 | 3, { seed, nodes, fault }: StoryOptions): Story {
   const world = new Simulation({ seed, faults: constantDelayNetwork })
   const ids = Array.from({ length: nodes }, (_, i) => nodeId(i + 1))

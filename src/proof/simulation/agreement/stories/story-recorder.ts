@@ -163,7 +163,7 @@ export class StoryRecorder<Message> {
   }
 }
 
-/** Merges events in which the same nodes say the same about several values. */
+/** Merges events that differ only in their value. */
 function joined(moment: readonly Told[]): readonly Told[] {
   const all = new Map<string, Told>()
   for (const told of moment) {

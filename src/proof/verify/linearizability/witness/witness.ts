@@ -1,4 +1,4 @@
-/** Why a part of a history is not linearizable; plain data. */
+/** Explains why a part of a history is not linearizable. It is plain data. */
 export interface Witness {
   readonly key: string
   /** One sentence. */

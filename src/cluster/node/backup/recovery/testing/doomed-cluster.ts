@@ -85,7 +85,7 @@ export function doomedCluster(nodeCount: number, seed = 1) {
     nodes: cluster.nodes,
     until,
     byClient,
-    /** The node receives nothing more of the group. */
+    /** Drops all further messages of this Raft group to the node. */
     deafen: (node: SimulatedNode, id: number) =>
       messages.lose((_from, to, group) => Number(to) === node.id && group === id),
     /** All nodes crash, and their directories are inspected. */

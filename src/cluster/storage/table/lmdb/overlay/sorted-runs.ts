@@ -15,7 +15,7 @@ const MERGED_ROWS_MAX = 32_768
 const RUNS_MIN = 16
 /** Two runs with at most this many rows in total are always merged, which costs no more than a few scans of both. */
 const FEW_ROWS = 64
-/** Beyond this, a scan that jumps over known tombstones is cheaper than probing each of them. */
+/** Above this many rows, a scan that jumps over known tombstones is cheaper than probing each of them. */
 const PROBED_ROWS_MAX = 256
 
 /**
