@@ -42,7 +42,7 @@ test('what fails again and again is called no more until it has rested, and call
   expect([calls, states]).toEqual([5, ['open']])
 })
 
-test('a function that never returns ends as a timeout, and its signal tells it', async () => {
+test('a function that never returns times out, and its signal is aborted', async () => {
   let told: unknown
   const hang = guard(
     () =>

@@ -34,7 +34,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
         status?.state ?? process,
     )
 
-  test('up says where the nodes are, imports, and tells what to try', () => {
+  test('up prints the node addresses, imports, and suggests commands', () => {
     expect(cluster.messages).toContain(
       `http://127.0.0.1:${cluster.basePort + 4}  127.0.0.1:${cluster.basePort + 105}`,
     )
@@ -85,7 +85,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     expect((await cluster.runProcess('get', 'city:seoul')).code).toBe(1)
   })
 
-  test('a cut: the majority goes on, the minority says no, and healing loses nothing', async () => {
+  test('a network partition: the majority continues, the minority refuses, and healing loses nothing', async () => {
     await vi.waitFor(async () => {
       const cut = await cluster.run('partition', '--split', '1,2|3,4,5')
       expect(cut.stderr).toMatch(/3, 4, 5 {2}majority {2}node [345] leads in term \d+, after /)
@@ -118,7 +118,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
       expect((await cluster.run('get', 'minority')).code).toBe(1)
   })
 
-  test('a keyspace without a leader: both sides of a cut go on with it, and agree afterwards', async () => {
+  test('a leaderless keyspace: both sides of a network partition keep using it, and converge afterwards', async () => {
     const of = ['--keyspace', 'features']
     const made = await cluster.run('keyspace', 'create', 'features', '--write', '1', '--read', '1')
     expect(made.stderr).toMatch(/^done {2}features: any running node accepts reads and writes/)
@@ -173,7 +173,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     )
   })
 
-  test('a counter adds up what each node was told', async () => {
+  test('a counter adds up the increments sent to each node', async () => {
     await cluster.run('keyspace', 'create', 'likes', '--type', 'counter')
     for (const node of ['1', '4'])
       expect(await cluster.run('keyspace', 'add', 'likes', 'post-7', '2', '--node', node)).toMatchObject({
@@ -189,7 +189,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
     )
   })
 
-  test('a keyspace with a primary: each write is on two nodes, and it is told how far the copies are', async () => {
+  test('a keyspace with a primary: each write is on two nodes, and the progress of the replicas is reported', async () => {
     const made = await cluster.run('keyspace', 'create', 'orders', '--copy', 'primary')
     expect(made.stderr).toBe('done  orders: reads are never stale; 2 of the 3 replicas must be up\n')
     const put = ['put', 'o-1', '40', '--keyspace', 'orders', '--acknowledge', '3']
@@ -260,7 +260,7 @@ describe('five processes, driven through the command line', { timeout: 90_000 },
       .toMatch(/node 3 {2}killed\n.*node 3 {2}started\n.*node 4 {2}paused\n.*node 4 {2}resumed\n/s)
   })
 
-  test('a node that somebody else kills is told of', async () => {
+  test('a node that another process kills is reported', async () => {
     const follower = await vi.waitFor(async () => {
       const { nodes } = await cluster.json('status')
       return nodes.find(({ status }: { status: { state: string } | null }) => status?.state === 'follower')
@@ -343,7 +343,7 @@ describe('without a cluster', () => {
     expect(found.stderr).toContain(message)
   })
 
-  test('nobody at the address: exit code 3, in time', async () => {
+  test('nothing listens at the address: exit code 3, in time', async () => {
     const closed = createServer()
     const port = await new Promise<number>((resolve) =>
       closed.listen(0, '127.0.0.1', () => resolve((closed.address() as { port: number }).port)),

@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { open } from '../app/open.ts'
 import { runInProcess } from './testing/run-in-process.ts'
 
-test('a directory that a program opens by itself is opened in its place', async () => {
+test('a directory that a program uses as an embedded store is opened directly', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-own-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const run = (...args: readonly string[]) => runInProcess(['--directory', directory, ...args])

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest'
 import { AssertionError, assert, unreachable } from './assert.ts'
 import { DureError } from './errors.ts'
 
-test('an error is failed and final unless said otherwise', () => {
+test('an error is failed and final by default', () => {
   expect(new DureError('invalid', 'no')).toMatchObject({
     code: 'invalid',
     outcome: 'failed',

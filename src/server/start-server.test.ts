@@ -264,7 +264,7 @@ describe('keys', () => {
     expect((await send('DELETE', '/v1/keys/a', { headers: any })).status).toBe(412)
   })
 
-  test('a key that somebody else writes between the look and the write is looked at again', async () => {
+  test('a key that another client writes between the read and the write is read again', async () => {
     await put('/v1/keys/a', '1')
     const model = store
     let others = 0
@@ -278,7 +278,7 @@ describe('keys', () => {
     expect((await put('/v1/keys/a', 'ours', { 'if-match': '*' })).json).toEqual({ version: 4 })
   })
 
-  test('a reader that has the version is told so', async () => {
+  test('a reader that already has the version gets a response that says so', async () => {
     await put('/v1/keys/a', '1')
     expect(await get('/v1/keys/a', { 'if-none-match': '"1"' })).toMatchObject({ status: 304, body: '' })
     expect((await get('/v1/keys/a', { 'if-none-match': '"9"' })).status).toBe(200)
@@ -340,7 +340,7 @@ describe('ranges', () => {
     expect(await keys('keyspace=zoo')).toEqual(['other'])
   })
 
-  test('next goes on where the page ended, until it is null', async () => {
+  test('next continues where the page ended, until it is null', async () => {
     const seen: string[] = []
     let cursor = ''
     for (let pages = 1; ; pages++) {
@@ -486,7 +486,7 @@ describe('errors', () => {
     })
   })
 
-  test('a bug is 500, tells nothing of its inside, and is in the log', async () => {
+  test('a bug is 500, reveals no internals, and is logged', async () => {
     failing(new TypeError('secret detail'))
     const answer = await put('/v1/keys/a', '1')
     expect(answer.json).toMatchObject({ code: 'internal', outcome: 'unknown' })

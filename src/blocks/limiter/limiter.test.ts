@@ -71,7 +71,7 @@ test('a transaction takes units only if it commits, and sees its own calls', () 
     await expect(start().dure.transact((tx) => api.take('a', { tx }))).rejects.toThrow('another store')
   }))
 
-test('a call that gives up says whether it may have taken units, and the others go on', () =>
+test('a call that gives up reports whether it may have taken units, and the other calls continue', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure, store } = start()
     const api = dure.limiter('api', RATE)

@@ -135,7 +135,7 @@ describe('nothing is left of a restore that is refused', () => {
   })
 })
 
-test('on what a crash left half done nobody starts, and no restore builds', async () => {
+test('data that a crash left half restored can be neither started nor restored into', async () => {
   mkdirSync(join(into, UNFINISHED_RESTORE), { recursive: true })
   const unfinished = /did not finish: remove that directory and restore again/
   expect((await refusal()).message).toMatch(unfinished)

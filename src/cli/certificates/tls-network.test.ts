@@ -93,7 +93,7 @@ describe('connections with certificates', () => {
     expect(heard).toEqual([])
   })
 
-  test('a client that forgot TLS is told so', async () => {
+  test('a client that connects without TLS gets an error that says so', async () => {
     const one = await open({ nodeId: 1, listen, tls: source('node-1') })
     one.onMessage(() => {})
     const client = await open({ clusterId: '' })

@@ -12,7 +12,7 @@ import { isResponding } from '../service/is-responding.ts'
 import { continueLater, FaultAgent } from './fault-agent.ts'
 import { encode, faultKey, readVictim, type ServiceFault, VICTIMS } from './fault-rows.ts'
 
-test('a paused program goes on by itself, whoever has paused it', async () => {
+test('a paused program resumes automatically, whichever process paused it', async () => {
   const program = spawn('sleep', ['60'])
   await once(program, 'spawn')
   const state = (): string => execFileSync('ps', ['-o', 'stat=', '-p', String(program.pid)]).toString()[0]!
@@ -70,7 +70,7 @@ test('a fault holds up a connection that was open before, and a stopped program 
   await echoed
 })
 
-test('a hundred faults heal by themselves while traffic goes on', async () => {
+test('a hundred faults heal automatically while traffic continues', async () => {
   const { strike, stops, echo } = await victim()
   for (let count = 1; count <= 100; count++) {
     await strike({ kind: 'pause', forMs: 1 })

@@ -38,13 +38,13 @@ test('a valid history is one sentence', () => {
   )
 })
 
-test('values that were taken as pairs are told of', () => {
+test('reports values that were interpreted as pairs', () => {
   const valid = checked({})
   const text = renderVerdict({ ...valid, history: { ...valid.history!, keyed: true } }, plain)
   expect(text.replace(/\s+/g, ' ')).toContain('checked as bank, values taken as [key value] pairs')
 })
 
-test('events that do not stand in the order of their times are told of', () => {
+test('reports events that are not in timestamp order', () => {
   const valid = checked({})
   const text = renderVerdict({ ...valid, history: { ...valid.history!, timesDisagree: true } }, plain)
   expect(text.replace(/\s+/g, ' ')).toContain(

@@ -14,7 +14,7 @@ test('a program that is paused hears that it is to end', async () => {
   expect(await ended).toBe(128 + 15)
 })
 
-test('the command that a script was running is told too, and is waited for', async () => {
+test('the command that a script was running is signalled too, and is awaited', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-program-'))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const ending = new AbortController()

@@ -38,13 +38,13 @@ test('nodes of different versions are named, the oldest first', () => {
   ])
 })
 
-test('copies that differ are told once, whichever nodes know of it', () => {
+test('diverged replicas are reported once, whichever nodes know of them', () => {
   expect(textsOf(running(1, '0.2.0', true), running(2, '0.2.0', true), running(3, '0.2.0', false))).toEqual([
     'replicas have diverged: compare a backup of each member before you remove one',
   ])
 })
 
-test('partitions are told by who leads them, and those that nobody leads', () => {
+test('partitions are reported by leader, including those without one', () => {
   const keeps = (node: number, led: number[], withoutLeader: number[] = []): NodeOverview => {
     const partitions = { total: 4, kept: [1, 2, 3, 4], led, without_leader: withoutLeader }
     return { ...running(node, '0.2.0'), status: { version: '0.2.0', partitions } as unknown as NodeStatus }

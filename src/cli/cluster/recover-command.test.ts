@@ -56,7 +56,7 @@ test('a node whose rows differed is left out, and the others can be recovered fr
   rmSync(directory, { recursive: true })
 })
 
-test('a keyspace that is split goes on with the node that is left', async () => {
+test('a split keyspace continues on the surviving node', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'dure-recover-'))
   const before = new Dure(await openDirectory(directory))
   await before.createKeyspace('visits', { split: 'range', at: ['m'] })

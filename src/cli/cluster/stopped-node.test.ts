@@ -84,7 +84,7 @@ test('a recovery that was interrupted before it had written the log starts as it
   }
 })
 
-test('a directory of nobody is refused, and named', async () => {
+test('a directory that belongs to no node is refused, and named', async () => {
   const empty = mkdtempSync(join(tmpdir(), 'dure-empty-'))
   try {
     await expect(inspectNode(empty)).rejects.toMatchObject({

@@ -99,7 +99,7 @@ test.for([
   [['--endpoints', '127.0.0.1:2379'], 'requires --engine etcd'],
   [['--engine', 'etcd', '--endpoints', 'a:1', '--username', 'root'], 'DURE_ETCD_PASSWORD'],
   [['--engine', 'redis'], 'Allowed choices are embedded, remote, etcd'],
-] as const)('%j is told what to do', async ([args, says]) => {
+] as const)('the error for %j says what to do', async ([args, says]) => {
   const { code, messages } = await run(...args)
   expect(messages).toContain(says)
   expect(code).toBe(exitCodes.usage)

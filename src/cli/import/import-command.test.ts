@@ -63,7 +63,7 @@ test('get, list and watch print the stored text with --json', async () => {
   expect(await printed('watch', '9007199254740993', '--from', from, '--limit', '1')).toContain(value)
 })
 
-test('several records with one key: both numbers are told, and what to change', async () => {
+test('several records with one key: both numbers are reported, with advice', async () => {
   const text = '{"id":"a","n":1}\n{"id":"a","n":2}\n{"id":"a","n":3}\n{"id":"b","n":4}\n'
   const { code, stderr } = await importText(text)
   expect(code).toBe(exitCodes.fine)

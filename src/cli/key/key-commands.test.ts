@@ -42,7 +42,7 @@ function runInto(stdout: Written, stderr: Written, ...args: readonly string[]): 
   )
 }
 
-test('put --ttl sets a key that goes by itself', async () => {
+test('put --ttl sets a key that expires', async () => {
   const exists = async () => (await store.get(encodeKey('default', 'session:7'))).exists
   expect(await run('put', 'session:7', 'alice', '--ttl', '30m')).toBe(exitCodes.fine)
   await clock.advance(29 * 60_000)
@@ -53,7 +53,7 @@ test('put --ttl sets a key that goes by itself', async () => {
   expect(await run('put', 'session:7', 'alice', '--ttl', '99999d')).toBe(exitCodes.usage)
 })
 
-test('put and list say when a value is no JSON, and do their work', async () => {
+test('put and list note when a value is not JSON, and still succeed', async () => {
   const said = async (...args: readonly string[]) => {
     const [stdout, stderr] = [new Written(), new Written()]
     expect(await runInto(stdout, stderr, ...args)).toBe(exitCodes.fine)

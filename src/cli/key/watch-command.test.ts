@@ -62,7 +62,7 @@ test('one line for each change, and the end after so many', async () => {
   expect(watching.out()).toBe('put\tflags/a\ton\ndelete\tflags/a\n')
 })
 
-test('the first value that is no JSON is remarked on, and the watch goes on', async () => {
+test('the first value that is not JSON gets a note, and the watch continues', async () => {
   const watching = run('watch', '--limit', '3')
   await watching.begun()
   await put('a', '1')
@@ -73,7 +73,7 @@ test('the first value that is no JSON is remarked on, and the watch goes on', as
   expect(watching.messages().match(/\w+ holds text, not JSON/g)).toEqual(['b holds text, not JSON'])
 })
 
-test('JSON has the cursor, and --from goes on after it', async () => {
+test('JSON output has the cursor, and --from resumes after it', async () => {
   const cursor = await store.cursor()
   await put('a', '{"on":true}')
   await put('b', 'text')
@@ -93,7 +93,7 @@ test('JSON has the cursor, and --from goes on after it', async () => {
   expect(rest.out()).toBe('put\tb\ttext\n')
 })
 
-test('Ctrl-C ends it with 130, and says where to go on', async () => {
+test('Ctrl-C ends it with 130, and prints where to resume', async () => {
   const watching = run('watch')
   await watching.begun()
   interrupt.abort(new DureError('aborted', 'interrupted'))
@@ -106,7 +106,7 @@ test('Ctrl-C ends it with 130, and says where to go on', async () => {
   expect(resumed.out()).toBe('put\ta\t1\n')
 })
 
-test('a place that is gone says what to do, and a cursor that is none is a matter of usage', async () => {
+test('a compacted position gets advice, and an invalid cursor is a usage error', async () => {
   const cursor = await store.cursor()
   await put('a', '1')
   model.compact()

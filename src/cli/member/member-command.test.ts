@@ -22,7 +22,7 @@ test('replace: a dead node that never was is refused, and no voter is left behin
   expect(await roles()).toEqual(['1 voter', '2 voter', '3 voter'])
 })
 
-test('replace: goes on from a learner of an earlier try, and may be asked for again', async () => {
+test('replace: resumes from the learner of an earlier attempt, and can be repeated', async () => {
   expect(await cluster.run('member', 'add', '4')).toMatchObject({ code: 0 })
   expect(await cluster.run('member', 'replace', '1', '4', '--timeout-ms', '20000')).toMatchObject({ code: 0 })
   await expect.poll(roles).toEqual(['2 voter', '3 voter', '4 voter'])
@@ -37,7 +37,7 @@ test('replace: goes on from a learner of an earlier try, and may be asked for ag
   await expect.poll(roles).toEqual(['2 voter', '3 voter', '4 voter'])
 })
 
-test('up tells what to try with the numbers of the nodes that there are, and names the one whose port it shows', async () => {
+test('up suggests commands with existing node numbers, and names the node whose port it shows', async () => {
   await cluster.stop()
   await cluster.up()
   expect(cluster.messages).toMatch(

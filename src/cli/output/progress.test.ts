@@ -26,7 +26,7 @@ test('a log gets a line every five seconds, and the last word', () => {
   expect(read()).toBe('at 5000\nat 10000\ndone\n')
 })
 
-test('an error does not stand in the middle of the line', () => {
+test('an error is not printed in the middle of the progress line', () => {
   const { progress, read } = setup(true)
   progress.update(() => 'half')
   progress.abandon()

@@ -11,7 +11,7 @@ test('groups stand between bars, nodes between commas, spaces mean nothing', () 
   expect(parseSplit(' 1 | 2, 3 |4,5', five)).toEqual([[1], [2, 3], [4, 5]])
 })
 
-test('each node is cut off from all other groups, and from nobody of its own', () => {
+test('each node is cut off from all other groups, and from no node of its own', () => {
   const blocked = blockedBySplit(parseSplit('1,2|3,4,5', five))
   expect(Object.fromEntries(blocked)).toEqual({ 1: [3, 4, 5], 2: [3, 4, 5], 3: [1, 2], 4: [1, 2], 5: [1, 2] })
 })

@@ -47,7 +47,7 @@ test('sagas are listed, and shown step by step', async () => {
   expect((await run('saga', 'show', 'trip')).stderr).toContain('trip/o-17')
 })
 
-test('what happened in several topics is told by key', async () => {
+test('the events of several topics are shown by key', async () => {
   const dure = new Dure(new ReferenceStore(model))
   const topic = (name: string) => dure.topic<string>(name, { key: (text) => text.split(' ')[0]! })
   await topic('trips').publish('alice asked')
@@ -67,7 +67,7 @@ test('what happened in several topics is told by key', async () => {
   expect((await run('saga', 'events', 'trips,!')).code).toBe(64)
 })
 
-test('a person lets a saga go on, takes a step as done, and has it undone', async () => {
+test('an operator retries a saga, skips a step, and compensates the saga', async () => {
   const dure = new Dure(new ReferenceStore(model))
   const tour = dure.saga('tour', async (steps) => {
     const undo = () => Promise.reject(new Error('no such ticket'))

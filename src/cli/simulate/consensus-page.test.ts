@@ -22,7 +22,7 @@ test('the page shows the output of its commands; -u regenerates it', async () =>
   await expect(written).toMatchFileSnapshot(page)
 })
 
-test('the page tells of each protocol, and draws it', () => {
+test('the page describes each protocol, and draws it', () => {
   const text = readFileSync(page, 'utf8')
   for (const name of protocolNames) {
     expect(text).toContain(`\n| [\`${name}\`](#`)

@@ -19,7 +19,7 @@ test('two phases block and agree, and three phases disagree when the network spl
   expect(whole.stdout).toMatch(/\nNodes never disagreed, and none was blocked\.\n$/)
 })
 
-test('Paxos agrees, and the price of a value is told', async () => {
+test('Paxos agrees, and the cost of a decision is reported', async () => {
   const { code, stdout } = await simulate('--protocol paxos --seeds 5 --from 1')
   expect(stdout).toContain('\nWithout faults, a value was decided after 2 message delays')
   expect(stdout).toMatch(/\nNodes never disagreed, and every value was decided\.\n$/)
@@ -68,7 +68,7 @@ test('options that mean nothing here are refused', async () => {
   }
 })
 
-test('a short run is told step by step, with its one fault', async () => {
+test('a short run is narrated step by step, with its one fault', async () => {
   const paxos = await simulate('--protocol paxos --show one-lies')
   expect(paxos.stdout).toContain('Node 1 (Byzantine) sent the decision to nodes 3 and 5: “B” for slot 1')
   expect(paxos.stdout).toMatch(/\nThe honest nodes disagree: their logs differ\.\n$/)

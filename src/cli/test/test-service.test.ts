@@ -121,7 +121,7 @@ describe('programs of your own', () => {
   })
 })
 
-test('a load whose limit would be ignored is not begun', async () => {
+test('a load whose limit would be ignored is not started', async () => {
   const test = { ...register('limited', false), timeLimitMs: undefined, time_limit_ms: 500 }
   await expect(testService(test as unknown as ServiceTest)).rejects.toThrow('did you mean "timeLimitMs"?')
 })

@@ -65,7 +65,7 @@ test('topics are listed and read, and what a group gave up is shown and given to
   expect((await run('topic', 'list')).stdout).toMatch(/\norders +2 +no consumers *\n$/)
 })
 
-test('events are removed for good, as far as every group has done them', async () => {
+test('events are removed permanently, as far as every group has handled them', async () => {
   const dure = new Dure(new ReferenceStore(model))
   const visits = dure.topic<string>('visits')
   for (const page of ['a', 'b', 'c']) await visits.publish(page)

@@ -64,7 +64,7 @@ test('a put whose lease is gone in the cluster has certainly not happened', asyn
   await expect(putting).rejects.toMatchObject({ code: 'lease-lost', outcome: 'failed' })
 })
 
-test('a put whose lease is full says so, and how to go on; the same put again would not help', async () => {
+test('a put whose lease is full gets an error with advice, because retrying would not help', async () => {
   const lease = await take()
   const putting = store.put(key, value, { lease })
   transport.respond(result({ kind: 'lease-full', lease: leaseId(5) }))

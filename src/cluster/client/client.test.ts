@@ -120,7 +120,7 @@ test('the low-water mark follows what was answered', () => {
   expect(transport.commands).toMatchObject([{ sequence: 2, lowWater: 2 }])
 })
 
-test('an error that no retry can mend ends at once', () => {
+test('an error that no retry can fix ends the call at once', () => {
   commit('a')
   transport.respond(opened(5))
   transport.respond(errorResponse('invalid', 'no'))
@@ -133,7 +133,7 @@ test('a closed client refuses', () => {
   expect(ended).toMatchObject([{ error: { code: 'closed', outcome: 'failed' } }])
 })
 
-test('a write that waits for a session goes on waiting for as long as it was given', () => {
+test('a write that waits for a session keeps waiting until its timeout', () => {
   commit('a', 30_000)
   for (let ms = 0; ms < 12_000; ms += 100) {
     while (transport.waiting.length > 0) transport.respond(lost('failed'))

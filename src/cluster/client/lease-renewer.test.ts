@@ -150,7 +150,7 @@ test('a client that is closed loses its leases at once, and leaves no timer behi
   expect(lost).toHaveLength(2)
 })
 
-test('a grant whose answer took long is kept alive before it is handed over, or taken anew when it is gone', () => {
+test('a grant with a slow response is renewed before it is returned, or requested again if it has expired', () => {
   const grants: (GrantedLease | undefined)[] = []
   client.leases.grant(TTL_MS, 60_000, (_, lease) => grants.push(lease))
   transport.respond(result({ kind: 'session-opened', session: sessionId(1) }))

@@ -104,7 +104,7 @@ function collect(watch: Watch) {
 /** Waits for pending promises to settle. */
 const settled = () => new Promise((resolve) => setImmediate(resolve))
 
-test('from now: the place is asked for at once, until somebody tells it', async () => {
+test('from now: the start position is requested at once, until a node returns it', async () => {
   const watch = store.watch(everything)
   expect(transport.waiting.map(({ request }) => request.kind)).toEqual(['cursor'])
   for (let ms = 0; ms < 20_000; ms += 10) {
@@ -121,7 +121,7 @@ test('from now: the place is asked for at once, until somebody tells it', async 
   expect(watch.cursor).toBe(cursorOf(position(10)))
 })
 
-test('the place it begins at lies before the changes that come with the first word', async () => {
+test('the start position precedes the changes in the first message', async () => {
   const watch = store.watch(everything)
   transport.respond({ status: 'cursor', position: position(10) })
   subscription().received(...batch(1, [10, 11], position(12)))
@@ -131,7 +131,7 @@ test('the place it begins at lies before the changes that come with the first wo
   expect(value).toMatchObject({ version: 10 })
 })
 
-test('changes come in order, each with the cursor to go on after it', async () => {
+test('changes arrive in order, each with the cursor to resume after it', async () => {
   const watch = opened()
   subscription().received(...batch(2, [10, 12], position(15)))
   const changes = watch[Symbol.asyncIterator]()
@@ -212,7 +212,7 @@ describe('whatever the network does, there is no gap and no repeat', () => {
   })
 })
 
-test('the window opens as changes are taken, and its size is told again when it may have been lost', async () => {
+test('the window opens as changes are consumed, and its size is resent if it may have been lost', async () => {
   const watch = opened()
   const half = WINDOW_BYTES / 2
   subscription().received(...batch(2, [10], position(11), half))

@@ -85,14 +85,14 @@ test('what makes no sense is refused, with what to do', async () => {
   )
 })
 
-test('a node that dies is told of, and not started again', async () => {
+test('a node that dies is reported, and not restarted', async () => {
   flags[2] = ['--crash']
   await supervisor.start()
   await expect.poll(() => events).toContainEqual({ event: 'died', node: 2, ending: 'exit code 70' })
   expect(states()).toEqual(['running', 'dead', 'running'])
 })
 
-test('a node that says why it cannot go on is quoted', async () => {
+test('a node that says why it cannot continue is quoted', async () => {
   flags[2] = ['--full']
   await supervisor.start()
   const reason = 'no space is left'

@@ -90,7 +90,7 @@ test('times of a machine whose clock is an hour ahead are brought to ours', asyn
   expect(Math.abs(states[0]!.at_ms - (Date.now() - 1_000))).toBeLessThan(10_000)
 })
 
-test('what was told in a round is not told again', async () => {
+test('what was reported in a round is not reported again', async () => {
   const { observer } = await look()
   const { round, nodes } = await observer.readState(0)
   expect(nodes[0]!.states).toHaveLength(1)
@@ -108,7 +108,7 @@ test('where all members have the same address on loopback, a node does not take 
   expect(await observer.requestAll('/status')).toHaveLength(1)
 })
 
-test('a member that failed before anybody looked is silent since this node lost it', async () => {
+test('a member that failed before the first poll is silent since this node lost it', async () => {
   answers['/status'] = undefined
   const beganMs = Date.now()
   const timeline = (): TimelineJson => {
@@ -135,7 +135,7 @@ test('one request is enough for a node that sends its status with its timeline',
   expect((await look()).life).toBe('running')
 })
 
-test('the list of a former leader does not stand in for one that the next leader could not keep', async () => {
+test('the list of a former leader does not replace one that the next leader could not keep', async () => {
   const nowMs = Date.now()
   const nodes = [packList({ items: [], hasMore: false }), null].map((locks, node) => {
     const lists = [{ at_ms: nowMs - 60_000 + 30_000 * node, changed: { locks } }]

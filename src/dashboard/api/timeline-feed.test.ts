@@ -64,7 +64,7 @@ async function watch() {
   return { observer, look, terms: async () => (await look()).states.map(({ term }) => term) }
 }
 
-test('a node that is watched tells each change once, and is not asked again', async () => {
+test('a node that is watched reports each change once, and is not polled again', async () => {
   const { terms } = await watch()
   for (const term of [2, 3]) {
     enter(term)
@@ -84,7 +84,7 @@ test('a node whose stream stays open and says nothing is shown as silent', async
     .toBe('silent')
 })
 
-test('when the last page has left, rounds that nobody waits for do not keep the stream open', async () => {
+test('when the last page has left, rounds without a waiting page do not keep the stream open', async () => {
   let isStreaming = false
   server.on('request', ({ headers }, response) => {
     if (headers.accept !== 'text/event-stream') return
@@ -119,7 +119,7 @@ test.for([
   ['its user is removed', (): unknown => (user.isKnown = false)],
   ['its user loses the role', (): unknown => (user.mayView = false)],
   ['the node stops', () => stopping.abort()],
-] as const)('a stream tells nothing more when %s', async ([, end]) => {
+] as const)('a stream delivers nothing more when %s', async ([, end]) => {
   const response = await fetch(`http://${http}/v1/timeline`, { headers: { accept: 'text/event-stream' } })
   let told = ''
   for await (const text of response.body!.pipeThrough(new TextDecoderStream())) {

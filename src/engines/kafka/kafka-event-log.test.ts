@@ -40,7 +40,7 @@ function growing(): KafkaPackage {
   } as unknown as KafkaPackage
 }
 
-test('a reader goes on when a topic gets more partitions', async () => {
+test('a reader continues when a topic gets more partitions', async () => {
   const log = new KafkaEventLog(growing(), { brokers: ['127.0.0.1:9092'] })
   const seen: string[] = []
   for await (const events of log.read('orders', { from: [] })) {

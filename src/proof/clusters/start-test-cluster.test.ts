@@ -12,7 +12,7 @@ const kinds: readonly (readonly [string, TestClusterOptions])[] = [
 ]
 
 describe.for(kinds)('a cluster %s', ([, options]) => {
-  test('keeps what it was told, through a leader that dies and comes back', async ({ onTestFailed }) => {
+  test('keeps its writes when the leader dies and comes back', async ({ onTestFailed }) => {
     await using cluster = await testCluster({ ...options, onTestFailed })
     expect(cluster.nodes).toEqual([1, 2, 3])
     const dure = await cluster.open()
@@ -31,7 +31,9 @@ describe.for(kinds)('a cluster %s', ([, options]) => {
     ])
   })
 
-  test('cut in two, the minority answers no strong read until it is mended', async ({ onTestFailed }) => {
+  test('in a network partition, the minority serves no strong read until it is healed', async ({
+    onTestFailed,
+  }) => {
     await using cluster = await testCluster({ ...options, onTestFailed })
     const leader = await cluster.leader()
     const others = cluster.nodes.filter((node) => node !== leader)
@@ -48,7 +50,7 @@ describe.for(kinds)('a cluster %s', ([, options]) => {
     expect((await alone.store.get(utf8('k'))).value).toEqual(utf8('after'))
   })
 
-  test('a paused leader is replaced, and follows when it goes on', async ({ onTestFailed }) => {
+  test('a paused leader is replaced, and follows when it resumes', async ({ onTestFailed }) => {
     await using cluster = await testCluster({ ...options, onTestFailed })
     const paused = await cluster.leader()
     await cluster.pause(paused)
@@ -170,7 +172,7 @@ test('simulated minutes take none, and a seed repeats what happens', async () =>
   expect(performance.now() - beganMs).toBeLessThan(30_000)
 })
 
-test('after close nothing of a simulated cluster settles by chance: whoever waits is told', async () => {
+test('after close no call to a simulated cluster settles by chance: every waiting call is notified', async () => {
   const cluster = await testCluster({ simulated: true, seed: 1 })
   const dure = await cluster.open()
   const waiting = dure.store.get(utf8('k')).catch((error: unknown) => error)

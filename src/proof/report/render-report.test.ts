@@ -24,12 +24,12 @@ describe('a page of a run', () => {
     )
   })
 
-  test('asks nobody for anything', () => {
+  test('loads no external resource', () => {
     expect(contentOf(page)).not.toMatch(/(?:src|href|action)="(?!#|\.\/)/)
     expect(page).toContain(`default-src 'none'`)
   })
 
-  test('tells how to do it again, and nothing of what it does not know', () => {
+  test('says how to repeat the run, and omits what it does not know', () => {
     expect(page).toContain('npx dure test --workload cas-register --time-limit 300 --seed 42')
     expect(contentOf(page)).not.toMatch(/undefined|NaN|\[object/)
   })

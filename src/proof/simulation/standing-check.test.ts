@@ -42,14 +42,14 @@ describe('the standing check', { timeout: 1_800_000 }, () => {
     if (isWhole) expect(tally.unreached, 'marked paths that nothing reached').toEqual([])
   })
 
-  test('a seed tells the same story in every process, time zone, locale and directory', () => {
+  test('a seed gives the same run in every process, time zone, locale and directory', () => {
     const elsewhere = { TZ: 'America/St_Johns', LANG: 'ko_KR.UTF-8', LC_ALL: 'tr_TR.UTF-8' }
     const here = runSeed(SHORT_SEED, SHORT)
     expect(here.verdict, here.failure).toBe('valid')
     expect(hashOf(SHORT_SEED, elsewhere, tmpdir())).toBe(here.traceHash)
   })
 
-  test('another seed tells another story', () => {
+  test('another seed gives another run', () => {
     expect(runSeed(1, SHORT).traceHash).not.toBe(runSeed(2, SHORT).traceHash)
   })
 })

@@ -43,7 +43,7 @@ test('an answer may bring new jobs, also for threads that had nothing to do', as
   expect(answers.sort((left, right) => left - right)).toEqual([4, 9, 25, 49])
 })
 
-test('ends at once when told so, by an answer or from outside', async () => {
+test('ends at once when stopped, by a response or from outside', async () => {
   let answers = 0
   const endless = { threads: 2, next: () => 1 }
   await runOnThreads(program, { ...endless, onAnswer: () => ++answers < 3 })

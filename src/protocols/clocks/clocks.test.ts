@@ -41,7 +41,7 @@ function play(steps: readonly { readonly node: number; readonly heard: number | 
   return events
 }
 
-test('causes come before effects on every clock, and the vector clock tells all others apart', () => {
+test('causes come before effects on every clock, and the vector clock distinguishes concurrent events', () => {
   fc.assert(
     fc.property(histories, (steps) => {
       const events = play(steps)
@@ -74,7 +74,7 @@ describe('a vector clock', () => {
 })
 
 describe('a hybrid clock', () => {
-  test('is near the clock on the wall, and goes on when that is set back', () => {
+  test('stays near the wall clock, and keeps advancing when that is set back', () => {
     let wallMs = 5 * HOUR_MS
     const clock = new HybridClock(() => wallMs)
     const first = clock.tick()
@@ -105,7 +105,7 @@ describe('a hybrid clock', () => {
   })
 })
 
-test('each clock goes on from its JSON form', () => {
+test('each clock resumes from its JSON form', () => {
   const restored = <Time>(clock: object): Time => JSON.parse(JSON.stringify(clock))
   const lamport = new LamportClock(6)
   lamport.tick()

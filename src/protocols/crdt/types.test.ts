@@ -39,7 +39,7 @@ test('an element that is added while it is deleted elsewhere stays', () => {
   ])
 })
 
-test('a number and a text are two elements', () => {
+test('a number and a string are two elements', () => {
   const set = new AddWinsSet('phone')
   set.add(7)
   expect([set.has(7), set.has('7')]).toEqual([true, false])
@@ -92,7 +92,7 @@ test('a stored state opens in every version', () => {
   expect(map.map('home').multiValueRegister('city').values).toEqual([{ name: 'Busan' }])
 })
 
-test('a replica that lost its last changes is told to take a new name', () => {
+test('a replica that lost its last changes gets an error that asks for a new name', () => {
   const phone = new Counter('phone')
   phone.add(1)
   const backup = phone.toJSON()

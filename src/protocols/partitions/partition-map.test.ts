@@ -20,7 +20,7 @@ test.each(['alice', 'books/p-7', 'books/', '/', '서울/7', 'seoul/칠', 'x'.rep
   },
 )
 
-describe('a key lies in one partition', () => {
+describe('a key belongs to one partition', () => {
   test('of a ring: evenly, and always in the same one', () => {
     const ring = map({ split: 'ring', partitions: 4 })
     const counts = new Map<number, number>()

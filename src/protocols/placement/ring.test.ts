@@ -67,7 +67,7 @@ describe('loads', () => {
 })
 
 describe('copies', () => {
-  test('lie on different nodes in different zones', () => {
+  test('are on different nodes in different zones', () => {
     const shards = ring(zoned(7, 3))
     const zoneOf = new Map(shards.nodes.map(({ name, zone }) => [name, zone]))
     for (const id of ids.slice(0, 2_000)) {
@@ -122,7 +122,7 @@ describe('a change of the nodes', () => {
     expect(overLeast(shards.moves(ids, 3), 3 / 10)).toBeLessThan(1.15)
   })
 
-  test('of weights is told like any other', () => {
+  test('of weights is reported like any other', () => {
     const shards = ring(['db-1', 'db-2'])
     shards.update(['db-1', { name: 'db-2', weight: 3 }])
     const moves = shards.moves(ids)

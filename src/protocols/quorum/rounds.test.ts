@@ -38,7 +38,7 @@ test('a write is done when enough nodes have it, and is sent to all', () => {
   expect(round.written(a, 10)).toBe('')
 })
 
-test('a write that comes after a newer one, because a clock is behind, is stamped anew', () => {
+test('a write that comes after a newer one, because a clock is behind, gets a new timestamp', () => {
   const round = write(overlapping)
   round.written(a, 10)
   expect(round.written(b, 10, copy(40, b))).toBe('write 41 to 1, write 41 to 2, write 41 to 3')
@@ -85,7 +85,7 @@ test('a read asks as many nodes as must answer, and others in place of silent an
   expect(cut.step(silent(c))).toBe('failed for certain')
 })
 
-test('nobody is shown a value that the next reader may miss: old copies are repaired first', () => {
+test('no reader sees a value that the next reader may miss: stale replicas are repaired first', () => {
   const round = read({})
   round.found(a, copy(10))
   expect(round.found(b, copy(20))).toBe('write 20 to 1')

@@ -5,7 +5,7 @@ import type { Timer } from '../runtime.ts'
 import { openFile, promised } from '../testing/promises.ts'
 import { stallingDisk } from './stalling-disk.ts'
 
-test('holds syncs back and nothing else, for as long as it is told to', async () => {
+test('delays only syncs, for the configured time', async () => {
   const asked: number[] = []
   let fire: (() => void) | undefined
   const timer = (delayMs: number, run: () => void): Timer => {

@@ -100,7 +100,7 @@ test.runIf(isDirect)('a file system that refuses such writes gets plain ones fro
   expect(system.tried).toBe(1)
 })
 
-test.runIf(isDirect)('an error of the disk is told, and the write is not tried in another way', async () => {
+test.runIf(isDirect)('a disk error is reported, and the write is not tried in another way', async () => {
   system.refusal = 'EIO'
   const file = await open()
   await expect(append(file, 0, Buffer.alloc(4_096, 1))).rejects.toMatchObject({ reason: 'failed' })

@@ -73,7 +73,7 @@ describe('the lock of a directory', () => {
     expect((await elsewhere('attempt(lock.acquire(directory))')).said).toBe('held')
   })
 
-  test('is refused to the process that holds it already, which is told so', async () => {
+  test('is refused to the process that holds it already, with an error that says so', async () => {
     await lock.acquire(directory)
     await expect(new DirectoryLock().acquire(directory)).rejects.toMatchObject({
       reason: 'locked',

@@ -45,7 +45,7 @@ describe('steps after microtasks', () => {
     expect(isInside).toBe(false)
   })
 
-  test('do not begin before the caller went on', async () => {
+  test('do not begin before the caller has continued', async () => {
     let began = false
     const end = eachAfterMicrotasks(
       () => {

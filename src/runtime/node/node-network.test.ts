@@ -117,7 +117,7 @@ describe('a greeting that is refused', () => {
     expect(two.isReachable(endpoint(1))).toBe(false)
   })
 
-  test('tells a node that dials the wrong member', async () => {
+  test('reports an error to a node that dials the wrong member', async () => {
     const three = await node(3)
     three.onMessage(() => {})
     const two = await node(2, { peers: new Map([[1, three.address!]]) })
@@ -127,7 +127,7 @@ describe('a greeting that is refused', () => {
     await until(() => three.problems.length > 0)
   })
 
-  test('tells two nodes with one id', async () => {
+  test('reports two nodes with one id', async () => {
     const one = await node(1)
     one.onMessage(() => {})
     const twin = await node(1)
@@ -137,7 +137,7 @@ describe('a greeting that is refused', () => {
     expect(twin.problems[0]!.code).toBe('invalid')
   })
 
-  test('tells a member that it was removed, also in the middle of a connection', async () => {
+  test('notifies a member that it was removed, even in the middle of a connection', async () => {
     const one = await node(1)
     one.onMessage(() => {})
     const two = await node(2, { peers: new Map([[1, one.address!]]) })
@@ -177,7 +177,7 @@ describe('a greeting that is refused', () => {
     expect(two.isReachable(endpoint(1))).toBe(false)
   })
 
-  test('is told once, not at every attempt', async () => {
+  test('is reported once, not at every attempt', async () => {
     const one = await node(1)
     one.onMessage(() => {})
     const two = await node(2, { clusterId: 'other', peers: new Map([[1, one.address!]]) })
@@ -308,7 +308,7 @@ test('a member that comes back is dialed when it dials, not after the backoff', 
   expect(one.isReachable(endpoint(2))).toBe(true)
 })
 
-test('a client that comes when there is no room is told so, and members still get in', async () => {
+test('a client over the connection limit gets an error, and members can still connect', async () => {
   const one = await node(1, { connections: { clients: 1, others: 4 } })
   const heard: string[] = []
   one.onMessage((_, message) => heard.push(text(message)))
@@ -387,7 +387,7 @@ test('an address of HTTP is named as such, and so is a URL', async () => {
   )
 })
 
-test('connections that come before anybody listens wait', async () => {
+test('connections that arrive before there is a listener wait', async () => {
   const one = await node(1)
   const client = await open()
   client.send(client.connect(one.address!), utf8('early'))

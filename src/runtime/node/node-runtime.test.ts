@@ -57,7 +57,7 @@ test('soon comes after this turn, once for each call', async () => {
   expect(order).toEqual(['now', 'soon'])
 })
 
-test('a quiet soon comes before the event loop goes on, and an endless chain of them still lets it', async () => {
+test('a quiet soon runs before the event loop continues, and an endless chain of them does not block it', async () => {
   const runtime = await runtimeWith()
   let hasGoneOn = false
   setImmediate(() => (hasGoneOn = true))
@@ -96,7 +96,7 @@ test('closing frees the port and the directory, and silences timers', async () =
   expect(fired).toBe(0)
 })
 
-test('a port in use is told before anything runs', async () => {
+test('a port in use is reported before anything runs', async () => {
   const first = await runtimeWith()
   const network = { framing: tcpFraming, clusterId: 'test', nodeId: 2, listen: first.network.address! }
   await expect(runtimeWith({ network })).rejects.toThrow(/cannot listen on 127\.0\.0\.1:\d+: another process/)

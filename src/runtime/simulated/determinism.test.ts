@@ -38,7 +38,7 @@ describe('a seed', () => {
     ).toEqual(here)
   })
 
-  test('tells it in one go or in steps', () => {
+  test('gives the same run in one go or in steps', () => {
     const whole = busyWorld(3)
     whole.run({ untilMs: 5_000 })
     const stepped = busyWorld(3)
@@ -47,7 +47,7 @@ describe('a seed', () => {
     expect(stepped.traceHash).toBe(whole.traceHash)
   })
 
-  test('tells it with and without waiting for promises', async () => {
+  test('gives the same run with and without waiting for promises', async () => {
     const whole = busyWorld(4)
     whole.run({ untilMs: 5_000 })
     const awaited = busyWorld(4)

@@ -219,7 +219,7 @@ describe('a disk', () => {
     expect(kind(process.disk.peek('a')!)).toBe('0')
   })
 
-  test('flips a bit for good', () => {
+  test('flips a bit permanently', () => {
     const { ask, open, process } = machine(1)
     const file = open('a')
     ask((done) => file.writeSynced(0, filled(1_000, 0), done))

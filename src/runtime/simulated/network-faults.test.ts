@@ -97,7 +97,7 @@ describe('links', () => {
     expect(tell()[1]).toBe('1345')
   })
 
-  test('are cut between halves, and mended', () => {
+  test('are cut between halves, and healed', () => {
     const { world, nodes, tell } = three()
     const [a, b, c, d, e] = nodes.map(({ process }) => process)
     world.network.partition([

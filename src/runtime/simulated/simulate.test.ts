@@ -71,7 +71,7 @@ describe('during a simulation', () => {
     expect(failure.message).toContain('runtime.clock.wallMs()')
   })
 
-  test('what depends on nothing outside goes on working', async () => {
+  test('what depends on nothing outside keeps working', async () => {
     await simulate(calm, async (world) => {
       expect(new Date(5).toISOString()).toBe('1970-01-01T00:00:00.005Z')
       expect(new Date(5)).toBeInstanceOf(Date)
@@ -218,7 +218,7 @@ describe('a world', () => {
     expect(times).toEqual([10, 20, 30])
   })
 
-  test('starts a service anew from its factory, with what its disk kept', async () => {
+  test('restarts a service from its factory, with what its disk kept', async () => {
     await simulate(calm, async (world) => {
       const lives: string[] = []
       const server = world.spawn(
@@ -247,7 +247,7 @@ describe('a world', () => {
     })
   })
 
-  test('runs the faults for their time, then mends everything', async () => {
+  test('runs the faults for their time, then repairs everything', async () => {
     const faults = onlyFaults({
       process: { crashEveryMs: 300, downForMs: { min: 100, max: 2_000 }, disturbedMax: 1 },
     })

@@ -205,7 +205,7 @@ describe('the nemesis', () => {
     },
   })
 
-  test('does each thing, never to more processes at a time than allowed, and mends everything in the end', () => {
+  test('injects each fault, never into more processes at a time than allowed, and repairs everything in the end', () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new Simulation({ seed, faults: chaos })
       const nodes = [1, 2, 3, 4, 5].map((id) => listener(world, id))

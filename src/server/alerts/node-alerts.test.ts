@@ -25,7 +25,7 @@ function nodeOn({ store }: Dure) {
   }
 }
 
-test('a lost majority and copies that differ are told once, and so is their end; an election is not', () =>
+test('a lost majority and diverged replicas are reported once, and so is their end; an election is not', () =>
   inVirtualTime(async ({ start }) => {
     const toldIn = nodeOn(start().dure)
     const alone = { state: 'follower', leader_id: null, unreachable: [2, 3] } as const
@@ -41,7 +41,7 @@ test('a lost majority and copies that differ are told once, and so is their end;
     ])
   }))
 
-test('the leader alone tells of dead letters, each time there are more', () =>
+test('only the leader reports dead letters, each time there are more', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const toldIn = nodeOn(dure)
@@ -68,7 +68,7 @@ test('the leader counts many queues with a few reads, and reads nothing while th
     expect(range).not.toHaveBeenCalled()
   }))
 
-test('dead letters that a failed count has missed are told later, although the log stands still', () =>
+test('dead letters that a failed count has missed are reported later, although the log does not advance', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
     const mails = dure.queue<string>('mails')

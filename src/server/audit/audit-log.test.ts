@@ -6,7 +6,7 @@ import { prefixRange } from '../../ports/key-value/prefix-range.ts'
 import { createLog } from '../log/log.ts'
 import { AuditLog } from './audit-log.ts'
 
-test('who tries everything is told of in few notes, and what was served is noted all the same', () =>
+test('a user who tries everything causes few audit records, and served requests are still recorded', () =>
   inVirtualTime(async ({ start, runtime, sleep }) => {
     const { dure } = start()
     const audit = new AuditLog(runtime, dure.store, 1, createLog({ level: 'error' }))

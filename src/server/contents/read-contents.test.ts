@@ -12,7 +12,7 @@ import type { ContentsKind } from './contents-json.ts'
 import { readContents } from './read-contents.ts'
 import { recordVerdict } from './verdict-rows.ts'
 
-test('each kind of thing is told of, and what an error or a name holds stays as it is', async () => {
+test('each kind of item is reported, and the text of errors and names is unchanged', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   await using dure = new Dure(store)
   await dure.keyspace('accounts').put('alice', 1)
@@ -54,7 +54,7 @@ test('each kind of thing is told of, and what an error or a name holds stays as 
   })
 })
 
-test('who may do what is told without what proves it; keyspaces, services, verdicts and the audit are told of', async () => {
+test('users are reported without their credentials; so are keyspaces, services, verdicts and the audit log', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   const user = { fingerprint: 'ab'.repeat(32), secret: 'cd'.repeat(32), roles: ['operator'], createdMs: 7 }
   await store.put(userKey('shop'), encodeUser(user))
@@ -77,7 +77,7 @@ test('who may do what is told without what proves it; keyspaces, services, verdi
   expect(await items('verdicts')).toMatchObject([verdict])
 })
 
-test('a hundred are told of at a time', async () => {
+test('a hundred are returned at a time', async () => {
   const store = new ReferenceStore(new ReferenceModel())
   await using dure = new Dure(store)
   const names = Array.from({ length: 130 }, (_, i) => `k${String(i).padStart(3, '0')}`)

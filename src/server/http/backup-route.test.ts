@@ -107,7 +107,7 @@ test('nothing is read ahead of a reader that does not take it', async () => {
   expect(source.closed).toBe(1)
 })
 
-test('a reader that is too slow loses its snapshot, and is told by an end that is none', async () => {
+test('a reader that is too slow loses its snapshot, and its response ends incomplete', async () => {
   const source = new ScriptedSource(1_000)
   const { application: served, log } = application(async () => source, {
     graceMs: 30,

@@ -44,7 +44,7 @@ const get = (path: string, headers: Record<string, string> = {}): Promise<Incomi
       .end()
   })
 
-test('a client for which there is no room is told so and may try again; the node still says how it is', async () => {
+test('a client over the connection limit gets an error and may retry; the node still serves its status', async () => {
   const refused = await get('/v1/keys/a')
   expect(refused.statusCode).toBe(503)
   expect(refused.headers).toMatchObject({ connection: 'close', 'retry-after': '1' })
@@ -64,7 +64,7 @@ test('a client for which there is no room is told so and may try again; the node
   expect(logged.filter((line) => line.includes('connections-refused'))).toHaveLength(1)
 })
 
-test('beyond those who are told, Node hangs up; who goes makes room', async () => {
+test('beyond the connections that get an error, Node hangs up; a closed connection makes room', async () => {
   const waiting = await connected()
   await expect(get('/readyz')).rejects.toThrow(/ECONNRESET|socket hang up/)
   held.destroy()

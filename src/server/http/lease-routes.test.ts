@@ -101,7 +101,7 @@ test.for([
   ['GET', '/v1/leases', 'POST'],
   ['GET', '/v1/leases/1', 'DELETE'],
   ['GET', '/v1/leases/1/keep-alive', 'POST'],
-])('%s %s is told what is understood there', async ([method, path, allowed]) => {
+])('the error for %s %s says what is accepted there', async ([method, path, allowed]) => {
   const answer = await ask(method!, path!)
   expect([answer.status, answer.headers.get('allow')]).toEqual([405, allowed])
 })

@@ -91,7 +91,7 @@ test.for([
   ['POST', '/v1/members', '{"node_id":6}'],
   ['POST', '/v1/members', '{"node_id":6,"peer_address":"a:1","role":"voter"}'],
   ['POST', '/v1/members', 'x'],
-] as const)('%s %s %s makes no sense: 400, and nobody is asked', async ([method, path, body]) => {
+] as const)('%s %s %s is invalid: 400, and no node is asked', async ([method, path, body]) => {
   expect((await send(method, path, body)).status).toBe(400)
   expect(calls).toEqual([])
 })

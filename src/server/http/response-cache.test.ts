@@ -12,7 +12,7 @@ test('many ask for the same, and it is read once; who has changed something read
   expect(await answers.get('a', read)).toBe(3)
 })
 
-test('an answer ends, and an error is told once', async () => {
+test('a response expires, and an error is returned once', async () => {
   const answers = new ResponseCache(0)
   await expect(answers.get('a', () => Promise.reject(new Error('no')))).rejects.toThrow('no')
   expect(await answers.get('a', async () => 1)).toBe(1)

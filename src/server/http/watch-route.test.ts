@@ -127,7 +127,7 @@ test('a keyspace, a range of keys and a single key can be watched', async () => 
   expect((await other.next(1)).map((event) => dataOf(event).key)).toEqual(['x'])
 })
 
-test('Last-Event-ID goes on after that event, and so does ?cursor=; the header is the newer one', async () => {
+test('Last-Event-ID resumes after that event, and so does ?cursor=; the header is the newer one', async () => {
   const reader = await EventReader.open('')
   await put('a', '1')
   const [first] = await reader.next(1)
@@ -143,7 +143,7 @@ test('Last-Event-ID goes on after that event, and so does ?cursor=; the header i
   expect((await query.next(2)).map((event) => dataOf(event).key)).toEqual(['b', 'c'])
 })
 
-test('where a watch begins is told at once, so that nothing is missed before the first event', async () => {
+test('the start position of a watch is sent at once, so that nothing is missed before the first event', async () => {
   const reader = await EventReader.open('')
   await expect.poll(() => reader.lastEventId).not.toBe('')
   reader.leave()
@@ -178,7 +178,7 @@ test("a browser's EventSource asks again where nobody leads, and others get the 
   watch.mockRestore()
 })
 
-test('when the server stops its watches are told so, and end', async () => {
+test('when the server stops its watches are notified, and end', async () => {
   const reader = await EventReader.open('')
   await put('a', '1')
   await reader.next(1)

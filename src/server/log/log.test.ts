@@ -30,7 +30,7 @@ test('what is below the level is left out', () => {
   expect(lines.map((line) => JSON.parse(line).event)).toEqual(['c', 'd'])
 })
 
-test('a text with line breaks stays on one line', () => {
+test('a string with line breaks stays on one line', () => {
   const { log, lines } = capture()
   log.info('read', { text: 'a\nb' })
   expect(lines.join('').split('\n')).toHaveLength(2)

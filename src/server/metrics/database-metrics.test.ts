@@ -6,7 +6,7 @@ import { DatabaseReporter } from '../../sql/replicas/database-report.ts'
 import { databaseMetrics } from './database-metrics.ts'
 import { renderPrometheus } from './prometheus.ts'
 
-test('reads of all processes are added up, and replicas tell how late they are', async () => {
+test('reads of all processes are added up, and replicas report their lag', async () => {
   const model = new ReferenceModel({ nowMs: () => nodeTime.clock.monotonicMs(), timer: nodeTime.timer })
   const store = new ReferenceStore(model)
   const counts = { failed: 0, tooOld: 0 }

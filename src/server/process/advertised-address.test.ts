@@ -16,7 +16,7 @@ test.for(['127.0.0.1', '10.0.0.0', '::1', 'db-0', '0.example'])('%s is one', (ho
   expect(advertisedHost(host, {})).toBe(host)
 })
 
-test('others are told the first address that they can reach', () => {
+test('other nodes are given the first address that they can reach', () => {
   const interfaces = {
     lo: [of('127.0.0.1', true), of('::1', true)],
     eth0: [of('fe80::1'), of('fd00::7'), of('10.1.2.3')],

@@ -71,7 +71,7 @@ test.for([
   expect(parse(changes, '--insecure').nodeId).toBe(1)
 })
 
-test('a node may listen elsewhere than others reach it, and never tells them that it is at 0.0.0.0', () => {
+test('a node may listen at another address than it advertises, and never advertises 0.0.0.0', () => {
   const behind = parse({ members: '1=db-1.example:7001', listen: '0.0.0.0:7100' }, '--insecure')
   expect([behind.listen, behind.members.get(1)]).toEqual(['0.0.0.0:7100', 'db-1.example:7001'])
   const everywhere = parse({ members: '1=0.0.0.0:7001' }, '--insecure')

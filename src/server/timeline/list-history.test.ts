@@ -43,7 +43,7 @@ test('a list that needs too much reading is left out, and the others are kept', 
   expect(await missing()).toEqual([['queues', null]])
 })
 
-test('dead letters and steps are kept within limits, and a saga that is under way goes first', async () => {
+test('dead letters and steps are kept within limits, and a saga in progress goes first', async () => {
   await using dure = new Dure(new ReferenceStore(new ReferenceModel()))
   const mails = dure.queue<string>('mails')
   await using _worker = await mails.work(

@@ -85,7 +85,7 @@ test('what happens in the millisecond of an answer comes after it', () => {
   ])
 })
 
-test('an answer ends after all that it tells, so the next one repeats nothing', () => {
+test('a response ends after all that it reports, so the next one repeats nothing', () => {
   const kept = timeline()
   kept.read()
   for (let look = 0; look < 4; look++) kept.sample(status())

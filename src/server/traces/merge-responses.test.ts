@@ -6,7 +6,7 @@ const trace = (trace_id: string, spans: number, took_ms: number, error: string |
   ...{ service: 'orders', name: 'GET /', finding: '', found_in: 'a' },
 })
 
-test('a trace that several nodes know is told once, by the one that knows most; failures come first, and then what is slow', () => {
+test('a trace that several nodes know is reported once, by the one that knows most; failures come first, then slow traces', () => {
   const answers = [
     { traces: [trace('a', 1, 5), trace('b', 1, 90)], dropped_spans: 1 },
     { traces: [trace('a', 3, 7), trace('c', 1, 1, 'sold out')], dropped_spans: 2 },

@@ -53,7 +53,7 @@ test('a trace is passed on whole once something in it fails; others are not', as
   expect(other.received).toHaveLength(1)
 })
 
-test('a Zipkin gets its own format; what it refuses for good is not sent again, and what it cannot take now is', async () => {
+test('Zipkin gets its own format; permanently refused spans are not resent, and temporarily refused ones are', async () => {
   using zipkin = await collectorThat([503, 202, 400])
   const warn = vi.fn()
   const passingOn = new TraceExport({ url: new URL('/api/v2/spans', zipkin.url), share: 1 }, { warn })
@@ -76,7 +76,7 @@ test('a Zipkin gets its own format; what it refuses for good is not sent again, 
   expect([passingOn.passedOn, passingOn.dropped, warn.mock.calls.length]).toEqual([1, 1, 2])
 })
 
-test('a Zipkin is told who published an event, also when that span comes after the handler’s', async () => {
+test('Zipkin receives the publisher of an event, even if that span comes after the handler’s', async () => {
   using zipkin = await collectorThat([])
   const url = new URL('/api/v2/spans', zipkin.url)
   const passingOn = new TraceExport({ url, share: 1 }, { warn: vi.fn() })

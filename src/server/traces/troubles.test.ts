@@ -44,7 +44,7 @@ test('a clock that is two seconds ahead moves no blame: times stay as they came'
   expect(diagnose(trace, new Map()).text).toBe('shop, GET /: 10 of 10 ms')
 })
 
-test('a call that nobody answers is a failed one, and counts once also when the service tells of it later', () => {
+test('an unanswered call is a failed one, and counts once even if the service reports it later', () => {
   const collector = new TraceCollector()
   const call = { error: 'no answer in time', details: { 'peer.service': 'stock' } }
   collector.add([span(1, 1, call), span(2, 1, call), span(2, 2, { service: 'stock' })])

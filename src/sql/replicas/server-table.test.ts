@@ -27,7 +27,7 @@ test('a replica that was never seen at a known place of the primary is too far b
   expect([table.exclusionReason(2, 500), table.lagMs(2, 500)]).toEqual([undefined, 500])
 })
 
-test('a replica that is cut off answers until it is too far behind, and for ever when nobody writes', () => {
+test('a replica that is cut off serves until it is too far behind, and indefinitely if there are no writes', () => {
   const table = healthy()
   for (let nowMs = 1_000; nowMs <= 20_000; nowMs += 1_000) {
     table.recordReport(0, says(true, 1, 100), nowMs)

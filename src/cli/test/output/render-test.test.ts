@@ -31,7 +31,7 @@ valid    12 reads found a total of 100.
     expect(text).toContain('         wrong-total\n         The read at 23 found a total of 90.')
   })
 
-  test('a node that ended by itself is no pass', () => {
+  test('a run in which a node exited unexpectedly does not pass', () => {
     const text = renderTest(finishedTest({ surprises: ['node 2 exited unexpectedly (exit code 70)'] }), plain)
     expect(text).toMatch(
       /^unknown {2}12 reads found a total of 100\. Node 2 exited unexpectedly \(exit code\s+70\)\.\n/,

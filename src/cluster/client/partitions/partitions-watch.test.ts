@@ -97,7 +97,7 @@ test('its cursor never passes a change that was not shown, also when several par
   }
 })
 
-test('it goes on behind a split also when nobody can be asked for the map at first', async () => {
+test('it continues after a split even if no node can supply the map at first', async () => {
   const answers = [
     () => {
       throw new DureError('timeout', 'no leader', { retryable: true })

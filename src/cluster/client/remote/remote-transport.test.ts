@@ -96,7 +96,7 @@ const secondLeads: Response = {
   json: JSON.stringify({ leader_id: 2, members: [{ node_id: 2, peer_address: 'second:1' }] }),
 }
 
-test('a range goes on at the node that holds its snapshot, also when the leader was found meanwhile', () => {
+test('a range read continues at the node that holds its snapshot, even if the leader was found meanwhile', () => {
   const nodes = new Nodes()
   const ended: Response[] = []
   const ask = (request: Request) =>
@@ -146,7 +146,7 @@ test('a connection is closed once neither a snapshot nor a watch nor a request u
   expect(later()).toEqual(['second:1'])
 })
 
-test('a node that spoke nonsense is dialed anew', () => {
+test('a node that sent a malformed message is dialed again', () => {
   const nodes = new Nodes()
   const ended: Response[] = []
   const ask = () => nodes.transport.request(page(0), 1_000, (response) => ended.push(response))

@@ -123,7 +123,7 @@ test('a watch that failed is opened elsewhere, and all that come after it', () =
   expect(wire.heard()).toEqual(['first:1: watch #5'])
 })
 
-test('an error that no other node can mend leaves the node alone', () => {
+test('an error that no other node can fix does not cause a switch of node', () => {
   open('a')
   wire.heard()
   wire.say('first:1', { type: 'response', id: 1, response: errorResponse('compacted', 'old') })

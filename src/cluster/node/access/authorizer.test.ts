@@ -238,7 +238,7 @@ describe('the guard', () => {
     expect(found).toEqual(served)
   })
 
-  test('a session and a lease are there for the user that opened them, and for nobody else', () => {
+  test('a session and a lease are visible only to the user that opened them', () => {
     const { writer, elsewhere, reader } = callers
     const told = (caller: Caller, result: CommandResult) => {
       const answer = authorizer.mapResponse(caller, { status: 'command', result })
@@ -298,7 +298,7 @@ describe('the guard', () => {
     expect(refusalOf(known('helped', 'reader:accounts/*', role), request)).toBeUndefined()
   })
 
-  test('a user who asks too often is told when to come again', () => {
+  test('a user over the rate limit learns when to retry', () => {
     const fast = limited('fast', { requestsPerSecond: 10 })
     const action = () => refusalOf(fast, { kind: 'get', key, consistency: 'strong' })
     // A burst of one second's allowance, then one request per 100 ms.

@@ -9,7 +9,7 @@ const one = new UserIdCipher('the secret of one')
 const other = new UserIdCipher('the secret of another')
 const places = [1, 2, 55, 1_000_000, 2 ** 40, 2 ** 52 - 1]
 
-test('every node turns what a user was told back into the number of the log', () => {
+test('every node converts the id that a user received back into the log index', () => {
   const elsewhere = new UserIdCipher('the secret of one')
   for (const place of places) {
     expect(Number.isSafeInteger(one.encrypt(place))).toBe(true)
@@ -19,7 +19,7 @@ test('every node turns what a user was told back into the number of the log', ()
   for (const madeUp of [1, 55, 2 ** 52, 2 ** 53 - 1]) expect(one.encrypt(one.decrypt(madeUp))).toBe(madeUp)
 })
 
-test('a place of the log, or what another user was told, stands for none that there could be', () => {
+test('a plain log index, or the id that another user received, maps to no valid id', () => {
   for (const place of places.slice(0, 4)) {
     expect(one.decrypt(place)).toBeGreaterThan(2 ** 40)
     expect(other.decrypt(one.encrypt(place))).toBeGreaterThan(2 ** 40)

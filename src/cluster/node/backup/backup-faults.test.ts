@@ -43,7 +43,7 @@ test('a backup names a partition that has no majority, and holds up no transacti
   expect(answer.error?.message).toMatch(/partition 2 did not respond/)
 })
 
-test('a split that copies the pause of a backup does not hold up its next try', async () => {
+test('a split that copies the pause of a backup does not delay its next attempt', async () => {
   const { cluster, isPaused, open } = await splitCluster()
   const asked = cluster.leader() === five ? four : five
   const { answer, hasEnded } = open(asked, 20_000)

@@ -122,7 +122,7 @@ describe('a learner is promoted', () => {
   })
 })
 
-test.for(['0.0.0.0:7000', '[::]:7000'])('nobody is reached at %s', (peerAddress) => {
+test.for(['0.0.0.0:7000', '[::]:7000'])('no node can be reached at %s', (peerAddress) => {
   expect(said(decideMembership(ask('add', 6, { peerAddress }), view()))).toContain('a wildcard address')
 })
 
@@ -164,7 +164,7 @@ describe('a member is removed', () => {
     expect(decideMembership(ask('remove', 1), behind)).toMatchObject({ kind: 'hand-over', to: 3 })
   })
 
-  test('never the last voter, and nobody that is not there', () => {
+  test('never the last voter, and never a node that is not a member', () => {
     const alone = { ...view(), membership: { ...view().membership, voters: ids(1) } }
     expect(said(decideMembership(ask('remove', 1, { force: true }), alone))).toContain('the only voter')
     expect(said(decideMembership(ask('remove', 8), view()))).toContain('voters 1, 2, 3, learners 4')

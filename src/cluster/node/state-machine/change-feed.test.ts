@@ -122,7 +122,7 @@ describe('the feed refers to the log', () => {
     expect(feedBytes(machine)).toBeLessThan(50)
   })
 
-  test('and goes on over crash, restart, write, crash, restart, as if nothing had happened', () => {
+  test('and continues across crash, restart, write, crash, restart, as if nothing had happened', () => {
     const steady = new Machine(bounds({ entriesMax: 30, blockBytes: 500 }))
     const shaken = new Machine(bounds({ entriesMax: 30, blockBytes: 500 }))
     for (let round = 0; round < 12; round++) {
@@ -192,7 +192,7 @@ describe('the feed refers to the log', () => {
     expect(machine.changes()).toHaveLength(30)
   })
 
-  test('and whoever cuts the log too far is told so', () => {
+  test('and truncating the log too far is reported', () => {
     const machine = new Machine()
     write(machine, 10)
     machine.flush()
@@ -204,7 +204,7 @@ describe('the feed refers to the log', () => {
 })
 
 describe('after a restart the feed', () => {
-  test('begins and goes on as it did', () => {
+  test('starts and continues as it did', () => {
     const machine = new Machine(bounds({ entriesMax: 20 }))
     for (let i = 0; i < 33; i++) machine.apply(commit({ operations: [put(`k${i}`, 'v')] }))
     machine.flush()

@@ -47,7 +47,7 @@ describe('a lease', () => {
     expect(machine.apply(commit({ operations: [held('k', 77)] }))).toEqual({ kind: 'lease-gone', lease: 77 })
   })
 
-  test('that is gone is told only to a commit whose comparisons hold', () => {
+  test('that is gone is reported only to a commit whose comparisons hold', () => {
     const machine = new Machine()
     const comparisons = [{ key: utf8('k'), version: versionFromNumber(5) }]
     expect(machine.apply(commit({ comparisons, operations: [held('k', 77)] }))).toEqual({

@@ -41,7 +41,7 @@ test('a key whose request failed is free for another request, until one is commi
   expect(machine.read('a')).toBeUndefined()
 })
 
-test('while a member of an older version may be there, the first request has the key for good', () => {
+test('while a member of an older version may be present, the first request keeps the key permanently', () => {
   const machine = machineOf(2)
   machine.apply(write('late', 0))
   expect(machine.apply(write('1', 1))).toEqual({ kind: 'token-reused' })

@@ -21,7 +21,7 @@ test('who came is known with its address, who went is known for ever', () => {
   expect(members.get(nodeId(6))).toEqual({ node: 6, peer: 'h6:1', http: 'h6:2', removedAt: 7 })
 })
 
-test('a context that makes no sense says nothing, and stops nobody', () => {
+test('a malformed context is ignored, and stops no node', () => {
   for (const text of ['', 'x', '{}', '[1]', '[[1,2,3]]', '[["1","a","b"]]']) {
     const members = new Members()
     members.apply(change([add(6)], utf8(text)), logIndex(5))

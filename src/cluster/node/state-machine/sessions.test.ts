@@ -64,7 +64,7 @@ const steps = fc.array(
   { maxLength: 60 },
 )
 
-test('an opened session finds gone exactly those that nobody used for too long', () => {
+test('opening a session evicts exactly the sessions that were idle for too long', () => {
   fc.assert(
     fc.property(steps, (taken) => {
       const idleMsMax = 100

@@ -35,7 +35,7 @@ test('a version is the index of the entry that wrote the key', () => {
   expect(machine.machine.get(utf8('a'))).toMatchObject({ exists: true, version: 2 })
 })
 
-test('a comparison that fails changes nothing and tells what was found', () => {
+test('a comparison that fails changes nothing and returns what was found', () => {
   const machine = new Machine()
   machine.apply(commit({ operations: [put('a', '1')] }))
   const comparisons = [
@@ -91,7 +91,7 @@ test('sessions and their responses survive a flush, a crash and what is applied 
   expect(machine.apply(write)).toEqual(first)
 })
 
-test('a session that nobody used expires by log time, and is never run again', () => {
+test('an idle session expires by log time, and is never run again', () => {
   const machine = new Machine()
   machine.apply(openSession(1_000))
   const write = commit({ session: sessionId(1), sequence: 1, lowWater: 1, operations: [put('a', '1')] })
@@ -111,7 +111,7 @@ test('log time never goes back, across a crash too', () => {
   expect(machine.apply(write)).toEqual({ kind: 'session-expired' })
 })
 
-test('an idempotency key happens once, and tells another request under the same key', () => {
+test('an idempotency key takes effect once, and a different request under the same key is detected', () => {
   const machine = new Machine()
   const write = commit({ idempotencyKey: 'order-1', operations: [put('a', '1')] })
   const first = machine.apply(write)
@@ -123,7 +123,7 @@ test('an idempotency key happens once, and tells another request under the same 
   expect(machine.apply({ ...write, operations: withTtl })).toEqual({ kind: 'token-reused' })
 })
 
-test('an idempotency key that expired may be used anew, and its new record lives its full time', () => {
+test('an expired idempotency key can be reused, and its new record lives its full time', () => {
   const machine = new Machine()
   const write = (logTimeMs: number) =>
     commit({ logTimeMs, idempotencyKey: 'k', operations: [put('a', String(logTimeMs))] })
@@ -140,7 +140,7 @@ test('an idempotency key that expired may be used anew, and its new record lives
   expect(machine.read('a')).toBe('changed')
 })
 
-test('records of idempotency keys are counted the same by a node that restarted, also when an expired key was used anew', () => {
+test('a restarted node counts the same idempotency records, even if an expired key was reused', () => {
   const machine = new Machine()
   machine.apply(commit({ idempotencyKey: 'k', operations: [put('a', '1')] }))
   const later = IDEMPOTENCY_RETENTION_MS + 1
@@ -180,7 +180,7 @@ test('responses that a client does not acknowledge end in a refusal before a ses
   expect(freed.kind).toBe('comparison-failed')
 })
 
-test('malformed bytes of a known kind of command change nothing and stop nobody', () => {
+test('malformed bytes of a known kind of command change nothing and stop no node', () => {
   const machine = new Machine()
   machine.apply(commit({ operations: [put('a', '1')] }))
   const rows = machine.rows()

@@ -3,7 +3,7 @@ import { utf8 } from '../../../foundation/bytes.ts'
 import { SeededRandom } from '../../../runtime/seeded-random.ts'
 import { type Interval, IntervalIndex } from './interval-index.ts'
 
-test('finds the same as a look at every interval, while intervals come and go', () => {
+test('finds the same as a scan of every interval, while intervals are added and removed', () => {
   const random = new SeededRandom(1)
   const index = new IntervalIndex<Interval>()
   const all: Interval[] = []

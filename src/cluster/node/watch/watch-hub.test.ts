@@ -163,7 +163,7 @@ test('all watchers of a range share one batch', () => {
   expect(batches.size).toBe(1)
 })
 
-test('a watch goes on from a place in the middle of an entry', () => {
+test('a watch resumes from a position in the middle of an entry', () => {
   feed.put('a', 'b', 'c')
   feed.put('d')
   const { receiver } = open(prefix(''), { after: [1, 2] })
@@ -231,7 +231,7 @@ test('a leader that could not say how far it is is asked again', () => {
   expect(receiver.reason).toMatchObject({ code: 'compacted' })
 })
 
-test('a closed window holds a watch back and no other; what is allowed lets it go on where it stood', () => {
+test('a closed window holds back only its own watch, which resumes where it stopped when the window opens', () => {
   // Each change uses 18 or 19 bytes of the window.
   const slow = open(prefix('k'), { window: 40 })
   const fast = open(prefix('k'))
@@ -274,7 +274,7 @@ test('a change larger than the window goes alone once half of it is open', () =>
   expect(receiver.seen.at(-1)).toBe('k@3')
 })
 
-test('progress is told every two seconds of silence, also to whom the window is closed, and passes over nothing', () => {
+test('progress is sent after two seconds of silence, even with a closed window, and skips nothing', () => {
   const calm = open(prefix('calm'))
   const blocked = open(prefix('k'), { window: 20 })
   turn()
@@ -290,7 +290,7 @@ test('progress is told every two seconds of silence, also to whom the window is 
   expect(blocked.receiver.seen).toEqual(['k@1', 'k@2', 'k@3'])
 })
 
-test('who lacks what is no longer kept is told so, when it asks and when it is too slow', () => {
+test('a watch that needs compacted changes gets an error, both when it opens and when it is too slow', () => {
   for (let i = 0; i < 5; i++) feed.put('k')
   feed.compactedIndex = logIndex(3)
   const late = open(prefix('k'), { after: [3, 0] })
@@ -342,7 +342,7 @@ test('a bound that no key can have, and a window of nothing, are invalid', () =>
   expect(open(prefix(''), { window: 0 }).receiver.reason).toMatchObject({ code: 'invalid' })
 })
 
-test('without a leader for a second watches end, to go on elsewhere', () => {
+test('after a second without a leader watches end, so that they can resume elsewhere', () => {
   const { receiver } = open(prefix(''))
   turn()
   isFollowing = false
@@ -355,7 +355,7 @@ test('without a leader for a second watches end, to go on elsewhere', () => {
   expect(receiver.reason).toMatchObject({ code: 'unavailable', retryable: true })
 })
 
-test('a node that closes tells all, and takes no more', () => {
+test('a node that closes notifies all watches, and accepts no more', () => {
   const { receiver } = open(prefix(''))
   hub.close()
   expect(receiver.reason).toMatchObject({ code: 'closed', retryable: true })
@@ -377,7 +377,7 @@ test('a watch that ended leaves nothing behind', () => {
   expect(hub.hasMore, 'nobody waits for a turn').toBe(false)
 })
 
-test('one that lacks much reads a part of it a turn, and the others go on meanwhile', () => {
+test('a watch that is far behind reads a part in each iteration, and the others continue meanwhile', () => {
   for (let i = 0; i < 100_000; i++) feed.put('k')
   const fast = open(prefix('k'))
   hub.advance()
@@ -463,7 +463,7 @@ test('who watches the same and lacks the same shares the batches', () => {
   expect(batches.size).toBe(watches[0]!.receiver.messages.length - 1)
 })
 
-test('one turn does a bounded part of the work, and whoever opens a watch hears of it in that turn', () => {
+test('one iteration does a bounded part of the work, and a new watch is answered in that iteration', () => {
   for (let i = 0; i < 20_000; i++) feed.put('k')
   for (let i = 0; i < 3_000; i++) open(prefix(`k${i}`), { after: [1, 0] })
   let readBefore = 0
@@ -477,7 +477,7 @@ test('one turn does a bounded part of the work, and whoever opens a watch hears 
   }
 })
 
-test('those in front go on while those behind read', () => {
+test('watches that are caught up continue while those behind read', () => {
   const entries = 20_000
   for (let i = 0; i < entries; i++) feed.put('k')
   for (let i = 0; i < 3_000; i++) open(prefix('k'), { after: [1, 0] })

@@ -81,7 +81,7 @@ describe('the identity file', () => {
     expect(decodeIdentity(undefined)).toEqual({ kind: 'none' })
   })
 
-  test('tells every changed or missing byte', () => {
+  test('detects every changed or missing byte', () => {
     const bytes = encodeIdentity(expected)
     for (let i = 0; i < bytes.length - 1; i++) {
       const changed = bytes.slice()
@@ -112,7 +112,7 @@ describe('claiming a directory', () => {
       claimDirectory({ disk, clusterId: 'seoul', nodeId: nodeId(node), initialize }, resolve),
     )
 
-  test('makes it the node’s, for good', async () => {
+  test('assigns it to the node permanently', async () => {
     const disk = new MemoryDisk()
     expect(await start(disk, 3, true)).toBeUndefined()
     disk.losePower()
@@ -127,7 +127,7 @@ describe('claiming a directory', () => {
     expect(await start(disk, 3, true)).toMatchObject({ code: 'data-directory' })
   })
 
-  test('goes on after a crash at any point of the first start', async () => {
+  test('continues after a crash at any point of the first start', async () => {
     for (let calls = 1; calls < 12; calls++) {
       const disk = new MemoryDisk()
       let left = calls

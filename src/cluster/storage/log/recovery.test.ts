@@ -55,7 +55,7 @@ describe('recovery', () => {
     expect((await open(disk)).groups).toEqual([])
   })
 
-  test('@B valid batches, then zeros: goes on behind them', async () => {
+  test('@B valid batches, then zeros: continues after them', async () => {
     const disk = new MemoryDisk()
     await write(disk, 2)
     const { append, groups } = await open(disk)
@@ -122,7 +122,7 @@ describe('recovery', () => {
     })
   })
 
-  test('@F the last write of a segment was lost: the next segment tells', async () => {
+  test('@F the last write of a segment was lost: the next segment reveals it', async () => {
     const disk = new MemoryDisk()
     await write(disk, 12)
     const lost = batchesOf(disk, 1).at(-1)!
@@ -198,7 +198,7 @@ describe('recovery', () => {
     }
   })
 
-  test('@I rolling was torn: the segment is made anew', async () => {
+  test('@I rolling was torn: the segment is recreated', async () => {
     for (const damage of [[0], [0, 2 * SECTOR_BYTES - 500], [40], [SECTOR_BYTES + 5]]) {
       const disk = new MemoryDisk()
       let count = 5
@@ -321,7 +321,7 @@ describe('recovery', () => {
     })
   })
 
-  test('@O a segment that was prepared, whole or in part, is made anew', async () => {
+  test('@O a segment that was prepared, whole or in part, is recreated', async () => {
     for (const size of [0, 100, SEGMENT]) {
       const disk = new MemoryDisk()
       await write(disk, 2)

@@ -53,7 +53,7 @@ describe('the log', () => {
     expect(disk.syncs.length).toBe(before + 1)
   })
 
-  test('goes on over many segments and removes those that nothing needs', async () => {
+  test('continues over many segments and removes those that nothing needs', async () => {
     const disk = new MemoryDisk()
     const first = await openTestLog(disk, { segmentBytes: 8192 })
     await first.append({ group: group(7), hardState: hardState(5, 1, 0) })

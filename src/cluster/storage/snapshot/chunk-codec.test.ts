@@ -19,7 +19,7 @@ test('a chunk gives back the rows it was made of', () => {
   )
 })
 
-test('any changed or missing byte is told', () => {
+test('any changed or missing byte is detected', () => {
   fc.assert(
     fc.property(rows, fc.nat(), fc.integer({ min: 1, max: 255 }), (some, place, change) => {
       const bytes = encodeChunk(some)

@@ -372,7 +372,7 @@ describe.each([
     expect(all(again)).toEqual(['a=1', 'b=2'])
   })
 
-  test('a table that is emptied at its own place stays empty, though flushes were under way', async () => {
+  test('a table that is emptied at its own position stays empty, although flushes were in flight', async () => {
     const host = machine()
     const table = (await host.start()).open(group, membership)
     table.commit([put('a', '1')], at(5))

@@ -70,7 +70,7 @@ const cut = [
 ]
 
 describe('the cluster at a moment', () => {
-  test('all are well, then an election, then the majority goes on', () => {
+  test('all are healthy, then an election, then the majority continues', () => {
     expect([500, 1_200, 3_000].map((ms) => [at(cut, ms).level, at(cut, ms).headline])).toEqual([
       ['well', 'All 5 nodes are healthy'],
       ['electing', 'The nodes are electing a leader'],

@@ -3,7 +3,7 @@ import { type KeyRow, markChanged } from './key-rows.ts'
 
 const row = (key: string, version: number): KeyRow => ({ key, version, value: 'x' })
 
-test('what changed or came while somebody looked is news, and stays it', () => {
+test('keys that changed or appeared while the page was open are marked, and stay marked', () => {
   const first = markChanged([row('a', 1), row('b', 2)], undefined)
   const second = markChanged([row('a', 3), row('b', 2), row('c', 4)], first)
   const third = markChanged([row('a', 3), row('c', 4)], second)

@@ -65,7 +65,7 @@ test('the lanes do not wait for a node that is known to be stopped', () => {
   expect([endWith(late), endWith(dead)]).toEqual([6_000, 9_000])
 })
 
-test('a node is behind by what others had committed when it told', () => {
+test('the lag of a node is measured against what others had committed when it reported', () => {
   const all = [history(1, 0), history(2, 400, 700)]
   expect(entriesBehind(all, all[1]!.seconds[5]!)).toBe(700)
   expect(entriesBehind(all, all[0]!.seconds[5]!)).toBe(0)

@@ -8,7 +8,7 @@ const calls = (...ways: readonly string[]) =>
     return { from, to }
   })
 
-test('callers stand left of whom they call, and a new service moves nobody', () => {
+test('callers are left of their callees, and a new service moves no other', () => {
   const before = layOutServices(calls('web > orders', 'orders > stock', 'web > stock'), new Map())
   expect([...before].sort()).toEqual([
     ['orders', { column: 1, row: 0 }],

@@ -59,7 +59,7 @@ test('a status other than 0 comes with its words, in the headers or in the trail
   expect(inTrailers).toMatchObject({ status: 8, message: 'too many' })
 })
 
-test('an answer that is cut short, and a connection that ends before it, are unavailable: nobody knows what happened', async () => {
+test('a truncated response, and a connection that ends before it, are unavailable with an unknown outcome', async () => {
   const cut = await call((stream) => {
     stream.respond({ ':status': 200 }, { waitForTrailers: true })
     stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }))

@@ -14,7 +14,7 @@ async function readMany(store: Awaited<ReturnType<typeof openStore>>): Promise<v
   for (const { value } of await Promise.all(reads)) expect(text(value!)).toBe('found')
 }
 
-test('a token that was forgotten while the connection was lost is not shown when logging in anew', async () => {
+test('a token that was forgotten while the connection was lost is not sent with the next login', async () => {
   await using fake = await FakeEtcd.start()
   await using store = await openStore(fake)
   await readMany(store)
@@ -33,7 +33,7 @@ test('a token that was forgotten while the connection lasts is replaced by one l
   expect(fake.logins).toBe(2)
 })
 
-test('a login that takes longer than the first attempt waits is given more time, and begun no more than twice', async () => {
+test('a login that outlasts the first attempt is given more time, and is started at most twice', async () => {
   await using fake = await FakeEtcd.start()
   await using store = await openStore(fake)
   fake.orders.push(...Array.from({ length: 100 }, () => ({ afterMs: 2_500 })))
@@ -56,7 +56,7 @@ test('a login that a member could not carry out is repeated; the credentials are
   expect(fake.logins).toBe(7)
 })
 
-test('a login that is refused is refused for good', async () => {
+test('a refused login is a permanent error', async () => {
   await using fake = await FakeEtcd.start()
   await using store = await openStore(fake)
   await readMany(store)

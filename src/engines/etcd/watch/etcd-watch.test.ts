@@ -48,7 +48,7 @@ describe('a watch begins with a token that was forgotten', () => {
     'rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old',
     'rpc error: code = InvalidArgument desc = etcdserver: user name is empty',
     denied,
-  ])('and goes on after one login: "%s"', async (refusal) => {
+  ])('and continues after one login: "%s"', async (refusal) => {
     await using fake = await FakeEtcd.start()
     await using prepared = await prepare(fake, refusal)
     await watchOnce(prepared.store, prepared.from)
@@ -102,11 +102,11 @@ describe('a watch from a cursor', () => {
     return { seen, start: fake.watchStarts[0]! }
   }
 
-  test('begins at its revision, and hands over nothing that lies at or before it', async () => {
+  test('begins at its revision, and delivers nothing at or before it', async () => {
     expect(await watchFrom(7)).toEqual({ seen: ['8a', '8b', '8c', '9a'], start: 7 })
   })
 
-  test('in the middle of a commit begins one revision earlier, and goes on in that commit', async () => {
+  test('in the middle of a commit begins one revision earlier, and continues in that commit', async () => {
     expect(await watchFrom(8, 'b')).toEqual({ seen: ['8c', '9a'], start: 7 })
   })
 })
@@ -126,7 +126,7 @@ describe('a quiet watch', () => {
   })
 })
 
-describe('a watch of which etcd tells no progress, as 3.6 does while nothing changes,', () => {
+describe('a watch for which etcd reports no progress, as 3.6 does while nothing changes,', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }))
   afterEach(() => void vi.useRealTimers())
 
@@ -143,7 +143,7 @@ describe('a watch of which etcd tells no progress, as 3.6 does while nothing cha
     expect(fake.reads).toBeGreaterThan(reads)
   })
 
-  test('goes on elsewhere when the member does not serve', async () => {
+  test('continues elsewhere when the member does not serve', async () => {
     await using fake = await FakeEtcd.start()
     fake.changes = []
     await using store = await etcd(fake.options).open()
@@ -170,7 +170,7 @@ describe('many watches where etcd allows few streams on a connection', () => {
     expect(text((await store.get(key)).value!)).toBe('found')
   })
 
-  test('go on when all connections break', async () => {
+  test('continue when all connections break', async () => {
     await using fake = await FakeEtcd.start({ maxConcurrentStreams: 6 })
     fake.revision = 2
     await using store = await etcd(fake.options).open()

@@ -34,6 +34,6 @@ test.each([
   ['3.6.0-rc.1', true],
   ['4.0.0', true],
   ['unknown', false],
-])('the progress that etcd %s tells is exact: %s', (version, isExact) => {
+])('the progress that etcd %s reports is exact: %s', (version, isExact) => {
   expect(hasExactProgress(version)).toBe(isExact)
 })

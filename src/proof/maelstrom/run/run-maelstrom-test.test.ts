@@ -162,7 +162,7 @@ describe('a program that breaks the protocol', () => {
       /n1 sent an invalid response: .*"type".*asked.*"echo".*expected +\{"type": "echo_ok"/s,
     ],
     ['leaves out what was asked for', answer({ type: 'echo_ok' }), /"echo": it is missing/],
-  ])('%s, is told so, and the test is over', async ([, misbehave, told]) => {
+  ])('%s, is reported, and the test ends', async ([, misbehave, told]) => {
     const program = misbehaving(misbehave)
     const { verdict, problems, calls } = await stagedTest(program, {
       workload: echo,

@@ -59,7 +59,7 @@ test('an operation is found by its call and by its end', () => {
   expect([10, 12, 17, 11].map((event) => rowOfEvent(columns, event))).toEqual([0, 1, 0, -1])
 })
 
-test('what is compressed is base64, so that no value can end the element that it stands in', () => {
+test('compressed data is base64, so that no value can end the element that contains it', () => {
   const events: HistoryEvent[] = [
     { index: 0, process: '</script>', type: 'invoke', f: '</script><b>', value: '</script>' },
   ]

@@ -49,7 +49,7 @@ describe('time', () => {
     expect(within({ from: 900_000, to: 1_100_000 }, whole)).toEqual({ from: 800_000, to: 1_000_000 })
   })
 
-  test('labels stand at round places', () => {
+  test('labels are at round positions', () => {
     expect(ticks({ from: 0, to: 10 }, 5)).toEqual([0, 2, 4, 6, 8, 10])
     expect(ticks({ from: 3.3, to: 4.1 }, 5).map((tick) => tick.toFixed(1))).toEqual([
       '3.4',
@@ -103,7 +103,7 @@ test('processes that follow each other share a lane, in which no two operations 
   )
 })
 
-test('a client that goes on as another process keeps its lane', () => {
+test('a client that continues as another process keeps its lane', () => {
   const lanes = lanesOf({
     size: 4,
     process: Int32Array.of(0, 1, 2, 1),

@@ -16,7 +16,7 @@ test('two phases never disagree, and wait where the coordinator dies or cannot b
   }
 })
 
-test('three phases go on and agree whoever dies', () => {
+test('three-phase commit continues and agrees whichever node dies', () => {
   for (const fault of ['none', 'participant dies', 'coordinator dies'] as const) {
     const all = runs(3, fault)
     expect(disagreed(all)).toEqual([])

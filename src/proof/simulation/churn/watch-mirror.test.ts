@@ -9,7 +9,7 @@ import { WatchMirror } from './watch-mirror.ts'
 
 const everything = { from: utf8('') }
 
-test('a copy that went back to an older place does not go on from a newer one', () => {
+test('a mirror that went back to an older position does not resume from a newer one', () => {
   const copy = new WatchMirror(new SeededRandom(1))
   copy.reached(after(0))
   copy.apply(put('x', 1))
@@ -26,7 +26,7 @@ test('a copy that went back to an older place does not go on from a newer one', 
   expect(copy.placeCount).toBe(2)
 })
 
-test('wherever processes go on and end, the last one has the right copy', () => {
+test('wherever processes resume and end, the last one has the right copy', () => {
   const random = new SeededRandom(2)
   for (let run = 0; run < 200; run++) {
     const rows = new Map<string, { readonly version: number }>()

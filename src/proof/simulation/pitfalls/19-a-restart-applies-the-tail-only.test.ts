@@ -10,7 +10,7 @@ const storage = { flushBytesMax: 1 << 20, flushIntervalMs: 500, logKeepBytes: 1 
 const ROUNDS = 20
 const WRITES_PER_ROUND = 10
 
-test('a node that starts again goes on where its table is, though its log holds everything', () => {
+test('a restarted node resumes from the position of its table, although its log holds everything', () => {
   overSeeds(seeds, { nodes: 3, storage }, (cluster) => {
     for (let round = 0; round < ROUNDS; round++) {
       for (let i = 0; i < WRITES_PER_ROUND; i++) cluster.propose(cluster.leader())

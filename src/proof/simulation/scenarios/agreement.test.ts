@@ -32,7 +32,7 @@ test('FollowerFailure: two of three agree, one alone commits nothing', () => {
   })
 })
 
-test('LeaderFailure: the next leader goes on, and what the last one could not copy is not committed', () => {
+test('LeaderFailure: the next leader continues, and what the last one could not replicate is not committed', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const first = cluster.leader()
@@ -49,7 +49,7 @@ test('LeaderFailure: the next leader goes on, and what the last one could not co
   })
 })
 
-test('FailAgree: agreement goes on without a follower, and it catches up when it is back', () => {
+test('FailAgree: agreement continues without a follower, and it catches up when it is back', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const [follower] = cluster.others(cluster.leader())

@@ -16,7 +16,7 @@ test('InitialElection: one leader is elected, and without failures it stays', ()
   })
 })
 
-test('ReElection: a lost leader is replaced, comes back as a follower, and a minority elects nobody', () => {
+test('ReElection: a lost leader is replaced, comes back as a follower, and a minority elects no leader', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     const first = cluster.leader()
     cluster.cutOff(first)
@@ -40,7 +40,7 @@ test('ReElection: a lost leader is replaced, comes back as a follower, and a min
   })
 })
 
-test('ReElection: a follower that missed nothing but heartbeats comes back and disturbs nobody', () => {
+test('ReElection: a follower that missed nothing but heartbeats comes back and disrupts no node', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const leader = cluster.leader()

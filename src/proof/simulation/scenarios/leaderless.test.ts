@@ -10,7 +10,7 @@ import { describeSeeds, testSeeds } from './test-seeds.ts'
 const seeds = testSeeds(process.env.DURE_SEED, [], 1)
 beforeAll(() => console.log(describeSeeds(seeds)))
 
-test('both sides of a cut go on with a keyspace, and agree after it', () => {
+test('both sides of a network partition keep using a keyspace, and converge afterwards', () => {
   overFeatures(seeds, available, (cluster) => {
     const [a, b, ...others] = cluster.ids as [NodeId, NodeId, ...NodeId[]]
     const keys = Array.from({ length: 6 }, (_, i) => `user-${i}`)
@@ -76,7 +76,7 @@ test('a node that has handed a counter over and forgotten it counts under a new 
   overFeatures(seeds, likes, twice, { nodes: 3 })
 })
 
-test('what two sides write without knowing of each other stays, until somebody settles it', () => {
+test('concurrent writes on two sides are both kept until a client resolves them', () => {
   overFeatures(seeds, { ...strict, conflicts: 'siblings' }, (cluster) => {
     const [a, b, ...others] = cluster.ids as [NodeId, NodeId, ...NodeId[]]
     put(cluster, a, 'cart', 'empty')

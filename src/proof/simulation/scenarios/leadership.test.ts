@@ -41,7 +41,7 @@ test('LeaderPartitions: leaders and others are cut off again and again, and ever
   })
 })
 
-test('NoIssueSanity: without faults nobody stands for election a second time', () => {
+test('NoIssueSanity: without faults there is no second election', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     const leader = cluster.leader()
     const { term } = cluster
@@ -56,7 +56,7 @@ test('NoIssueSanity: without faults nobody stands for election a second time', (
   })
 })
 
-test('SlowSendVote: a node whose requests for votes come late disturbs nobody', () => {
+test('SlowSendVote: a node whose vote requests arrive late disrupts no node', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     const [slow] = cluster.ids
     cluster.messages.slowDown((from, _to, { type }) => (from === slow && type === 'vote-request' ? 700 : 0))
@@ -64,7 +64,7 @@ test('SlowSendVote: a node whose requests for votes come late disturbs nobody', 
   })
 })
 
-test('SlowRecvVote: a node that hears of elections late disturbs nobody', () => {
+test('SlowRecvVote: a node that hears of elections late disrupts no node', () => {
   overSeeds(seeds, { nodes: 5 }, (cluster) => {
     const [slow] = cluster.ids
     cluster.messages.slowDown((_from, to, { type }) =>

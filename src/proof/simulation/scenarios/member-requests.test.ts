@@ -114,7 +114,7 @@ test('of two operators at once each gets what it asked for, and nothing is mixed
   })
 })
 
-test('a learner that never catches up is not promoted, holds nobody up, and can be removed', () => {
+test('a learner that never catches up is not promoted, blocks nothing, and can be removed', () => {
   overSeeds(seeds, { nodes: 3 }, (cluster) => {
     cluster.agree()
     const node = cluster.join({ empty: true })

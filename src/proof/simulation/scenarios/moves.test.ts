@@ -197,7 +197,7 @@ test.for(seeds)('a node that is sent a sealed partition makes its successors (se
 })
 
 test.for(seeds)(
-  'a list goes on while its partition is split, and a repeated write counts once (seed %i)',
+  'a list continues while its partition is split, and a repeated write counts once (seed %i)',
   async (seed) => {
     const { cluster } = await filledCluster(seed)
     await byClient(cluster, async (store, runtime) => {
@@ -212,7 +212,7 @@ test.for(seeds)(
   },
 )
 
-test.for(seeds)('a list goes on while its partition moves (seed %i)', async (seed) => {
+test.for(seeds)('a list continues while its partition moves (seed %i)', async (seed) => {
   const { cluster } = await filledCluster(seed)
   await byClient(cluster, (store, runtime) =>
     expectAllRows(store, async () => {

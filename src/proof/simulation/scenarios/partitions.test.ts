@@ -89,7 +89,7 @@ test.for(seeds)('a transaction whose client dies happens everywhere or nowhere (
 })
 
 test.for(seeds)(
-  'whoever meets an intent finds out what became of its transaction (seed %i)',
+  'a client that meets an intent finds out the outcome of its transaction (seed %i)',
   async (seed) => {
     const cluster = new ScenarioCluster(seed, { nodes: 3 })
     cluster.becomeQuiet()

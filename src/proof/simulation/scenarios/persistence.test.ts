@@ -129,7 +129,7 @@ test('Figure8: an entry of an earlier term is not committed by counting its repl
   })
 })
 
-test('Figure8: whoever leads crashes, again and again, with entries on the way', () => {
+test('Figure8: the leader crashes repeatedly, with entries in flight', () => {
   overSeeds(seeds, { nodes: 5, raft: oneByOne }, (cluster) => {
     const { random } = cluster
     cluster.agree({ on: 1 })

@@ -55,7 +55,7 @@ test('every node takes writes and reads, and a new primary has all that two copi
   })
 })
 
-test('where all copies have each write, one that is gone holds nobody up for long, and another one can go after it', () => {
+test('if all replicas have each write, a lost one does not block writes for long, and another can be lost after it', () => {
   overLogs('all', (cluster) => {
     const before = placeOn(cluster, cluster.leader())!
     const gone = before.copies.find((node) => node !== before.primary) as NodeId

@@ -1,4 +1,4 @@
-// This file is long because it holds all operations that scenarios use, which are easiest to find in one place.
+// Long because it holds all operations that scenarios use, which are easiest to find in one place.
 import { Client } from '../../../cluster/client/client.ts'
 import { RemoteTransport } from '../../../cluster/client/remote/remote-transport.ts'
 import type { Group } from '../../../cluster/node/group/group.ts'

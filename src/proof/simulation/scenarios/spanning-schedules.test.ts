@@ -169,7 +169,7 @@ test(
 )
 
 test(
-  'nodes end the transactions of clients that are gone, although nobody reads',
+  'nodes resolve the transactions of clients that are gone, although no client reads',
   schedule(async ({ cluster, first, second, wait, read }) => {
     const held = () => cluster.group(cluster.ids[0]!, 2).stateMachine.lockedKeys!.keys.map(text)
     first.lost.add('finish in 1')

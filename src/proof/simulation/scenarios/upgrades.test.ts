@@ -41,7 +41,7 @@ test('a member that does not answer holds the raise up until it is back', () => 
   })
 })
 
-test('a client that closes ends its session once every member knows how; before, nobody stops for it', () => {
+test('a client that closes ends its session once every member supports that; before then, no node stops for it', () => {
   overSeeds(seeds, shape, (cluster) => {
     cluster.leader()
     closeAfterWriting(cluster)

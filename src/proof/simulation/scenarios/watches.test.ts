@@ -113,7 +113,7 @@ test('the same with windows of a few changes and takers that take their time', (
   )
 })
 
-test('a feed that keeps little: who is too slow is told so and begins anew, with nothing wrong before it', () => {
+test('a short feed: a watcher that is too slow gets an error and restarts, with nothing wrong before it', () => {
   const stateMachine = {
     feed: { entriesMax: 12, bytesMax: 1 << 20, blockBytes: 512 },
     expiredPerEntryMax: 1_024,

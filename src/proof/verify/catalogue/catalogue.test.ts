@@ -18,7 +18,7 @@ function history(
 }
 
 describe('a check by its name', () => {
-  test('runs with what it is told', () => {
+  test('runs with the given options', () => {
     const read = history([['read', null, 3]])
     expect(checkHistory(read, { model: 'register' }).verdict).toBe('invalid')
     expect(checkHistory(read, { model: 'register', initial: 3 }).verdict).toBe('valid')

@@ -42,7 +42,7 @@ describe('histories that other tools recorded', () => {
   }
 
   it.skipIf(externalHistories('knossos/mutex-bad') === undefined)(
-    'are told in a drawing of a few lines',
+    'are explained in a drawing of a few lines',
     () => {
       const [history] = externalHistories('etcd-register')!.filter(({ name }) => name.includes('004'))
       const result = checkLinearizable(

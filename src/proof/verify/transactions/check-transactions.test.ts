@@ -102,7 +102,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(history, 'read-committed').verdict).toBe('invalid')
   })
 
-  test('garbage-read: a read of what nobody appended', () => {
+  test('garbage-read: a read of an element that was never appended', () => {
     const history = concurrentHistory(steps(['append', 'x', 1]), steps(['r', 'x', [7, 1]]))
     expect(names(lists(history))).toEqual(['garbage-read'])
     expect(lists(history, 'read-uncommitted').verdict).toBe('invalid')
@@ -233,7 +233,7 @@ describe('one anomaly each, of lists', () => {
     expect(lists(stale, 'read-your-writes').verdict).toBe('invalid')
   })
 
-  test('G-single-realtime: a stale read of what another client was told is there', () => {
+  test('G-single-realtime: a stale read that misses a write acknowledged to another client', () => {
     const history = serialHistory(
       { ...steps(['append', 'x', 1]), process: 0 },
       { ...steps(['r', 'x', []]), process: 1 },
@@ -335,7 +335,7 @@ describe('one anomaly each, of registers', () => {
     expect(without.verdict).toBe('valid')
   })
 
-  test('what is unknown happened once somebody read of it, with all that it wrote, and else may not have', () => {
+  test('an unknown transaction happened, with all its writes, once one of them was read, and otherwise may not have', () => {
     const unread = concurrentHistory(unknown(['w', 'x', 1]), steps(['r', 'x', null]))
     expect(registers(unread).verdict).toBe('valid')
     const missed = concurrentHistory(
@@ -443,7 +443,7 @@ describe('histories that others recorded', () => {
     )
   })
 
-  test('rw-register is as Elle says but for a read of what nobody wrote, which is told apart', () => {
+  test('rw-register agrees with Elle, except that a read of a value that was never written is reported separately', () => {
     const result = verdictOf('rw-register.edn', 'rw-register', 'strict-serializable')
     if (result !== undefined) expect(names(result)).toEqual(['garbage-read'])
   })
@@ -453,7 +453,7 @@ describe('many at once', () => {
   const many = (count: number, each: (at: number) => SketchedTransaction): SketchedTransaction[] =>
     Array.from({ length: count }, (_, at) => each(at))
 
-  test('a thousand that read nothing and append what nobody reads: any two of them are a lost update', () => {
+  test('a thousand transactions that read nothing and whose appends are never read: any two are a lost update', () => {
     const history = concurrentHistory(...many(1000, (at) => steps(['r', 'x', []], ['append', 'x', at])))
     const result = lists(history, 'snapshot-isolation')
     expect([result.verdict, result.counts.get('lost-update')]).toEqual(['invalid', 999])

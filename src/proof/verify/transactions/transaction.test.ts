@@ -9,7 +9,7 @@ const event = (
   value: HistoryValue,
 ): HistoryEvent => ({ index, process, type, f: 'txn', value })
 
-test('commits take what was answered, aborts and unknown ones what was asked, without what nobody read', () => {
+test('commits take the response, and aborted and unknown ones the request, without read results', () => {
   const transactions = readTransactions({
     origin: 'jepsen',
     events: [
@@ -66,12 +66,12 @@ test('commits take what was answered, aborts and unknown ones what was asked, wi
   ])
 })
 
-test('a step that is none is refused, naming the event', () => {
+test('an invalid step is refused, naming the event', () => {
   const history = { origin: 'jepsen', events: [event(4, 0, 'invoke', [['cas', 'x', 1]])] } as const
   expect(() => readTransactions(history)).toThrow(/event 4.*\["cas", "x", 1\].*\["append", key, element\]/)
 })
 
-test('a value that is no list of steps is refused', () => {
+test('a value that is not a list of steps is refused', () => {
   const history = { origin: 'jepsen', events: [event(4, 0, 'invoke', 3)] } as const
   expect(() => readTransactions(history)).toThrow(/event 4.*found the value 3.*a list of steps/)
 })

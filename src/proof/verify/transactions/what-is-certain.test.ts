@@ -101,7 +101,7 @@ test('of two appends of one transaction the second is not read without the first
   expect(anomalies[0]!.explanation).toContain('with 2 but not 1 before it')
 })
 
-test('lists: what depends on the order of elements that nobody read is left open, if no likely order explains it', () => {
+test('lists: what depends on the order of unread elements is left open, if no likely order explains it', () => {
   // Each missed what the other appended, and both appended to x: whichever was first, the second did not see it.
   const history = concurrentHistory(
     steps(['append', 'x', 1], ['r', 'y', []]),

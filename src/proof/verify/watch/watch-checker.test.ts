@@ -41,7 +41,7 @@ describe('what a watch shows', () => {
     expect(checker.shown(committed[shown]!)).toContain('shown was put')
   })
 
-  test('another value, a change of another range and one that never was are told', () => {
+  test('a wrong value, a change of another range and one that never happened are reported', () => {
     const next = () => new WatchChecker(committed, onlyB, start)
     expect(next().shown(put('b', 4, 1, 'other'))).toBeDefined()
     expect(next().shown(deletion('b', 4))).toBeDefined()
@@ -50,7 +50,7 @@ describe('what a watch shows', () => {
     expect(end.shown(put('b', 12))).toContain('next is no change')
   })
 
-  test('a place beyond a change that was not shown is told, and one before it is not', () => {
+  test('a position beyond a change that was not delivered is reported, and one before it is not', () => {
     const checker = new WatchChecker(committed, onlyB, start)
     expect(checker.reached({ index: 4, ordinal: 0 })).toBeUndefined()
     expect(checker.reached({ index: 4, ordinal: 1 })).toContain('nothing more up to 4.1')

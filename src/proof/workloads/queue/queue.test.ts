@@ -22,7 +22,7 @@ const enqueued: readonly Call[] = [
 ]
 const unanswered: Call = ['dequeue', 'info', null]
 
-test('a dequeue without an answer is no excuse for a lost job once a drain has told what such dequeues took', () => {
+test('a dequeue without a response does not excuse a lost job once a drain has shown what such dequeues took', () => {
   expect(judged(...enqueued, unanswered, ['drain', 'ok', [1]])).toBe('invalid')
   expect(judged(...enqueued, unanswered, ['drain', 'ok', [0, 1]])).toBe('valid')
 })

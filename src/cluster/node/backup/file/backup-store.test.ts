@@ -87,7 +87,7 @@ test('a directory is backed up by its program while that runs, and by the comman
   expect(JSON.parse(stdout)).toMatchObject({ complete: true, missing: [], keyspace_count: 3 })
 })
 
-test('a client of a cluster is told how to take a backup', async () => {
+test('a client of a cluster gets an error that explains how to take a backup', async () => {
   await using dure = await open({ connect: ['127.0.0.1:1'] })
   await expect(dure.backup(at('x.dure'))).rejects.toMatchObject({
     code: 'unsupported',

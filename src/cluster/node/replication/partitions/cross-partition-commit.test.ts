@@ -40,7 +40,7 @@ test('a transaction changes keys of several partitions at one moment, and reads 
   expect((await accounts.get('zoe')).exists).toBe(false)
 })
 
-test('a client that dies while it holds keys is in nobody’s way for long', async () => {
+test('a client that dies while it holds keys does not block others for long', async () => {
   const write = (of: Dure, value: number) => {
     const accounts = of.keyspace<number>('accounts')
     return of.transact(

@@ -46,7 +46,7 @@ test('writes, watches and eventual reads follow a partition away and back', asyn
   expect(seen).toMatchObject(Array.from({ length: count }, (_, value) => ({ value })))
 })
 
-test('the keys of a lease go with it after they have moved, and a watch is told', async () => {
+test('the keys of a lease are deleted with it after they have moved, and a watch reports that', async () => {
   await dure.createKeyspace('seats', { split: 'ring', partitions: 1 })
   const seats = dure.keyspace<number>('seats')
   const holder = await cluster.open()

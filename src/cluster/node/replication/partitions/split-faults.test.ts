@@ -42,7 +42,7 @@ test('a partition can be split while it moves to other nodes', async () => {
   await dure.close()
 })
 
-test('a node that missed a split, and finds nobody who has the old partition, is sent the new ones', async () => {
+test('a node that missed a split, and finds no node with the old partition, is sent the new ones', async () => {
   const cluster = new SimulatedTestCluster(3, 7)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
@@ -59,7 +59,7 @@ test('a node that missed a split, and finds nobody who has the old partition, is
   await dure.close()
 })
 
-test('a node that missed a split goes on with one that was started again since', async () => {
+test('a node that missed a split continues with one that has restarted since', async () => {
   const cluster = new SimulatedTestCluster(3, 7)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })

@@ -31,7 +31,7 @@ test('a partition is split while clients count, and each write counts once', asy
   await dure.close()
 })
 
-test('nobody waits for an election when a partition is split', async () => {
+test('no client waits for an election when a partition is split', async () => {
   const cluster = new SimulatedTestCluster(5, 4)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
@@ -48,7 +48,7 @@ test('nobody waits for an election when a partition is split', async () => {
   await dure.close()
 })
 
-test('a cut that is none is refused, and says what can be given', async () => {
+test('an invalid split point is refused, with the valid choices', async () => {
   const cluster = new SimulatedTestCluster(1, 3)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })

@@ -3,7 +3,7 @@ import type { KeyspaceWatch } from '../../../../blocks/keyspace/keyspace-watch.t
 import type { Cursor } from '../../../../ports/key-value/cursor.ts'
 import { SimulatedTestCluster } from '../../../../proof/clusters/simulated/simulated-test-cluster.ts'
 
-test('a watch over partitions shows each change once, also while they are split, and goes on from its cursor', async () => {
+test('a watch over partitions shows each change once, even during a split, and resumes from its cursor', async () => {
   const cluster = new SimulatedTestCluster(5, 7)
   const dure = await cluster.open()
   await dure.createKeyspace('orders', { split: 'range', at: ['m'] })
@@ -41,7 +41,7 @@ test('a watch over partitions shows each change once, also while they are split,
   await dure.close()
 })
 
-test('a watch goes on when its keyspace is split, and misses nothing', async () => {
+test('a watch continues when its keyspace is split, and misses nothing', async () => {
   const cluster = new SimulatedTestCluster(5, 7)
   const dure = await cluster.open()
   await using watch = (await cluster.open()).keyspace<number>('orders').watch()

@@ -52,7 +52,7 @@ test('a transaction counts for its session, and a session never weakens a strong
   await expect(alone.get('a', { session, consistency: 'eventual' })).rejects.toMatchObject(unanswered)
 })
 
-test('a newer addition of somebody else does not pass for that of the session', async () => {
+test('a newer addition by another client is not mistaken for that of the session', async () => {
   const { cluster, dure, cut, alone, joined } = await twoServices({ ...available, type: 'counter' })
   const session = dure.session()
   await cut()

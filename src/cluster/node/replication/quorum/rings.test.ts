@@ -1,7 +1,7 @@
 import { expect, test, vi } from 'vitest'
 import { placementOf, Rings } from './rings.ts'
 
-test('a ring is computed over many turns, and a look-up afterwards computes nothing', () => {
+test('a ring is computed over many event-loop iterations, and a later lookup computes nothing', () => {
   const scheduler: (() => void)[] = []
   const rings = new Rings({ soon: (run) => scheduler.push(run) })
   const advance = vi.spyOn(placementOf('71,72,73'), 'advance')

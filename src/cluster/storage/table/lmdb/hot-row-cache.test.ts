@@ -22,7 +22,7 @@ test.each(['guard', 'missing'])('the row %s is read from LMDB twice, and then no
   expect(read).toHaveBeenCalledTimes(2)
 })
 
-test('keys with the same hash are told apart, and large rows are not kept', () => {
+test('keys with the same hash are distinguished, and large rows are not kept', () => {
   const stored: Record<string, string> = { a: 'one', b: 'two', large: 'x'.repeat(1_000) }
   const { get, read } = rowsOf(stored)
   for (const key of ['a', 'a', 'b', 'a', 'c', 'b']) expect(get(key)).toBe(stored[key])

@@ -110,7 +110,7 @@ test('a row and a short range that were read again and again show what later flu
   await close(store)
 })
 
-test('a row that was damaged, or that turns up under another key, is told', async () => {
+test('a row that was damaged, or that appears under another key, is detected', async () => {
   const path = directory()
   const store = await open(path)
   const table = store.open(group, membership)

@@ -14,7 +14,7 @@ const NAMES = ['Dure']
 const nameOf = (element: object): string | undefined =>
   (element as { openingElement?: { name?: { name?: string } } }).openingElement?.name?.name
 
-test('the page has no text of its own: all of it stands in the words, where each language has it', () => {
+test('the page has no text of its own: all of it is in the messages, in each language', () => {
   const found: string[] = []
   for (const file of readdirSync(page, { recursive: true, encoding: 'utf8' }).filter((name) =>
     name.endsWith('.tsx'),

@@ -13,7 +13,7 @@ const folders = [
 ] as const
 
 test.for(folders)(
-  '%s does under each fault what its transcript says; -u writes it anew',
+  '%s does under each fault what its transcript says; -u rewrites it',
   async ([protocol, folder]) => {
     const told = faultsOf(protocol).map((fault) => {
       const story = playStory({ protocol, fault })

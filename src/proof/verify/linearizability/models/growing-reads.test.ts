@@ -27,14 +27,14 @@ function growing<Input>(write: (element: number) => Input, read: Input): History
 // A string for every state would take 50 bytes per pair of writes.
 const BYTES_MAX = WRITES * 1_000
 
-test('a set that grows is decided without a text of each state', () => {
+test('a set that grows is decided without a string for each state', () => {
   const history = growing((element) => ({ kind: 'add', element }) as const, { kind: 'read' } as never)
   const { verdict, spent } = checkLinearizable(history, set())
   expect(verdict).toBe('valid')
   expect(spent.memoryBytes).toBeLessThan(BYTES_MAX)
 })
 
-test('a list that grows is decided without a text of each state', () => {
+test('a list that grows is decided without a string for each state', () => {
   const history = growing((element) => ({ kind: 'append', element }) as const, { kind: 'read' } as never)
   const { verdict, spent } = checkLinearizable(history, appendOnlyList())
   expect(verdict).toBe('valid')

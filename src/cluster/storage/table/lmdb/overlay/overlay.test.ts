@@ -103,7 +103,7 @@ describe('memory', () => {
   const set = (overlay: Overlay, name: string, bytes: number): void =>
     overlay.set({ key: utf8(name), value: new Uint8Array(bytes) }, keyHash(utf8(name), 7))
 
-  test('a row that is written again takes no more of it, unless somebody may still read what it was', () => {
+  test('a rewritten row takes no more space, unless a reader may still need its old value', () => {
     const overlay = new Overlay(new ChunkPool())
     set(overlay, 'a', 256)
     const { sizeBytes } = overlay

@@ -54,7 +54,7 @@ const key = fc
   )
 
 describe('rows in order', () => {
-  test('are those of a sorted array, the newest of each key, however often somebody asks', () => {
+  test('are those of a sorted array, the newest of each key, however often they are read', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(key, fc.nat(9)), { maxLength: 400 }), key, (steps, from) => {
         const { rows, order, add } = begin()
