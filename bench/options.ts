@@ -23,6 +23,7 @@ Benchmarks
   postgres      jobs, locks and sagas on PostgreSQL, against graphile-worker, pg-boss, advisory locks and DBOS
   postgres-soak on PostgreSQL, the size of tables and indexes under steady jobs (30 minutes with --full)
   events        events published at fixed rates and handled by a group, against Kafka
+  idle-groups   the CPU use of a client and three nodes while 1,000 consumer groups wait for events
   kafka         the Kafka engine against its raw client
   decide        decisions of an event store against plain commits
   indexes       a sorted page from 1,000,000 rows against 10,000; a put with two indexes against a plain one
@@ -47,7 +48,7 @@ Options
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
   --rows directory,puts    stores and parts of indexes: ${INDEX_STORES.join(', ')}; ${INDEX_PARTS.join(', ')} (all)
   --rounds N               rounds of each (speed, watch, leases, coordination, queue, workers, postgres, events, verify), kills (failover), seeds (simulator)
-  --seconds N              length of a round (speed, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak), of all seeds (simulator)
+  --seconds N              length of a round (speed, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs to check the setup; the full lengths that the goals specify
   --directory PATH         where data directories go (the system's temporary directory)

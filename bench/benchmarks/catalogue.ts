@@ -16,6 +16,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['postgres', async () => (await import('./postgres.ts')).postgres],
   ['postgres-soak', async () => (await import('./postgres-soak.ts')).postgresSoak],
   ['events', async () => (await import('./events.ts')).events],
+  ['idle-groups', async () => (await import('./idle-groups.ts')).idleGroups],
   ['kafka', async () => (await import('./kafka.ts')).kafka],
   ['decide', async () => (await import('./decide.ts')).decide],
   ['indexes', async () => (await import('./indexes.ts')).indexes],
