@@ -14,6 +14,7 @@ Benchmarks
   watch         1,000 watchers of the same keys: delivery rate and latency
   leases        10,000 leases kept alive
   coordination  locks against etcd and Redis; transactions against plain commits
+  contended-lock  only one row of coordination: 16 clients contend for one lock, against etcd
   queue         jobs enqueued and processed, against BullMQ on Redis
   workers       backlogs drained by 1 to 12 worker processes, against pg-boss, graphile-worker and BullMQ
   sagas         sagas of three steps on three nodes, against DBOS on PostgreSQL

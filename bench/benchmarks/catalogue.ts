@@ -7,6 +7,7 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['watch', async () => (await import('./watch.ts')).watch],
   ['leases', async () => (await import('./leases.ts')).leases],
   ['coordination', async () => (await import('./coordination.ts')).coordination],
+  ['contended-lock', async () => (await import('./coordination.ts')).contendedLock],
   ['queue', async () => (await import('./queue.ts')).queue],
   ['workers', async () => (await import('./workers.ts')).workers],
   ['sagas', async () => (await import('./sagas.ts')).sagas],

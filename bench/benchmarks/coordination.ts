@@ -14,16 +14,21 @@ const WAITERS = 16
 const ROUNDS = { quick: 3, normal: 15, full: 45 } as const
 const TURN_SECONDS = 0.5
 /** The target ratio to etcd's lock rate, by calls in flight. */
-const LOCK_GOALS: Readonly<Record<number, number>> = { 1: 1.6, 64: 3 }
+const LOCK_GOALS: Readonly<Record<number, number>> = { 1: 1.6, [WAITERS]: 3, 64: 3 }
 /** The target ratio to plain commits. */
 const TRANSACT_GOAL = 0.7
 const NO_REDIS =
   'redis-server was not found: install it with `apt-get update && apt-get install -y redis-server`. Its locks are left out.'
 
+const CONTENDED: Case = { name: 'one contended lock', work: 'lock', inFlight: WAITERS, isContended: true }
+/** Rounds of `contended-lock`. The normal length takes about 30 seconds. */
+const CONTENDED_ROUNDS = { quick: 3, normal: 9, full: 45 } as const
+const CONTENDED_WARM_UP_CALLS = 1_500
+
 const CASES: readonly (Case | readonly Case[])[] = [
   { name: 'lock and unlock', work: 'lock', inFlight: 1, isContended: false, warmUpCalls: 15_000 },
   { name: 'lock and unlock', work: 'lock', inFlight: 64, isContended: false },
-  { name: 'one contended lock', work: 'lock', inFlight: WAITERS, isContended: true },
+  CONTENDED,
   ...[1, 64].map((inFlight): Case[] => [
     { name: 'commit of two keys', work: 'commit', inFlight, isContended: false },
     { name: 'transact, two reads and writes', work: 'transact', inFlight, isContended: false },
@@ -37,6 +42,32 @@ export async function coordination(settings: Settings): Promise<Report> {
   const { rounds = ROUNDS[settings.mode], seconds = TURN_SECONDS } = settings
   const found = await measureSubjects(subjects, CASES, { ...settings, rounds, seconds })
   return { benchmark: 'coordination', data: found, text: [formatCalls(found), ...ratios(found)].join('\n\n') }
+}
+
+/** Measures only the lock that 16 clients contend for, on Dure and on etcd. */
+export async function contendedLock(settings: Settings): Promise<Report> {
+  const found = await measureContendedLock(settings)
+  return {
+    benchmark: 'contended-lock',
+    data: found,
+    text: [formatCalls(found), ...ratios(found)].join('\n\n'),
+  }
+}
+
+/** Returns one case for each store. The stores alternate, so their `ratesByRound` can be compared pairwise. */
+export async function measureContendedLock(settings: Settings): Promise<MeasuredCase[]> {
+  await using cleanup = new AsyncDisposableStack()
+  const subjects: Subject[] = []
+  for (const contender of availableContenders(settings)) {
+    cleanup.defer(() => contender.stop())
+    await contender.start()
+    const { name, target } = contender
+    const generator = await LoadGenerator.startCoordinating(contender, { store: name, target }, WAITERS)
+    subjects.push({ name, does: ['lock'], generator: cleanup.use(generator), skipsFirstLoad: true })
+  }
+  const { rounds = CONTENDED_ROUNDS[settings.mode], seconds = TURN_SECONDS } = settings
+  const cases = [{ ...CONTENDED, warmUpCalls: CONTENDED_WARM_UP_CALLS }]
+  return await measureSubjects(subjects, cases, { ...settings, rounds, seconds })
 }
 
 async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Promise<Subject[]> {

@@ -14,6 +14,8 @@ export interface Subject {
   readonly name: string
   readonly does: readonly Work[]
   readonly generator: LoadGenerator
+  /** Omits the first load, for a subject whose cases all have `warmUpCalls`. */
+  readonly skipsFirstLoad?: boolean
 }
 
 export interface Case extends Pick<CoordinationLoad, 'work' | 'inFlight' | 'isContended'> {
@@ -36,7 +38,8 @@ export async function measureSubjects(
   const length = LENGTHS[settings.mode]
   const measureMs = (settings.seconds ?? length.seconds) * 1_000
   const warmUpMs = Math.min(WARM_UP_MS_MAX, measureMs / 3)
-  for (const { generator, does } of subjects) await firstLoad(generator, does)
+  for (const { generator, does, skipsFirstLoad } of subjects)
+    if (!skipsFirstLoad) await firstLoad(generator, does)
   const found: MeasuredCase[] = []
   for (const together of cases) {
     const turns = [together].flat().flatMap(({ name, warmUpCalls = 0, ...load }) =>
