@@ -15,6 +15,8 @@ Benchmarks
   leases        10,000 leases kept alive
   coordination  locks against etcd and Redis; transactions against plain commits
   contended-lock  only one row of coordination: 16 clients contend for one lock, against etcd
+  counter       one counter that 16 clients increment with transact: rate, tail latency and failures
+  counter-postgres  the same on PostgreSQL
   queue         jobs enqueued and processed, against BullMQ on Redis
   workers       backlogs drained by 1 to 12 worker processes, against pg-boss, graphile-worker and BullMQ
   sagas         sagas of three steps on three nodes, against DBOS on PostgreSQL

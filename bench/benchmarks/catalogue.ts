@@ -8,6 +8,8 @@ const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
   ['leases', async () => (await import('./leases.ts')).leases],
   ['coordination', async () => (await import('./coordination.ts')).coordination],
   ['contended-lock', async () => (await import('./coordination.ts')).contendedLock],
+  ['counter', async () => (await import('./counter.ts')).counter],
+  ['counter-postgres', async () => (await import('./counter.ts')).counterOnPostgres],
   ['queue', async () => (await import('./queue.ts')).queue],
   ['workers', async () => (await import('./workers.ts')).workers],
   ['sagas', async () => (await import('./sagas.ts')).sagas],
