@@ -13,7 +13,8 @@ import { errorText } from '../core/error-text.ts'
 import { type Closable, type CloseOptions, closable } from '../core/graceful-close.ts'
 import { logOf, monitorOf } from '../core/monitor.ts'
 import { checkLockName } from '../lock/lock-name.ts'
-import { type Held, WaitQueues } from '../lock/wait-queues.ts'
+import type { Held } from '../lock/lock-request.ts'
+import { WaitQueues } from '../lock/wait-queues.ts'
 
 export interface ElectOptions {
   /**

@@ -15,9 +15,10 @@ import { isTransient } from '../core/classify-error.ts'
 import { errorText } from '../core/error-text.ts'
 import { LocalWaitQueues } from './local-wait-queues.ts'
 import { checkLockName } from './lock-name.ts'
+import type { Held, LockRequest } from './lock-request.ts'
 import { LossSignal } from './loss-signal.ts'
 import { RemoteHolders } from './remote-holders.ts'
-import { CALL, type Held, type LockRequest, WaitQueues } from './wait-queues.ts'
+import { CALL, WaitQueues } from './wait-queues.ts'
 
 export interface LockOptions {
   /** How long to wait for the lock. By default there is no limit. With 0, there is one attempt and no waiting. */
@@ -121,7 +122,7 @@ export class Locks {
     const { clock, random } = this.#context.runtime
     const owner = random.id().toString(36)
     const requestedMs = clock.monotonicMs()
-    const acquired = await this.#acquire([name], { permits, owner, isNested: false }, options)
+    const acquired = await this.#acquire([name], { permits, owner, isNested: false, isRemote: true }, options)
     const row = acquired.held[0]!.rows[0]!
     try {
       if (!(await this.remote.detach(row, { permits, owner, by, leaseMs }, { timeoutMs }))) {

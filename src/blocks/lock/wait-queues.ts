@@ -1,4 +1,4 @@
-import { concatBytes, equalBytes } from '../../foundation/bytes.ts'
+import { equalBytes } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { Cursor } from '../../ports/key-value/cursor.ts'
 import type {
@@ -8,17 +8,21 @@ import type {
   KeyValueStore,
   RangeComparison,
   ReadOptions,
-  StoredRow,
 } from '../../ports/key-value/key-value-store.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
-import { absent, isNewer, type Version } from '../../ports/key-value/version.ts'
+import { absent, type Version } from '../../ports/key-value/version.ts'
 import { BackgroundTask } from '../core/background-task.ts'
 import { type BlockContext, unlessAborted } from '../core/block-context.ts'
 import type { ClaimSession, Session } from '../core/claim/claim-session.ts'
 import { hasCode, isTransient } from '../core/classify-error.ts'
 import { retry } from '../core/retry.ts'
 import { cycleId, deadlockError, findCycle, isWithin, isYoungest, selfDeadlockError } from './deadlock.ts'
+import { GrantWatches } from './grant-watch.ts'
+import { Handovers, type KnownQueue } from './handovers.ts'
+import { type Held, type LockRequest, markBlocked, type WaitState } from './lock-request.ts'
+import { asGrant, expectGrant, receivedGrant } from './receive-grant.ts'
+import { hasHolderLeft, untilDeletion } from './until-deletion.ts'
 import {
   decodeWaiter,
   encodeWaiter,
@@ -26,8 +30,10 @@ import {
   type Namespace,
   namespaceRange,
   queueRange,
+  singleKeyRange,
   type Waiter,
   type WaiterRecord,
+  waiterKey,
 } from './waiter.ts'
 import { WaiterCommits } from './waiter-commits.ts'
 import { WaiterKeys } from './waiter-keys.ts'
@@ -40,31 +46,10 @@ export const CALL = { timeoutMs: 1_000 } satisfies CallOptions
 /** The timeout for retrying a release. No caller waits for it, and it should succeed even when the store is slow. */
 const RELEASE_RETRY_CALL = { timeoutMs: 5_000 } satisfies CallOptions
 
-export interface LockRequest {
-  readonly permits: number
-  readonly owner: string
-  /** Whether the owner holds another lock. Only then can it be part of a deadlock. */
-  readonly isNested: boolean
-  /** Aborts the wait. */
-  readonly signal?: AbortSignal | undefined
-  /** Called when the request finds a holder or an earlier waiter ahead of it. */
-  readonly onBlocked?: () => void
-  /** Called with each transient error that is retried. */
-  readonly onRetry?: (error: unknown) => void
-  /** Reports transient errors during the wait. The default is a task that all waits share. */
-  readonly task?: BackgroundTask
-}
-
-/** An acquired lock. Its rows exist, at these versions, for as long as it is held. */
-export interface Held {
-  readonly rows: readonly Comparison[]
-  readonly lease: Lease
-}
-
 /**
  * Fair (FIFO) wait queues in the store, one for each name. Each waiter is a row attached to the lease of its process. A
- * waiter acquires the lock by rewriting its row in a commit that compares that row. Therefore a waiter whose lease has
- * expired cannot acquire it, and a later holder always has a larger fencing token.
+ * waiter acquires the lock when it, or the holder that releases the lock, rewrites its row in a commit that compares
+ * that row. Therefore a waiter whose lease has expired cannot acquire it, and a later holder has a larger fencing token.
  */
 export class WaitQueues {
   readonly #context: BlockContext
@@ -73,6 +58,8 @@ export class WaitQueues {
   readonly #session: ClaimSession
   readonly #keys: WaiterKeys
   readonly #commits: WaiterCommits
+  readonly #handovers: Handovers
+  readonly #grants: GrantWatches
   readonly #waits: BackgroundTask
   readonly #releases: BackgroundTask
 
@@ -83,6 +70,8 @@ export class WaitQueues {
     this.#session = session
     this.#keys = new WaiterKeys(namespace, () => context.runtime.random.id().toString(36))
     this.#commits = new WaiterCommits(context)
+    this.#handovers = new Handovers(context)
+    this.#grants = new GrantWatches(context)
     const where = namespace === '+lock' ? 'locks' : 'elections'
     this.#waits = new BackgroundTask(context, { where, action: 'wait for a turn' })
     this.#releases = new BackgroundTask(context, { where, action: 'release' })
@@ -128,6 +117,8 @@ export class WaitQueues {
       isOutcomeKnown: false,
       cycle: undefined,
       hasPredecessorLeft: false,
+      wasBlocked: false,
+      hasExpectedGrant: false,
     }
     const { signal, task = this.#waits } = request
     const attempt = (): Promise<Held | undefined> => {
@@ -144,7 +135,10 @@ export class WaitQueues {
     try {
       for (;;) {
         const held = await retry(this.#context.runtime, attempt, { signal, onFailure })
-        if (held !== undefined) return held
+        if (held === undefined) continue
+        this.#grants.find(key)?.recordOutcome(held.queue !== undefined, progress.hasExpectedGrant)
+        const handsOver = progress.wasBlocked && this.#usesGrants(request)
+        return handsOver ? { queue: { name, successors: [] }, ...held } : held
       }
     } catch (error) {
       const { session, isOutcomeKnown } = progress
@@ -163,10 +157,12 @@ export class WaitQueues {
     return this.#release(held, true)
   }
 
-  async #release({ rows, lease }: Held, isFirst: boolean): Promise<boolean> {
+  async #release({ rows, lease, queue }: Held, isFirst: boolean): Promise<boolean> {
     if (lease.signal.aborted) return false
     try {
-      const wereHeld = await this.#commits.remove(rows, isFirst ? CALL : RELEASE_RETRY_CALL)
+      const wereHeld =
+        (queue !== undefined && (await this.#handOver(rows[0]!, queue))) ||
+        (await this.#commits.remove(rows, isFirst ? CALL : RELEASE_RETRY_CALL))
       // After a retry the keys cannot be reused: the earlier delete may still arrive, and would remove the new row.
       if (wereHeld && isFirst) for (const { key } of rows) this.#keys.recycle(key)
       this.#releases.succeeded()
@@ -176,6 +172,21 @@ export class WaitQueues {
       this.#context.runtime.timer(RETRY_DELAY_MS, () => void this.#release({ rows, lease }, false))
       return true
     }
+  }
+
+  async #handOver(holder: Comparison, queue: KnownQueue): Promise<boolean> {
+    const remaining = await this.#handovers.handOver(holder, queue, CALL)
+    // The first of them may become the holder before this process joins the queue again.
+    if (remaining !== undefined && remaining.length > 1) {
+      const [id, version] = remaining.at(-1)!
+      this.#grants.find(holder.key)?.recordWaiterAhead({ key: waiterKey('+lock', queue.name, id), version })
+    }
+    return remaining !== undefined
+  }
+
+  /** Elections do not use grants, because a candidate that has crashed would be listed as the leader. */
+  #usesGrants({ permits, isRemote }: LockRequest): boolean {
+    return this.#namespace === '+lock' && permits === 1 && !isRemote && this.#handovers.isSupported
   }
 
   /**
@@ -202,29 +213,31 @@ export class WaitQueues {
     progress: WaitState,
   ): Promise<Held | undefined> {
     const session = await this.#session.open()
-    const { lease, fencingRow } = session
+    const { lease } = session
     request.signal?.throwIfAborted()
+    let cursor: Cursor | undefined
     if (progress.session === undefined) {
-      progress.session = session
-      progress.isOutcomeKnown = false
-      const value = encodeWaiter(this.#record('waits', request))
-      const operations = [{ kind: 'put', key, value, lease }] as const
-      const result = await this.#store
-        .commit({ comparisons: [fencingRow], operations }, CALL)
-        .catch((error: unknown) => {
-          // No row was written, and deleting it would be forbidden too.
-          if (hasCode(error, 'forbidden') && !hasUnknownOutcome(error)) progress.session = undefined
-          throw error
-        })
-      progress.isOutcomeKnown = true
-      if (!result.committed) await this.#session.recoverFromMismatch(session, result.found[0])
+      const watch = this.#usesGrants(request) ? this.#grants.find(key) : undefined
+      const waiterAhead = request.isNested ? undefined : watch?.takeWaiterAhead()
+      const version = await this.#join(key, request, progress, session, waiterAhead)
+      if (version === undefined && waiterAhead !== undefined) {
+        progress.session = undefined
+        return undefined
+      }
+      if (watch !== undefined && version !== undefined && waiterAhead !== undefined) {
+        // The commit has shown that the queue is not empty, so there is no need to read it.
+        markBlocked(request, progress)
+        const held = await expectGrant(watch, version, request, progress, lease)
+        if (held !== undefined) return held
+      }
+      cursor = watch?.cursor
     }
     if (progress.hasPredecessorLeft) {
       progress.hasPredecessorLeft = false
       const held = await this.#acquireIfFirst(name, key, request, lease)
       if (held !== undefined) return held
     }
-    const cursor = await this.#store.cursor(CALL)
+    cursor ??= await this.#store.cursor(CALL)
     const queue = inQueueOrder(await this.#read(queueRange(this.#namespace, name)))
     const position = queue.findIndex((waiter) => equalBytes(waiter.key, key))
     const waiter = queue[position]
@@ -237,24 +250,68 @@ export class WaitQueues {
     const task = request.task ?? this.#waits
     task.succeeded()
     checkPermits(queue, waiter)
+    const granted = asGrant(waiter, request, lease)
+    if (granted !== undefined) return granted
     // After an abort, another wait may be reusing the key.
     request.signal?.throwIfAborted()
     if (position < request.permits) return this.#promote(waiter, request, lease)
-    request.onBlocked?.()
+    markBlocked(request, progress)
     const ahead = queue.slice(0, position)
     const outer = ahead.find(({ owner, permits }) => isWithin(request.owner, owner) && permits === 1)
     if (outer !== undefined) throw selfDeadlockError(name)
+    const watch = waiter.lease === undefined ? undefined : this.#grants.open(key, cursor)
+    // A predecessor that is still waiting will find this waiter when it releases the lock. A holder may not.
+    const willBeGranted = position > 1 && ahead.at(-1)!.lease !== undefined && !request.isNested
+    if (watch?.expectsGrant && willBeGranted && !progress.hasExpectedGrant) {
+      const held = await expectGrant(watch, waiter.version, request, progress, lease)
+      if (held !== undefined) return held
+    }
     // With one permit, the direct predecessor must leave first. With several, any deletion may free a permit.
     const watched =
       request.permits === 1 ? singleKeyRange(ahead.at(-1)!.key) : queueRange(this.#namespace, name)
-    const deletion = await this.#untilDeletion(watched, cursor, request, lease)
+    const deletion = await untilDeletion(this.#context, watched, {
+      cursor,
+      signals: [request.signal, lease.signal],
+      timeoutMs: request.isNested ? DEADLOCK_CHECK_MS : undefined,
+      onGrant: (listener) => watch?.onRowAfter(waiter.version, listener),
+    })
+    const grant = receivedGrant(watch, waiter.version, request, lease)
+    if (grant !== undefined) return grant
     if (request.permits === 1 && deletion !== undefined && hasHolderLeft(ahead.at(-1)!, deletion)) {
       // The only holder was first in the queue, so its successor is first now.
       request.signal?.throwIfAborted()
-      return this.#promote(waiter, request, lease)
+      return (
+        (await this.#promote(waiter, request, lease)) ?? receivedGrant(watch, waiter.version, request, lease)
+      )
     }
     progress.hasPredecessorLeft = deletion !== undefined
     if (request.isNested && !progress.hasPredecessorLeft) await this.#checkDeadlock(waiter, progress)
+    return undefined
+  }
+
+  /** Writes the waiter's row, and returns its version. With `waiterAhead`, it does so only if that row is unchanged. */
+  async #join(
+    key: Uint8Array,
+    request: LockRequest,
+    progress: WaitState,
+    session: Session,
+    waiterAhead: Comparison | undefined,
+  ): Promise<Version | undefined> {
+    const { lease, fencingRow } = session
+    progress.session = session
+    progress.isOutcomeKnown = false
+    const record = this.#record('waits', request)
+    const value = encodeWaiter(this.#usesGrants(request) ? { ...record, lease: lease.id } : record)
+    const operations = [{ kind: 'put', key, value, lease }] as const
+    const comparisons = waiterAhead === undefined ? [fencingRow] : [fencingRow, waiterAhead]
+    const result = await this.#store.commit({ comparisons, operations }, CALL).catch((error: unknown) => {
+      // No row was written, and deleting it would be forbidden too.
+      if (hasCode(error, 'forbidden') && !hasUnknownOutcome(error)) progress.session = undefined
+      throw error
+    })
+    progress.isOutcomeKnown = true
+    if (result.committed) return result.version
+    await this.#session.recoverFromMismatch(session, result.found[0])
     return undefined
   }
 
@@ -272,9 +329,10 @@ export class WaitQueues {
     const queue = inQueueOrder(await this.#read(queueRange(this.#namespace, name), options))
     const position = queue.findIndex((waiter) => equalBytes(waiter.key, key))
     request.signal?.throwIfAborted()
-    return position === -1 || position >= request.permits
-      ? undefined
-      : this.#promote(queue[position]!, request, lease)
+    if (position === -1 || position >= request.permits) return undefined
+    // A granted row is not rewritten, because that write could commit after the grant has been accepted.
+    if (queue[position]!.successors !== undefined) return undefined
+    return this.#promote(queue[position]!, request, lease)
   }
 
   /** Turns a waiter into a holder. The commit compares its row, so it fails if the waiter's lease has expired. */
@@ -284,36 +342,6 @@ export class WaitQueues {
     const operations = [{ kind: 'put', key, value, lease }] as const
     const result = await this.#store.commit({ comparisons: [{ key, version }], operations }, CALL)
     return result.committed ? { rows: [{ key, version: result.version }], lease } : undefined
-  }
-
-  /** Returns the first deletion in the range, or undefined on abort, lease expiry or when a deadlock check is due. */
-  async #untilDeletion(
-    range: KeyRange,
-    cursor: Cursor,
-    request: LockRequest,
-    lease: Lease,
-  ): Promise<Deletion | undefined> {
-    const ended = new AbortController()
-    const end = (): void => ended.abort()
-    const timer = request.isNested ? this.#context.runtime.timer(DEADLOCK_CHECK_MS, end) : undefined
-    const signals = [request.signal, lease.signal]
-    for (const signal of signals) {
-      signal?.addEventListener('abort', end, { once: true })
-      if (signal?.aborted) end()
-    }
-    let lastPut: StoredRow | undefined
-    try {
-      for await (const change of this.#store.watch(range, { from: cursor, signal: ended.signal })) {
-        if (change.kind === 'delete') return { version: change.version, lastPut }
-        lastPut = change
-      }
-    } catch (error) {
-      if (!ended.signal.aborted) throw error
-    } finally {
-      timer?.cancel()
-      for (const signal of signals) signal?.removeEventListener('abort', end)
-    }
-    return undefined
   }
 
   /** A cycle that is identical in two consecutive checks is a real deadlock. */
@@ -355,35 +383,6 @@ export class WaitQueues {
     return { state, permits, owner, by: name, since: clock.wallMs() }
   }
 }
-
-interface WaitState {
-  /** The session in which the waiter last tried to join the queue. */
-  session: Session | undefined
-  /** Whether the outcome of that commit is known. */
-  isOutcomeKnown: boolean
-  /** The id of the cycle that the previous deadlock check found. */
-  cycle: string | undefined
-  /** Whether a predecessor has just left the queue. */
-  hasPredecessorLeft: boolean
-}
-
-interface Deletion {
-  readonly version: Version
-  /** The put that the watch delivered before the deletion, if any. */
-  readonly lastPut: StoredRow | undefined
-}
-
-/**
- * Whether the predecessor held the lock when its row was deleted. The watch starts before the queue was read and keys
- * are reused, so an older deletion is that of an earlier row.
- */
-const hasHolderLeft = (predecessor: Waiter, { version, lastPut }: Deletion): boolean =>
-  isNewer(version, predecessor.version) && (lastPut ? decodeWaiter(lastPut) : predecessor).state === 'holds'
-
-const singleKeyRange = (key: Uint8Array): KeyRange => ({
-  from: key,
-  to: concatBytes([key, Uint8Array.of(0)]),
-})
 
 function checkPermits(waiters: readonly Waiter[], { permits }: { readonly permits: number }): void {
   const other = waiters.find((waiter) => waiter.permits !== permits)

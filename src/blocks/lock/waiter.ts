@@ -1,4 +1,4 @@
-import { text, utf8 } from '../../foundation/bytes.ts'
+import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { prefixRange } from '../../ports/key-value/prefix-range.ts'
@@ -20,7 +20,14 @@ export interface WaiterRecord {
   /** Only for a remote holder: its fencing token, and the TTL of its row. See `RemoteHolders`. */
   readonly token?: number | undefined
   readonly leaseMs?: number | undefined
+  /** Only for a waiter that accepts a grant, and for the holder that it becomes: the id of its lease. See `Handovers`. */
+  readonly lease?: string | undefined
+  /** Only for a holder that was granted the lock: the first waiters behind it, as far as its predecessor knew them. */
+  readonly successors?: readonly Successor[] | undefined
 }
+
+/** What a holder needs to grant the lock to a waiter. `id` is the last part of the waiter's key. */
+export type Successor = readonly [id: string, version: Version, lease: string, owner: string, by: string]
 
 /** An entry in a wait queue: one row, attached to the lease of its process. It remains while the lock is held. */
 export interface Waiter extends WaiterRecord {
@@ -35,6 +42,11 @@ export const waiterKey = (namespace: Namespace, name: string, id: string): Uint8
 
 export const queueRange = (namespace: Namespace, name: string): KeyRange =>
   prefixRange(utf8(`${namespace}\0${name}\0`))
+
+export const singleKeyRange = (key: Uint8Array): KeyRange => ({
+  from: key,
+  to: concatBytes([key, Uint8Array.of(0)]),
+})
 
 /** The range of all wait queues in a namespace. */
 export const namespaceRange = (namespace: Namespace): KeyRange => prefixRange(utf8(`${namespace}\0`))

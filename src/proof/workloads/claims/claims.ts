@@ -133,12 +133,20 @@ function lastTurns(tokenOf: (worker: number) => number | undefined): Generator {
   }
 }
 
+/** A process has one `Locks`, which reuses row keys and watches from one acquisition to the next. */
+const locksBySession = new WeakMap<ClaimSession, Locks>()
+function locksOf(context: WorkerContext, session: ClaimSession): Locks {
+  const found = locksBySession.get(session) ?? new Locks(context, session)
+  locksBySession.set(session, found)
+  return found
+}
+
 const takeLock =
   (permits: number): Take =>
   (context, session, name, waitMs) =>
     new Promise((resolve, reject) => {
       const { promise: over, resolve: end } = withResolvers<void>()
-      const run = new Locks(context, session).run(
+      const run = locksOf(context, session).run(
         name,
         (claim) => {
           resolve({
@@ -170,7 +178,7 @@ export const remoteLocks: Workload = workloadOf(
   'holds a lock by token and heartbeats, beside holders that use lock; no write with an older token is accepted',
   async (context, session, name, waitMs) => {
     if (context.worker % 2 === 1) return takeLock(1)(context, session, name, waitMs)
-    const locks = new Locks(context, session)
+    const locks = locksOf(context, session)
     const token = await locks.acquireRemote(name, { waitMs, leaseMs: REMOTE_LEASE_MS, by: 'a remote holder' })
     const lock = { name, token }
     const lost = new AbortController()

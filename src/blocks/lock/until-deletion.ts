@@ -1,0 +1,56 @@
+import type { Cursor } from '../../ports/key-value/cursor.ts'
+import type { KeyRange, StoredRow } from '../../ports/key-value/key-value-store.ts'
+import { isNewer, type Version } from '../../ports/key-value/version.ts'
+import type { BlockContext } from '../core/block-context.ts'
+import { decodeWaiter, type Waiter } from './waiter.ts'
+
+interface DeletionOptions {
+  readonly cursor: Cursor
+  readonly signals: readonly (AbortSignal | undefined)[]
+  readonly timeoutMs: number | undefined
+  /** Subscribes to a grant of the lock, and returns a function that unsubscribes. */
+  readonly onGrant: (listener: () => void) => (() => void) | undefined
+}
+
+interface Deletion {
+  readonly version: Version
+  /** The put that the watch delivered before the deletion, if any. */
+  readonly lastPut: StoredRow | undefined
+}
+
+/**
+ * Whether the predecessor held the lock when its row was deleted. The watch starts before the queue was read and keys
+ * are reused, so an older deletion is that of an earlier row.
+ */
+export const hasHolderLeft = (predecessor: Waiter, { version, lastPut }: Deletion): boolean =>
+  isNewer(version, predecessor.version) && (lastPut ? decodeWaiter(lastPut) : predecessor).state === 'holds'
+
+/** Returns the first deletion in the range, or undefined after an abort, the timeout or a grant. */
+export async function untilDeletion(
+  { store, runtime }: BlockContext,
+  range: KeyRange,
+  { cursor, signals, timeoutMs, onGrant }: DeletionOptions,
+): Promise<Deletion | undefined> {
+  const ended = new AbortController()
+  const end = (): void => ended.abort()
+  const timer = timeoutMs === undefined ? undefined : runtime.timer(timeoutMs, end)
+  const unsubscribe = onGrant(end)
+  for (const signal of signals) {
+    signal?.addEventListener('abort', end, { once: true })
+    if (signal?.aborted) end()
+  }
+  let lastPut: StoredRow | undefined
+  try {
+    for await (const change of store.watch(range, { from: cursor, signal: ended.signal })) {
+      if (change.kind === 'delete') return { version: change.version, lastPut }
+      lastPut = change
+    }
+  } catch (error) {
+    if (!ended.signal.aborted) throw error
+  } finally {
+    timer?.cancel()
+    unsubscribe?.()
+    for (const signal of signals) signal?.removeEventListener('abort', end)
+  }
+  return undefined
+}
