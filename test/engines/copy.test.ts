@@ -357,9 +357,7 @@ describe.runIf(requirePostgres())('dure copy', { timeout: 120_000 }, () => {
     await copy(from, server.url, '--to-schema', 'prepared')
     await copy(server.url, back, '--from-schema', 'prepared', '--embedded')
     await using({ directory: back }, async (dure) => {
-      await using both = dure.databases({ a: database(server.url), b: database(server.url) })
-      // Recovery starts with the first transaction.
-      await both.transact(async () => {})
+      await using _both = dure.databases({ a: database(server.url), b: database(server.url) })
       await expect.poll(preparedCount, SOON).toBe(0)
     })
     expect(await sql('select id from paid order by id')).toEqual([{ id: 'decided a' }, { id: 'decided b' }])

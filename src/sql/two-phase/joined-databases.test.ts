@@ -7,7 +7,7 @@ import { DureError } from '../../foundation/errors.ts'
 import type { Lease } from '../../ports/key-value/lease.ts'
 import { INHERITED_TWO_PHASE_NAMES } from '../../ports/key-value/restore-markers.ts'
 import type { JoinableDatabase, SqlBranches, SqlDatabase } from '../../ports/sql/sql-database.ts'
-import { decisionKey, decisions, encodeDecision, inheritedNames } from './decision-rows.ts'
+import { decisionKey, decisions, encodeDecision, inheritedNames, STORE_ID_KEY } from './decision-rows.ts'
 import { DONE_TTL_MS, finishPending } from './pending-branches.ts'
 
 /** A fake database server that holds the committed and prepared writes of all its connections. */
@@ -74,6 +74,21 @@ test('a decision whose response was lost still commits, even if recovery has fin
     ])
     await first.dure.close()
     await second.dure.close()
+  }))
+
+test('a process that runs no transaction finishes those of a crashed process', () =>
+  inVirtualTime(async ({ start, eventually }) => {
+    const shop = new Server()
+    const { dure } = start()
+    await dure.store.put(STORE_ID_KEY, utf8('dure-own'))
+    const [decided, undecided] = ['dure-own-worker01000001', 'dure-own-worker01000002']
+    const decision = encodeDecision({ state: 'commit', databases: ['shop'], atMs: 0 })
+    await dure.store.put(decisionKey(decided), decision)
+    for (const id of [decided, undecided]) shop.prepared.set(`${id}/shop`, [id])
+    dure.databases({ shop: shop.database() })
+    await eventually(async () => shop.prepared.size, 0)
+    expect(shop.committed).toEqual([decided])
+    await dure.close()
   }))
 
 test('recovery rolls back a branch whose database was unreachable during the abort', () =>

@@ -47,8 +47,8 @@ type Outcome = 'commit' | 'abort' | 'unknown'
  * ```
  *
  * Guarantee: if `transact` resolves, every database has committed or will commit. If it rejects with the outcome
- * `failed`, none has. The decision is recorded in the store. If this process crashes, another process that has opened
- * the same databases under the same names finishes the transaction. The changed rows stay locked until then.
+ * `failed`, none has. The decision is recorded in the store. If this process crashes, any process that has called
+ * `dure.databases` with the same databases and names finishes the transaction. The changed rows stay locked until then.
  *
  * There is no isolation across databases: a reader may see the change in one shortly before it appears in another.
  */
@@ -61,8 +61,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   readonly #where: string
   /** Reports failures of store writes that are retried or that no caller waits for. */
   readonly #writes: BackgroundTask
+  readonly #recovery: Candidate
   #storeId: Promise<string> | undefined
-  #recovery: Candidate | undefined
 
   constructor(
     context: BlockContext,
@@ -80,6 +80,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     for (const name of this.#databases.keys()) {
       checkResourceName('database', name, NAME_CHARACTERS_MAX)
     }
+    // A crashed process may have left rows locked, so recovery must not wait for a new transaction.
+    this.#recovery = this.#startRecovery()
   }
 
   /**
@@ -96,7 +98,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
   async #transact<Result>(
     run: (databases: Readonly<Record<Name, SqlTransaction>>) => Promise<Result>,
   ): Promise<Result> {
-    const handle = await this.#coordinator.begin(await this.#start())
+    const handle = await this.#coordinator.begin(await this.#loadStoreId())
     const { id } = handle
     const branches = new Map<Name, SqlBranch>()
     let result: Result
@@ -123,7 +125,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
 
   /** Stops recovering the transactions of crashed processes. The databases stay open. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#recovery?.close()
+    await this.#recovery.close()
   }
 
   get #name(): string {
@@ -153,11 +155,10 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     return candidate
   }
 
-  /** Starts recovery on first use, and returns the id of the store, which it creates if there is none. */
-  #start(): Promise<string> {
+  /** Returns the id of the store, which it creates if there is none. */
+  #loadStoreId(): Promise<string> {
     const { runtime, store } = this.#context
-    this.#recovery ??= this.#startRecovery()
-    const loadStoreId = async (): Promise<string> => {
+    const load = async (): Promise<string> => {
       const found = await store.get(STORE_ID_KEY)
       if (found.exists) return text(found.value)
       const own = `${ID_PREFIX}${runtime.random.id().toString(36)}`
@@ -166,7 +167,7 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       })
       return text((await store.get(STORE_ID_KEY)).value!)
     }
-    this.#storeId ??= loadStoreId().catch((error) => {
+    this.#storeId ??= load().catch((error) => {
       this.#storeId = undefined
       throw error
     })
