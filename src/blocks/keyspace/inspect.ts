@@ -1,31 +1,72 @@
 import { INDEX_KEYSPACE } from '../../ports/key-value/change-marks.ts'
-import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+import type { CallOptions, KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { prefixRange } from '../../ports/key-value/prefix-range.ts'
+import type { BlockContext } from '../core/block-context.ts'
 import { listNames } from '../core/rows/list-names.ts'
 import { progressOf } from './indexes/build.ts'
 import { decodeIndexes, type StoredIndex } from './indexes/catalog.ts'
-import { IndexLayout } from './indexes/index-layout.ts'
+import { Duplicates } from './indexes/duplicates.ts'
+import { IndexCall } from './indexes/index-call.ts'
+import { IndexLayout, PENDING, restOf, slotOf } from './indexes/index-layout.ts'
+
+export const UNINDEXED_ROWS_MAX = 1_000
 
 export interface ListedIndex extends StoredIndex {
   readonly keyspace: string
   /** The number of rows scanned so far. Set only while the index is being built. */
   readonly scannedRows?: number
+  /** Rows that were written without this index and are not repaired yet, if any. At most `UNINDEXED_ROWS_MAX`. */
+  readonly unindexedRows?: number
+  /** The keys that share each value of a unique index, if a build or a repair has found any. */
+  readonly duplicates?: readonly (readonly string[])[]
+}
+
+/** Lists the keyspaces that have keys, in order. It misses those with settings, which store their keys separately. */
+export async function* keyspacesWithKeys(store: KeyValueStore, options: ReadOptions): AsyncGenerator<string> {
+  // The keys of blocks start with a character that no keyspace name has.
+  for await (const name of listNames(store, '', options)) if (/^[a-z]/.test(name)) yield name
 }
 
 /** Lists the stored indexes of one keyspace, or of all. It needs no declarations, and writes nothing. */
 export async function listIndexes(
-  store: KeyValueStore,
+  context: BlockContext,
   only: string | undefined,
   options: CallOptions,
 ): Promise<ListedIndex[]> {
+  const { store } = context
   const listed: ListedIndex[] = []
   for await (const keyspace of only === undefined
     ? listNames(store, `${INDEX_KEYSPACE}\0`, options)
     : [only]) {
     const layout = new IndexLayout(keyspace)
+    const where = `keyspace ${keyspace}`
     for (const index of decodeIndexes(await store.get(layout.definitions, options))) {
+      const call = new IndexCall(context, where, options)
       const progress = index.state === 'building' && (await store.get(layout.progress(index.name), options))
-      listed.push({ keyspace, ...index, ...(progress && { scannedRows: progressOf(progress).rows }) })
+      const isKept = index.state !== 'dropping'
+      const unindexedRows = isKept ? await countUnindexed(layout, index.name, call) : 0
+      const duplicates =
+        isKept && index.unique
+          ? await new Duplicates({ context, layout, where }, index, call).list({ readOnly: true })
+          : []
+      listed.push({
+        keyspace,
+        ...index,
+        ...(progress && { scannedRows: progressOf(progress).rows }),
+        ...(unindexedRows > 0 && { unindexedRows }),
+        ...(duplicates.length > 0 && { duplicates }),
+      })
     }
   }
   return listed
+}
+
+/** A row may have both a change mark and a pending entry. */
+async function countUnindexed(layout: IndexLayout, index: string, call: IndexCall): Promise<number> {
+  const keys = new Set<string>()
+  for (const prefix of [layout.mark(''), layout.entry(slotOf(index, PENDING))]) {
+    for (const { key } of await call.range(prefixRange(prefix), { limit: UNINDEXED_ROWS_MAX }))
+      keys.add(restOf(key, prefix))
+  }
+  return Math.min(keys.size, UNINDEXED_ROWS_MAX)
 }

@@ -26,7 +26,7 @@ const BEGINNING_BYTES = 4_096
 /** Streams the records of a JSON, JSON Lines, CSV or TSV file. Errors: `invalid`, with the position and the cause. */
 export async function* readFile(
   chunks: AsyncIterable<Uint8Array>,
-  source: FileOptions & TableSource,
+  source: FileOptions & TableSource & { readonly onTable?: () => void },
 ): AsyncGenerator<FileRecord> {
   const { name, format } = source
   const { beginning, all } = await peek(
@@ -41,6 +41,7 @@ export async function* readFile(
     const advice = `omit ${flag[1]}, or add --format csv`
     throw new DureError('invalid', `${flag[1]} applies to CSV, but ${name} is read as JSON: ${advice}`)
   }
+  source.onTable?.()
   // Imported lazily, so that other commands do not load the CSV parser.
   const { readTable } = await import('./csv/read-table.ts')
   yield* readTable(all, { ...source, separator: source.separator ?? (format === 'tsv' ? '\t' : undefined) })

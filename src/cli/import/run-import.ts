@@ -6,6 +6,7 @@ import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say } from '../command-context.ts'
+import { indexWarnings } from '../index/index-warnings.ts'
 import { formatCount, formatDuration, formatRecords } from '../output/format.ts'
 import { Progress } from '../output/progress.ts'
 import { printable } from '../output/style.ts'
@@ -64,7 +65,12 @@ export async function runImport(
     progress.abandon()
     say(context, `${context.styles.stderr('warn', 'warning')}   ${printable(message)}`)
   }
-  const fileRecords = readFile(counted(), { ...source, name, keyFields: key?.fields, warn })
+  const { unique, untyped } = await indexWarnings(store, keyspace, signal)
+  if (unique !== undefined) warn(unique)
+  const onTable = (): void => {
+    if (untyped !== undefined && source.types === undefined) warn(untyped)
+  }
+  const fileRecords = readFile(counted(), { ...source, name, keyFields: key?.fields, warn, onTable })
   try {
     await marker?.begin()
     const imported = await importRecords(store, fileRecords, {

@@ -1,16 +1,20 @@
 import type { Command } from 'commander'
-import { listIndexes } from '../../blocks/keyspace/inspect.ts'
+import { type ListedIndex, listIndexes, UNINDEXED_ROWS_MAX } from '../../blocks/keyspace/inspect.ts'
 import { checkKeyspace } from '../../blocks/keyspace/key-codec.ts'
 import { Keyspace } from '../../blocks/keyspace/keyspace.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { confirmRemoval } from '../confirm-removal.ts'
+import { sayWarning } from '../member/removal.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
+
+/** For each index. `--json` has the others. */
+const DUPLICATES_SHOWN_MAX = 5
 
 export function addIndexCommands(program: Command, context: CommandContext): void {
   const index = withExamples(program.command('index'), [
@@ -19,7 +23,7 @@ export function addIndexCommands(program: Command, context: CommandContext): voi
   ]).description('secondary indexes: list, drop')
   index
     .command('list [keyspace]')
-    .description('list the stored indexes, and the progress of their builds')
+    .description('list the stored indexes, with their build progress, unindexed rows and known duplicates')
     .action((keyspace, _own, command) => list(context, keyspace, command.optsWithGlobals()))
   index
     .command('drop <keyspace> <index>')
@@ -35,7 +39,7 @@ async function list(
 ): Promise<void> {
   if (only !== undefined) checkKeyspace(only)
   const found = await withStore(context, options, 'index list', (store) =>
-    listIndexes(store, only, { timeoutMs: options.timeoutMs }),
+    listIndexes({ store, runtime: nodeTime }, only, { timeoutMs: options.timeoutMs }),
   )
   if (options.json) {
     for (const index of found) await writeJson(context, index)
@@ -47,17 +51,42 @@ async function list(
     title,
     align: 'left' as const,
   }))
-  const rows = found.map(({ keyspace, name, unique, version, state, scannedRows }): Cell[] => [
-    { text: printable(keyspace) },
-    { text: printable(name) },
-    { text: unique ? 'yes' : 'no' },
-    { text: `${version}` },
-    {
-      text: scannedRows === undefined ? state : `${state}, ${formatCount(scannedRows)} rows scanned`,
-      tone: state === 'ready' ? 'plain' : 'warn',
-    },
+  const rows = found.map((index): Cell[] => [
+    { text: printable(index.keyspace) },
+    { text: printable(index.name) },
+    { text: index.unique ? 'yes' : 'no' },
+    { text: `${index.version}` },
+    stateCell(index),
   ])
   await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  for (const { keyspace, name, unique, unindexedRows, duplicates = [] } of found) {
+    for (const keys of duplicates.slice(0, DUPLICATES_SHOWN_MAX)) {
+      const holders = keys.map((key) => JSON.stringify(key)).join(' and ')
+      const advice = 'change or delete all but one'
+      sayWarning(
+        context,
+        `${keyspace}: the keys ${holders} share a value of the unique index ${name}: ${advice}`,
+      )
+    }
+    if (unique && unindexedRows !== undefined) {
+      const advice = `index('${name}').ready() in your program indexes and checks them`
+      sayWarning(context, `${keyspace}: the rows that are not yet indexed may contain duplicates: ${advice}`)
+    }
+  }
+}
+
+function stateCell({ state, scannedRows, unindexedRows, duplicates }: ListedIndex): Cell {
+  const counted = (count: number, noun: string): string =>
+    `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`
+  const parts: string[] = [state]
+  if (scannedRows !== undefined) parts.push(`${counted(scannedRows, 'row')} scanned`)
+  if (unindexedRows !== undefined) {
+    const bound = unindexedRows === UNINDEXED_ROWS_MAX ? 'at least ' : ''
+    parts.push(`${bound}${counted(unindexedRows, 'row')} not yet indexed`)
+  }
+  if (duplicates !== undefined) parts.push(counted(duplicates.length, 'duplicated value'))
+  const text = parts.join(', ')
+  return { text, tone: text === 'ready' ? 'plain' : 'warn' }
 }
 
 async function drop(
@@ -69,7 +98,7 @@ async function drop(
   checkKeyspace(keyspace)
   const subject = `the index ${printable(name)} of ${keyspace}`
   await withStore(context, options, 'index drop', async (store) => {
-    const stored = await listIndexes(store, keyspace, { timeoutMs: options.timeoutMs })
+    const stored = await listIndexes({ store, runtime: nodeTime }, keyspace, { timeoutMs: options.timeoutMs })
     if (!stored.some((index) => index.name === name)) {
       const names = stored.map((index) => index.name).join(', ')
       refuseArgument(

@@ -6,6 +6,8 @@ import { checkDepthIfJson } from '../../foundation/json-depth.ts'
 import type { StoredRow } from '../../ports/key-value/key-value-store.ts'
 import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
 import { exitCodes } from '../exit-code.ts'
+import { indexWarnings } from '../index/index-warnings.ts'
+import { sayWarning } from '../member/removal.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
 import { otherThanJson } from '../output/other-than-json.ts'
@@ -62,13 +64,17 @@ async function put(
   const value = text === '-' ? new Uint8Array(await buffer(context.shell.stdin)) : utf8(text)
   checkDepthIfJson(value)
   const signal = context.shell.interrupted
-  const { version } = await withStore(context, options, 'put', (store) =>
-    store.put(stored, value, {
+  const { version } = await withStore(context, options, 'put', async (store) => {
+    const written = await store.put(stored, value, {
       ...{ timeoutMs, signal },
       ...(ttlMs !== undefined && { ttlMs }),
       ...(acknowledge !== undefined && { acknowledge }),
-    }),
-  )
+    })
+    // After the write, so that an unreachable store does not cost two timeouts.
+    const { unique } = await indexWarnings(store, keyspace, signal)
+    if (unique !== undefined) sayWarning(context, unique)
+    return written
+  })
   if (options.json) return writeJson(context, { key, version })
   say(context, `${context.styles.stderr('good', 'done')}  ${printable(key)} is at version ${version}`)
   const shown = showValue(value)

@@ -8,6 +8,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { IndexKeys } from '../../ports/key-value/change-marks.ts'
 import { limits, refuseArgument } from '../../ports/key-value/limits.ts'
 import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
+import { indexWarnings } from '../index/index-warnings.ts'
 import { sayWarning } from '../member/removal.ts'
 import type { GlobalOptions } from '../options.ts'
 import { formatCount } from '../output/format.ts'
@@ -105,7 +106,9 @@ export async function copyKeyspace(context: CommandContext, command: Command): P
       call,
       deadlinesMs: other?.deadlinesMs ?? NO_DEADLINES,
     }
+    const { unique } = await indexWarnings(store, to, call.signal)
     const warnings = [
+      ...(unique === undefined ? [] : [unique]),
       ...(mayExpire ? lostExpiries(own, { from, to, holdsTtls }) : []),
       ...((await store.get(new IndexKeys(from).definitions, call)).exists
         ? [

@@ -35,6 +35,10 @@ export function describeGuarantee(settings: AnyKeyspaceSettings, weakened?: Weak
   return `reads see all acknowledged writes; ${needed} of the ${copies} replicas of a key must be up`
 }
 
+/** The JSON fields of a keyspace that has fewer replicas than it asked for. */
+export const weakenedFields = (weakened: WeakenedKeyspace | undefined) =>
+  weakened && { replicas: weakened.replicas, warning: weakened.warning }
+
 function primaryGuarantee({ copies, acknowledge }: PrimarySettings): string {
   if (copies === 1) return 'stored on one node, and available while that node is up'
   if (acknowledge === 1) return 'writes wait for one node; the latest ones can be lost if it fails'

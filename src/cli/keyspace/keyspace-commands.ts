@@ -1,30 +1,25 @@
 import { type Command, InvalidArgumentError, Option } from 'commander'
 import { Monitor } from '../../blocks/core/monitor.ts'
-import { pendingRemovals } from '../../blocks/keyspace/admin.ts'
 import {
-  createdKeyspaces,
   createKeyspace,
   type LeaderlessOptions,
   type PrimaryOptions,
   type SplitOptions,
   settingsFrom,
-  underReplicationOf,
 } from '../../blocks/keyspace/create-keyspace.ts'
 import { splitKeyspace } from '../../cluster/client/partitions/split-keyspace.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { describeRemoval } from '../../ports/key-value/keyspace-removal.ts'
-import type { WeakenedKeyspace } from '../../ports/key-value/node-removal.ts'
 import { PARTITIONS_MAX } from '../../ports/key-value/split-settings.ts'
 import { nodeTime } from '../../runtime/node/node-time.ts'
-import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { type CommandContext, say, withStore, writeJson } from '../command-context.ts'
 import { sayWarning } from '../member/removal.ts'
 import type { GlobalOptions } from '../options.ts'
 import { withExamples } from '../output/examples.ts'
-import { type Cell, renderTable } from '../output/table.ts'
 import { wholeNumber } from '../parse/arguments.ts'
 import { changeValue } from './change-value.ts'
-import { describeGuarantee, describeSettings } from './describe-settings.ts'
+import { describeGuarantee, weakenedFields } from './describe-settings.ts'
 import { repair, showDistribution, showPlacement } from './inspect-keyspace.ts'
+import { listKeyspaces } from './list-keyspaces.ts'
 import { addMoveCommands } from './move-commands.ts'
 import { withMovingCluster } from './moving-cluster.ts'
 import { addRemoveCommands } from './remove-commands.ts'
@@ -117,8 +112,8 @@ export function addKeyspaceCommands(program: Command, context: CommandContext): 
   }
   keyspace
     .command('list')
-    .description('list created keyspaces with their settings and guarantees')
-    .action((_own, command) => list(context, command.optsWithGlobals()))
+    .description('list the keyspaces that have keys or were created, with their settings and guarantees')
+    .action((_own, command) => listKeyspaces(context, command.optsWithGlobals()))
   keyspace
     .command('split <name>')
     .description('split a partition in two, without downtime')
@@ -210,9 +205,6 @@ async function create(
   if (weakened !== undefined) sayWarning(context, weakened.warning)
 }
 
-const weakenedFields = (weakened: WeakenedKeyspace | undefined) =>
-  weakened && { replicas: weakened.replicas, warning: weakened.warning }
-
 function leaderlessOptions({
   copy,
   copies,
@@ -270,51 +262,6 @@ function splitOptions(own: CreateOptions, split: SplitOptions['split']): SplitOp
 
 function refuse(found: string, advice: string): never {
   throw new DureError('invalid', `${found}: ${advice}`)
-}
-
-async function list(context: CommandContext, options: GlobalOptions): Promise<void> {
-  const { timeoutMs } = options
-  const removals: { readonly name: string; readonly removal: string }[] = []
-  const found = await withStore(context, options, 'keyspace list', async (store) => {
-    const made = await createdKeyspaces(store, { timeoutMs, consistency: 'eventual' })
-    for (const [name, record] of await pendingRemovals(store, { timeoutMs, consistency: 'eventual' })) {
-      if (options.json) removals.push({ name, removal: record.action })
-      else sayWarning(context, describeRemoval(name, record))
-    }
-    return Promise.all(
-      [...made].map(async ([name, settings]) => ({
-        name,
-        settings,
-        weakened: await underReplicationOf(store, name, settings, { timeoutMs }),
-      })),
-    )
-  })
-  if (options.json) {
-    for (const { name, settings, weakened } of found)
-      await writeJson(context, {
-        name,
-        ...settings,
-        ...weakenedFields(weakened),
-        ...removals.find((each) => each.name === name),
-      })
-    for (const each of removals)
-      if (!found.some(({ name }) => name === each.name)) await writeJson(context, each)
-    return
-  }
-  if (found.length === 0)
-    return say(context, 'no keyspace was created, so all have a single leader: see dure keyspace create')
-  const columns = [
-    { title: 'KEYSPACE', align: 'left' },
-    { title: 'SETTINGS', align: 'left' },
-    { title: 'GUARANTEE', align: 'left' },
-  ] as const
-  const rows = found.map(({ name, settings, weakened }): Cell[] => [
-    { text: name },
-    { text: describeSettings(settings) },
-    { text: describeGuarantee(settings, weakened), ...(weakened && { tone: 'warn' }) },
-  ])
-  await writeData(context, renderTable(columns, rows, context.styles.stdout))
-  for (const { weakened } of found) if (weakened !== undefined) sayWarning(context, weakened.warning)
 }
 
 const commaList = (text: string): string[] => text.split(',').map((part) => part.trim())

@@ -1,5 +1,5 @@
 import { findDeadLetters } from '../../app/find-dead-letters.ts'
-import { listNames } from '../../blocks/core/rows/list-names.ts'
+import { keyspacesWithKeys } from '../../blocks/keyspace/inspect.ts'
 import { type Contender, type LockKind, listLocks } from '../../blocks/lock/inspect.ts'
 import { countQueues } from '../../blocks/queue/inspect.ts'
 import { listSagas, readSaga, sagaNames } from '../../blocks/saga/inspect.ts'
@@ -78,9 +78,8 @@ const readers: Readers = {
     // Keyspaces with settings store their keys separately, so the key scan below would miss them.
     const made = new Set<string>()
     for await (const { name } of readPlacements(store, READING)) made.add(name)
-    for await (const name of listNames(store, '', READING)) {
-      // The keys of blocks start with a character that no keyspace name has.
-      if (/^[a-z]/.test(name) && !made.has(name)) yield { name, load: () => ({ name }) }
+    for await (const name of keyspacesWithKeys(store, READING)) {
+      if (!made.has(name)) yield { name, load: () => ({ name }) }
     }
     for (const name of made) yield { name, load: () => ({ name, hasSettings: true }) }
   },

@@ -14,15 +14,17 @@ import type { IndexedKeyspace } from './indexed-keyspace.ts'
 const VALUES_MAX = 100
 const KEYS_MAX = 10
 
+type Space = Pick<IndexedKeyspace, 'context' | 'layout' | 'where'>
+
 const joined = (keys: readonly string[]): string => keys.map((key) => JSON.stringify(key)).join(' and ')
 
 /** The values that several rows have in a unique index. They are stored, so that every process can report them. */
 export class Duplicates {
-  readonly #space: IndexedKeyspace
-  readonly #index: DeclaredIndex
+  readonly #space: Space
+  readonly #index: Pick<DeclaredIndex, 'name'>
   readonly #call: IndexCall
 
-  constructor(space: IndexedKeyspace, index: DeclaredIndex, call: IndexCall) {
+  constructor(space: Space, index: Pick<DeclaredIndex, 'name'>, call: IndexCall) {
     this.#space = space
     this.#index = index
     this.#call = call
@@ -40,15 +42,15 @@ export class Duplicates {
     await context.store.commit({ operations }, this.#call.options())
   }
 
-  /** Returns the keys of the rows that share each value, and forgets the values that are unique again. */
-  async list(): Promise<string[][]> {
+  /** Returns the keys of the rows that share each value, and unless `readOnly`, forgets the values that are unique again. */
+  async list({ readOnly = false } = {}): Promise<string[][]> {
     const found: string[][] = []
     const prefix = this.#entry(DUPLICATE)
     for (let range = prefixRange(prefix); ; ) {
       const page = await this.#call.range(range, { limit: limits.commitOperationsMax })
       const holders = await Promise.all(page.map(({ key }) => this.#holders(restOf(key, prefix))))
       found.push(...holders.filter((keys) => keys.length > 1))
-      await this.#forget(page.filter((_, i) => holders[i]!.length < 2))
+      if (!readOnly) await this.#forget(page.filter((_, i) => holders[i]!.length < 2))
       if (page.length < limits.commitOperationsMax || found.length >= VALUES_MAX)
         return found.slice(0, VALUES_MAX)
       range = { ...range, from: bytesOf(`${toBinary(page.at(-1)!.key)}\0`) }

@@ -133,6 +133,13 @@ const unquoted = (cell: string): string => cell.replace(/^ +"(.*)"$/, '$1')
 
 const width = ({ cells }: Row): number => cells.filter((cell) => cell.trim() !== '').length
 
+/** Prefers the key column of `dure export`, which gets leading underscores if a field has its name. */
+function likelyKey(header: readonly string[]): string {
+  const names = header.map((cell) => columnName(unquoted(cell))).filter((name) => name !== '')
+  const preferred = /^_*key$/.test(names[0] ?? '') ? undefined : names.find((name) => /^id$/i.test(name))
+  return preferred ?? names[0] ?? 'COLUMN'
+}
+
 function noHeader(
   readings: readonly Reading[],
   { name, keyFields, columns, headerLine }: TableSource,
@@ -148,7 +155,7 @@ function noHeader(
   const cells = likely.cells.slice(0, 30).map((cell) => JSON.stringify(cell.slice(0, 60)))
   const found = `line ${likely.line} has ${cells.join(', ')}`
   if (keyFields === undefined) {
-    const advice = 'name the columns that identify a row, for example --key "{id}"'
+    const advice = `name the columns that identify a row, for example --key "{${likelyKey(columns ?? likely.cells)}}"`
     return new DureError('invalid', `${name} is read as a table, which needs --key (${found}): ${advice}`)
   }
   if (columns !== undefined) {

@@ -1,0 +1,38 @@
+import { hasCode } from '../../blocks/core/classify-error.ts'
+import { decodeIndexes, type StoredIndex } from '../../blocks/keyspace/indexes/catalog.ts'
+import { DureError } from '../../foundation/errors.ts'
+import { IndexKeys } from '../../ports/key-value/change-marks.ts'
+import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
+
+/** An eventual read needs no leader, so the check does not delay a write that needs none. */
+const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
+
+const named = (indexes: readonly StoredIndex[]): string =>
+  `${indexes.length === 1 ? 'index' : 'indexes'} ${indexes.map(({ name }) => name).join(', ')}`
+
+/** Warnings for a command that writes to a keyspace with indexes. Only a program that declares an index can evaluate it. */
+export async function indexWarnings(
+  store: KeyValueStore,
+  keyspace: string,
+  signal: AbortSignal,
+): Promise<{ readonly unique?: string; readonly untyped?: string }> {
+  let stored: readonly StoredIndex[]
+  try {
+    stored = decodeIndexes(await store.get(new IndexKeys(keyspace).definitions, { ...READING, signal }))
+  } catch (error) {
+    if (!(error instanceof DureError)) throw error
+    // A role for only some keys may not read the definitions, and the command itself reports Ctrl-C.
+    if (hasCode(error, 'forbidden') || signal.aborted) return {}
+    return { unique: `could not check whether ${keyspace} has unique indexes: ${error.message}` }
+  }
+  const indexes = stored.filter(({ state }) => state !== 'dropping')
+  const unique = indexes.filter((index) => index.unique)
+  return {
+    ...(unique.length > 0 && {
+      unique: `${keyspace} has the unique ${named(unique)}, which the command line cannot enforce: a duplicate is stored, and a lookup of its value then throws not-unique. To check, call index(name).ready() in your program`,
+    }),
+    ...(indexes.length > 0 && {
+      untyped: `${keyspace} has the ${named(indexes)}, and without --types every cell is stored as a string, which lookups and ranges of numbers do not find: name the number columns, as in --types COLUMN=number`,
+    }),
+  }
+}

@@ -1,0 +1,95 @@
+import { hasCode } from '../../blocks/core/classify-error.ts'
+import { pendingRemovals } from '../../blocks/keyspace/admin.ts'
+import { createdKeyspaces, underReplicationOf } from '../../blocks/keyspace/create-keyspace.ts'
+import { keyspacesWithKeys } from '../../blocks/keyspace/inspect.ts'
+import type { KeyValueStore, ReadOptions } from '../../ports/key-value/key-value-store.ts'
+import { describeRemoval } from '../../ports/key-value/keyspace-removal.ts'
+import { type CommandContext, say, withStore, writeData, writeJson } from '../command-context.ts'
+import { sayWarning } from '../member/removal.ts'
+import type { GlobalOptions } from '../options.ts'
+import { formatCount } from '../output/format.ts'
+import { printable } from '../output/style.ts'
+import { type Cell, renderTable } from '../output/table.ts'
+import { describeGuarantee, describeSettings, weakenedFields } from './describe-settings.ts'
+
+/** Each name costs one read. */
+const ORDINARY_MAX = 1_000
+
+/** `dure keyspace list`: the keyspaces that were created with settings, and then the ordinary ones that have keys. */
+export async function listKeyspaces(context: CommandContext, options: GlobalOptions): Promise<void> {
+  const { timeoutMs } = options
+  const reading = { timeoutMs, consistency: 'eventual' } as const
+  const { created, ordinary, removals } = await withStore(
+    context,
+    options,
+    'keyspace list',
+    async (store) => {
+      const made = await createdKeyspaces(store, reading)
+      const removals = new Map(await pendingRemovals(store, reading))
+      const created = await Promise.all(
+        [...made].map(async ([name, settings]) => ({
+          name,
+          settings,
+          weakened: await underReplicationOf(store, name, settings, { timeoutMs }),
+        })),
+      )
+      const names = await namesWithKeys(context, store, reading)
+      return { created, removals, ordinary: names.filter((name) => !made.has(name) && !removals.has(name)) }
+    },
+  )
+  if (options.json) {
+    for (const { name, settings, weakened } of created) {
+      const removal = removals.get(name)?.action
+      await writeJson(context, {
+        name,
+        ...settings,
+        ...weakenedFields(weakened),
+        ...(removal && { removal }),
+      })
+    }
+    for (const [name, { action }] of removals)
+      if (!created.some((each) => each.name === name)) await writeJson(context, { name, removal: action })
+    for (const name of ordinary) await writeJson(context, { name, ordinary: true })
+    return
+  }
+  for (const [name, record] of removals) sayWarning(context, describeRemoval(name, record))
+  const rows = [
+    ...created.map(({ name, settings, weakened }): Cell[] => [
+      { text: name },
+      { text: describeSettings(settings) },
+      { text: describeGuarantee(settings, weakened), ...(weakened && { tone: 'warn' }) },
+    ]),
+    ...ordinary.map((name): Cell[] => [
+      { text: printable(name) },
+      { text: 'ordinary' },
+      { text: 'reads are never stale; transactions are atomic' },
+    ]),
+  ]
+  if (rows.length === 0)
+    return say(context, 'found no keyspaces: an ordinary keyspace is listed once it has a key')
+  const columns = ['KEYSPACE', 'SETTINGS', 'GUARANTEE'].map((title) => ({ title, align: 'left' as const }))
+  await writeData(context, renderTable(columns, rows, context.styles.stdout))
+  for (const { weakened } of created) if (weakened !== undefined) sayWarning(context, weakened.warning)
+}
+
+/** Warns if the result is incomplete. */
+async function namesWithKeys(
+  context: CommandContext,
+  store: KeyValueStore,
+  options: ReadOptions,
+): Promise<string[]> {
+  const names: string[] = []
+  try {
+    for await (const name of keyspacesWithKeys(store, options)) {
+      if (names.length === ORDINARY_MAX) {
+        sayWarning(context, `only the first ${formatCount(ORDINARY_MAX)} ordinary keyspaces are listed`)
+        break
+      }
+      names.push(name)
+    }
+  } catch (error) {
+    if (!hasCode(error, 'forbidden')) throw error
+    sayWarning(context, 'ordinary keyspaces are not listed, because this user may not read all keyspaces')
+  }
+  return names
+}
