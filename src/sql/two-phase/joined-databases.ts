@@ -4,7 +4,7 @@ import type { Claim } from '../../blocks/core/claim/claim.ts'
 import type { ClaimSession } from '../../blocks/core/claim/claim-session.ts'
 import { hasCode } from '../../blocks/core/classify-error.ts'
 import { errorText } from '../../blocks/core/error-text.ts'
-import { logOf } from '../../blocks/core/monitor.ts'
+import { logOf, monitorOf } from '../../blocks/core/monitor.ts'
 import { logMalformed } from '../../blocks/core/rows/parse-row.ts'
 import { type Candidate, elect } from '../../blocks/election/elect.ts'
 import { text, utf8 } from '../../foundation/bytes.ts'
@@ -151,7 +151,15 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
     })
     const recover = ({ signal }: Claim) => this.#recover(task, signal)
     const candidate = elect(this.#context, this.#session, `dure-databases/${name}`, recover, {}, task)
-    void candidate.ended.finally(() => task.close())
+    // `dure.close` resigns without waiting for a round, because any number of processes may run one concurrently.
+    const close = () => candidate.close({ timeoutMs: 0 })
+    const resigning = { close, [Symbol.asyncDispose]: close }
+    const { closables } = monitorOf(this.#context)
+    closables.add(resigning)
+    void candidate.ended.finally(() => {
+      closables.delete(resigning)
+      task.close()
+    })
     return candidate
   }
 
