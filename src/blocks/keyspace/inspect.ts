@@ -27,6 +27,14 @@ export async function* keyspacesWithKeys(store: KeyValueStore, options: ReadOpti
   for await (const name of listNames(store, '', options)) if (/^[a-z]/.test(name)) yield name
 }
 
+/** The definitions of a keyspace's indexes, in one read. */
+export const storedIndexes = async (
+  store: KeyValueStore,
+  keyspace: string,
+  options: ReadOptions,
+): Promise<readonly StoredIndex[]> =>
+  decodeIndexes(await store.get(new IndexLayout(keyspace).definitions, options))
+
 /** Lists the stored indexes of one keyspace, or of all. It needs no declarations, and writes nothing. */
 export async function listIndexes(
   context: BlockContext,
@@ -40,7 +48,7 @@ export async function listIndexes(
     : [only]) {
     const layout = new IndexLayout(keyspace)
     const where = `keyspace ${keyspace}`
-    for (const index of decodeIndexes(await store.get(layout.definitions, options))) {
+    for (const index of await storedIndexes(store, keyspace, options)) {
       const call = new IndexCall(context, where, options)
       const progress = index.state === 'building' && (await store.get(layout.progress(index.name), options))
       const isKept = index.state !== 'dropping'

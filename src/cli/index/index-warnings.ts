@@ -1,13 +1,14 @@
 import { hasCode } from '../../blocks/core/classify-error.ts'
-import { decodeIndexes, type StoredIndex } from '../../blocks/keyspace/indexes/catalog.ts'
+import { storedIndexes } from '../../blocks/keyspace/inspect.ts'
 import { DureError } from '../../foundation/errors.ts'
-import { IndexKeys } from '../../ports/key-value/change-marks.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 
 /** An eventual read needs no leader, so the check does not delay a write that needs none. */
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
 
-const named = (indexes: readonly StoredIndex[]): string =>
+type Indexes = Awaited<ReturnType<typeof storedIndexes>>
+
+const named = (indexes: Indexes): string =>
   `${indexes.length === 1 ? 'index' : 'indexes'} ${indexes.map(({ name }) => name).join(', ')}`
 
 /** Warnings for a command that writes to a keyspace with indexes. Only a program that declares an index can evaluate it. */
@@ -16,9 +17,9 @@ export async function indexWarnings(
   keyspace: string,
   signal: AbortSignal,
 ): Promise<{ readonly unique?: string; readonly untyped?: string }> {
-  let stored: readonly StoredIndex[]
+  let stored: Indexes
   try {
-    stored = decodeIndexes(await store.get(new IndexKeys(keyspace).definitions, { ...READING, signal }))
+    stored = await storedIndexes(store, keyspace, { ...READING, signal })
   } catch (error) {
     if (!(error instanceof DureError)) throw error
     // A role for only some keys may not read the definitions, and the command itself reports Ctrl-C.
