@@ -25,6 +25,12 @@ export interface Network {
   onMessage(handler: (from: Endpoint, message: Uint8Array) => void): void
   /** Sets the handler for the loss of a connection opened by `connect`, or of a client's connection to us. */
   onDisconnect(handler: (from: Endpoint) => void): void
+  /**
+   * Sets the handler for a member whose host has closed or reset its last connection to us (`isConnected` is false),
+   * and for its next connection (true). A member that merely falls silent, as after a power loss or in a network
+   * partition, is not reported. On a network without this method, only timeouts detect a failed member.
+   */
+  onMemberConnection?(handler: (member: Endpoint, isConnected: boolean) => void): void
   /** Sends one message; the bytes must not change afterwards. */
   send(to: Endpoint, message: Uint8Array): SendOutcome
   /** Opens a connection as a client, for example to `127.0.0.1:7001`. Messages may be sent at once. */

@@ -1,8 +1,17 @@
 import { assert } from '../../foundation/assert.ts'
 import { term as asTerm, logIndex, type NodeId, type Term } from '../../foundation/ids.ts'
+import { mark } from '../../foundation/marks.ts'
 import type { Core } from './core.ts'
 import type { VoteRequest, VoteResponse } from './message.ts'
 import { jointVoteResult } from './quorum/joint.ts'
+
+/**
+ * After the leader's connection has closed, the first follower campaigns after this many heartbeat intervals. That
+ * leaves time for a reconnect, and for the other followers to see their connections close.
+ */
+const RECONNECT_HEARTBEATS = 1
+/** Each further follower waits this many heartbeat intervals longer, so that votes do not split. */
+const TURN_HEARTBEATS = 2
 
 /** The role changes that an election triggers in the node. */
 export interface ElectionOutcome {
@@ -15,7 +24,7 @@ export interface ElectionOutcome {
  *
  * In the pre-vote, a node asks whether it could win the next term without entering that term. So a partitioned node
  * cannot return with a high term and depose a working leader. A node that has heard from a leader within an election
- * timeout rejects the pre-vote.
+ * timeout rejects the pre-vote, unless the leader's host has closed their connection since.
  */
 export class Election {
   readonly #core: Core
@@ -27,6 +36,8 @@ export class Election {
   #wantsTerm = false
   /** When the leader of the current term was last heard from. */
   #leaderHeardMs = Number.NEGATIVE_INFINITY
+  /** Set while the leader's connection is closed. `turnMs` is how long this follower lets the others go first. */
+  #suspicion: { readonly sinceMs: number; readonly turnMs: number } | undefined
 
   constructor(core: Core, outcome: ElectionOutcome) {
     this.#core = core
@@ -51,23 +62,58 @@ export class Election {
   /** Postpones campaigning until `timeMs`, with jitter for nodes that wait for the same moment. */
   waitUntil(timeMs: number): void {
     const { heartbeatIntervalMs, random } = this.#core.config
-    if (this.#deadlineMs < timeMs) this.#deadlineMs = timeMs + heartbeatIntervalMs * random()
+    if (this.#suspicion !== undefined)
+      this.#deadlineMs = Math.max(this.#deadlineMs, timeMs + this.#suspicion.turnMs)
+    else if (this.#deadlineMs < timeMs) this.#deadlineMs = timeMs + heartbeatIntervalMs * random()
   }
 
   heardFromLeader(): void {
     this.#leaderHeardMs = this.#core.nowMs
+    this.#suspicion = undefined
     this.restartTimeout()
   }
 
   heardFromLeaderAt(atMs: number): void {
-    if (atMs <= this.#leaderHeardMs) return
-    const { electionTimeoutMs, random } = this.#core.config
+    if (atMs <= (this.#suspicion?.sinceMs ?? this.#leaderHeardMs)) return
     this.#leaderHeardMs = atMs
-    this.#deadlineMs = atMs + electionTimeoutMs * (1 + random())
+    this.#trustLeader()
+  }
+
+  /**
+   * A closed connection suggests that the leader's process has ended. The follower stops rejecting pre-votes on its
+   * behalf, and campaigns early. It still needs a majority, which one broken link cannot provide. With appointed terms
+   * a single node may be a quorum, so those groups wait for the timeout.
+   */
+  onDisconnected(member: NodeId, rotation: number): void {
+    const { role, leader, id, nowMs, config, membership } = this.#core
+    if (role !== 'follower' || leader !== member || this.#suspicion !== undefined) return
+    if (config.appointed !== undefined) return
+    const others = membership.voters.filter((voter) => voter !== member)
+    const position = others.filter((voter) => voter < id).length
+    const turn = (position + rotation) % Math.max(1, others.length)
+    const turnMs = turn * TURN_HEARTBEATS * config.heartbeatIntervalMs
+    this.#suspicion = { sinceMs: nowMs, turnMs }
+    const campaignMs = nowMs + RECONNECT_HEARTBEATS * config.heartbeatIntervalMs + turnMs
+    this.#deadlineMs = Math.min(this.#deadlineMs, campaignMs)
+  }
+
+  onReconnected(member: NodeId): void {
+    if (this.#suspicion === undefined || this.#core.leader !== member) return
+    mark('raft/suspicion-cancelled-by-reconnect')
+    this.#trustLeader()
+  }
+
+  /** Waits for a full timeout, counted from when the leader was last heard. */
+  #trustLeader(): void {
+    const { electionTimeoutMs, random } = this.#core.config
+    this.#suspicion = undefined
+    this.#deadlineMs = this.#leaderHeardMs + electionTimeoutMs * (1 + random())
   }
 
   onTick(): void {
     if (this.#core.nowMs < this.#deadlineMs) return
+    if (this.#core.leader !== undefined)
+      mark(this.#suspicion === undefined ? 'raft/leader-timed-out' : 'raft/leader-disconnected')
     this.restartTimeout()
     if (this.#mayCampaign()) this.#campaignBefore()
     else if (this.#core.role !== 'follower') this.#outcome.becomeFollower(this.#core.term, undefined)
@@ -101,6 +147,8 @@ export class Election {
         (request.transfer || !this.#hasRecentLeader()) &&
         this.#knowsMembers &&
         core.log.isUpToDate(request.lastLogIndex, request.lastLogTerm)
+      // The requester is about to be elected, so an early campaign of our own could only split the vote.
+      if (granted && this.#suspicion !== undefined) this.restartTimeout()
       // Granting a pre-vote promises nothing, so it does not wait for the disk. A rejection carries our term: if that
       // is higher, the requester adopts it and can campaign above it. Otherwise a former leader could wait forever.
       core.send(this.#respond(request.from, granted ? request.term : core.term, { preVote: true, granted }))
@@ -177,6 +225,7 @@ export class Election {
     // A leader that loses contact with the majority steps down within an election timeout, so it counts as recent while
     // it leads.
     if (core.role === 'leader') return true
+    if (this.#suspicion !== undefined) return false
     return core.leader !== undefined && core.nowMs - this.#leaderHeardMs < core.config.electionTimeoutMs
   }
 
@@ -200,6 +249,7 @@ export class Election {
       return
     }
     core.role = 'pre-candidate'
+    this.#suspicion = undefined
     core.leader = undefined
     this.#votes.clear()
     this.#requestVotes(true, false)
@@ -225,6 +275,7 @@ export class Election {
   #becomeCandidate(inTerm: Term, transfer: boolean): void {
     const core = this.#core
     this.#wantsTerm = false
+    this.#suspicion = undefined
     core.term = inTerm
     core.vote = core.id
     core.role = 'candidate'

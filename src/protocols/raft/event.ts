@@ -18,6 +18,19 @@ export type RaftEvent =
    * never confirms a read.
    */
   | { readonly type: 'heard'; readonly nowMs: number; readonly from: NodeId; readonly atMs: number }
+  /**
+   * The host of member `from` closed or reset the last connection to this node. If that member leads, this follower
+   * campaigns without waiting for its election timeout. Followers take turns; a host of many groups gives each group a
+   * different `rotation`, the same on all nodes, so that one node does not win them all.
+   */
+  | {
+      readonly type: 'disconnected'
+      readonly nowMs: number
+      readonly from: NodeId
+      readonly rotation?: number
+    }
+  /** Member `from` is connected again, which cancels `disconnected`. */
+  | { readonly type: 'reconnected'; readonly nowMs: number; readonly from: NodeId }
   /** Commands to append, in order; answered by one `proposed` or `refused` effect with the same `token`. */
   | {
       readonly type: 'propose'

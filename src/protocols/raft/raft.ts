@@ -239,6 +239,12 @@ export class Raft {
       case 'heard':
         this.#onHeard(event.from, event.atMs)
         break
+      case 'disconnected':
+        this.#election.onDisconnected(event.from, event.rotation ?? 0)
+        break
+      case 'reconnected':
+        this.#election.onReconnected(event.from)
+        break
       case 'propose':
         this.#proposer.commands(event.token, event.commands)
         break

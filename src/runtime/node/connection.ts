@@ -65,6 +65,12 @@ export class Connection {
     return this.#closed
   }
 
+  /** Whether the other side ended the stream or reset the connection, as its host does when a process exits. */
+  get wasClosedByPeer(): boolean {
+    const code = (this.#error as NodeJS.ErrnoException | undefined)?.code
+    return this.socket.readableEnded || code === 'ECONNRESET' || code === 'EPIPE'
+  }
+
   acceptMessages(): void {
     this.#decoder.acceptMessages()
   }

@@ -35,6 +35,8 @@ export interface LinkOptions {
   onPayload(payload: Uint8Array): void
   /** Called when a client's link breaks or cannot be established. */
   onLost(): void
+  /** Called when the other side has closed or reset the open connection. */
+  onClosedByPeer(): void
   onProblem(problem: DureError): void
 }
 
@@ -254,7 +256,9 @@ export class Link {
     this.#connection = undefined
     const problem = problemOf(error) ?? tlsProblem(this.address, error) ?? this.#onHangUp(connection)
     if (problem !== undefined) this.#report(this.#state === 'greeting' ? this.#withAddress(problem) : problem)
+    const wasOpen = this.isOpen
     this.#onLost()
+    if (wasOpen && connection.wasClosedByPeer) this.#options.onClosedByPeer()
   }
 
   /** A node with certificates hangs up on a client that greets it without TLS. */

@@ -7,6 +7,7 @@ import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type Endpoint, endpoint, type Network, type SendOutcome } from '../network.ts'
 import type { Random } from '../random.ts'
 import { parseAddress } from './address.ts'
+import { checkHelloResponse } from './check-hello-response.ts'
 import { Connection, problemOf } from './connection.ts'
 import { FaultInjector } from './fault-injector.ts'
 import type { Framing, Hello, Refusal } from './framing.ts'
@@ -89,6 +90,8 @@ export class NodeNetwork implements Network {
    * both directions, TCP needs no separate ACK packets.
    */
   readonly #replyConnections = new Map<Endpoint, Connection>()
+  /** The members that were reported as disconnected. */
+  readonly #lostMembers = new Set<Endpoint>()
   #clusterId: string
   #nextEndpoint = NODE_ID_MAX + 1
   #connections: ConnectionLimits = { clients: 0, others: 0 }
@@ -97,6 +100,7 @@ export class NodeNetwork implements Network {
   #closed = false
   #onMessage: ((from: Endpoint, message: Uint8Array) => void) | undefined
   #onDisconnect: (from: Endpoint) => void = () => {}
+  #onMemberConnection: (member: Endpoint, isConnected: boolean) => void = () => {}
   #onCaller: (from: Endpoint, caller: Caller) => void = () => {}
 
   constructor(options: NodeNetworkOptions, random: Random) {
@@ -187,6 +191,25 @@ export class NodeNetwork implements Network {
 
   onDisconnect(handler: (from: Endpoint) => void): void {
     this.#onDisconnect = handler
+  }
+
+  onMemberConnection(handler: (member: Endpoint, isConnected: boolean) => void): void {
+    this.#onMemberConnection = handler
+  }
+
+  /** Waits for both connections to close, so that no message of the member arrives after the report. */
+  #closedBy(member: Endpoint): void {
+    if (this.#closed || member > NODE_ID_MAX || this.#lostMembers.has(member)) return
+    if (this.#links.get(member)?.isOpen === true || this.#dialedByMembers.has(member)) return
+    // An injected network partition hides the close, as a real one would.
+    if (this.faults.isActive && this.faults.dropsFrom(member)) return
+    this.#lostMembers.add(member)
+    this.#onMemberConnection(member, false)
+  }
+
+  #connectedTo(member: Endpoint): void {
+    this.#replyConnections.delete(member)
+    if (this.#lostMembers.delete(member)) this.#onMemberConnection(member, true)
   }
 
   send(to: Endpoint, message: Uint8Array): SendOutcome {
@@ -285,7 +308,8 @@ export class NodeNetwork implements Network {
       hello: () => this.#hello(expectedNodeId),
       check: (response) => this.#checkGreetingResponse(link.address, expectedNodeId, response),
       // The member may have moved, and the connection that it had dialed may lead to a machine that is gone.
-      onOpen: () => this.#replyConnections.delete(id),
+      onOpen: () => this.#connectedTo(id),
+      onClosedByPeer: () => this.#closedBy(id),
       onPayload: (payload) => {
         // The member sends here only while its own outgoing connection is down, whatever our end of that connection
         // looks like.
@@ -320,27 +344,9 @@ export class NodeNetwork implements Network {
   }
 
   #checkGreetingResponse(address: string, expectedNodeId: number, response: Hello): DureError | undefined {
-    const { versionMin, versionMax } = this.#options.framing
-    if (response.versionMax < versionMin || response.versionMin > versionMax) {
-      return new DureError(
-        'unsupported',
-        `${address} speaks protocol versions ${response.versionMin} to ${response.versionMax}, this side ${versionMin} to ${versionMax}; update the older one`,
-      )
-    }
-    if (this.#clusterId !== '' && response.clusterId !== this.#clusterId) {
-      return new DureError(
-        'wrong-cluster',
-        `${address} belongs to cluster ${JSON.stringify(response.clusterId)}, expected ${JSON.stringify(this.#clusterId)}; check the address`,
-      )
-    }
-    if (expectedNodeId !== 0 && response.nodeId !== expectedNodeId) {
-      return new DureError(
-        'invalid',
-        `${address} is node ${response.nodeId}, expected node ${expectedNodeId}; check the addresses of the members`,
-      )
-    }
-    this.#clusterId = response.clusterId
-    return undefined
+    const problem = checkHelloResponse(address, this.#hello(expectedNodeId), response)
+    if (problem === undefined) this.#clusterId = response.clusterId
+    return problem
   }
 
   #arrive(socket: Socket): void {
@@ -375,6 +381,7 @@ export class NodeNetwork implements Network {
         if (this.#replyConnections.get(from) === connection) this.#replyConnections.delete(from)
         this.#callers.delete(from)
         if (this.#clients.delete(from) && !this.#closed) this.#onDisconnect(from)
+        if (connection.wasClosedByPeer) this.#closedBy(from)
       },
     })
     this.#accepted.add(connection)
@@ -423,7 +430,7 @@ export class NodeNetwork implements Network {
       const member = endpoint(hello.nodeId)
       this.#links.get(member)?.wake()
       this.#dialedByMembers.set(member, connection)
-      this.#replyConnections.delete(member)
+      this.#connectedTo(member)
       return member
     }
     const client = endpoint(this.#nextEndpoint++)

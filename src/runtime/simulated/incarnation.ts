@@ -15,13 +15,19 @@ export class Incarnation {
   readonly number: number
   isDead = false
   isPaused = false
-  /** Whether this incarnation's in-flight messages are lost too. Decided randomly when it crashes. */
+  /**
+   * Whether its machine failed with it: its in-flight messages are lost, and other members see no connection close.
+   * Decided randomly when it crashes.
+   */
   outputLost = false
   /** The events that were deferred while it was paused. */
   backlog: SimulationEvent[] = []
 
   onMessage: ((from: Endpoint, message: Uint8Array) => void) | undefined
   onDisconnect: ((from: Endpoint) => void) | undefined
+  onMemberConnection: ((member: Endpoint, isConnected: boolean) => void) | undefined
+  /** The members that were reported to it as disconnected. */
+  readonly lostMembers = new Set<number>()
   nextEndpoint: number
   /** The connections that this process opened with `connect`. */
   readonly clientLinks = new Map<Endpoint, ClientLink>()

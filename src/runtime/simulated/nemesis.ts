@@ -22,6 +22,9 @@ export interface NemesisOptions {
   readonly atMostMs?: number
 }
 
+/** The share of network partitions that also reset connections. */
+const RESET_PROBABILITY = 0.5
+
 /** How often `enough` is checked. */
 const EXTENSION_MS = 1_000
 
@@ -42,6 +45,7 @@ export class Nemesis {
   readonly counts: NemesisCounts = { crashes: 0, pauses: 0, partitions: 0, clogs: 0, clockJumps: 0 }
   readonly #world: NemesisHost
   readonly #random: SeededRandom
+  readonly #resets: SeededRandom
   readonly #options: NemesisOptions
   #untilMs: number
   #isPartitioned = false
@@ -50,6 +54,7 @@ export class Nemesis {
   constructor(world: NemesisHost, random: SeededRandom, options: NemesisOptions) {
     this.#world = world
     this.#random = random
+    this.#resets = random.fork('resets')
     this.#options = options
     this.#untilMs = options.untilMs
     const { process, network, clock } = world.faults
@@ -151,11 +156,20 @@ export class Nemesis {
     this.counts.partitions++
     this.#world.record('world', -1, `cut: ${shape}`, shape.length)
     this.#applyPartition(shape, members, random)
+    if (this.#resets.chance(RESET_PROBABILITY)) this.#resetConnections(members)
     this.#world.after(lengthMs, () => {
       this.#isPartitioned = false
       this.#world.record('world', -1, 'mended')
       this.#world.network.heal()
     })
+  }
+
+  /** Resets about half of the connections, like a firewall that is reconfigured. Those that are not cut reconnect. */
+  #resetConnections(members: readonly SimulatedProcess[]): void {
+    for (const [index, left] of members.entries()) {
+      for (const right of members.slice(index + 1))
+        if (this.#resets.chance(0.5)) this.#world.network.reset(left, right)
+    }
   }
 
   #applyPartition(

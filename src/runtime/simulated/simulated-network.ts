@@ -19,6 +19,8 @@ interface Link {
   readonly delayUs: number
   readonly random: SeededRandom
   isCut: boolean
+  /** After a reset, messages that are sent before this time are lost. */
+  redialAtUs: number
   /** No message on this link arrives before this time. */
   cloggedUntilUs: number
   /** Keeps the order while reordering is off. */
@@ -103,6 +105,26 @@ export class SimulatedNetwork {
   clog(from: SimulatedProcess, to: SimulatedProcess, forMs: number): void {
     const link = this.#link(from, to)
     link.cloggedUntilUs = Math.max(link.cloggedUntilUs, this.#world.nowUs + forMs * 1_000)
+  }
+
+  /**
+   * Resets the connection between two running members, as a proxy or a firewall can. Both are notified, and reconnect
+   * after 20 ms unless their link is cut. Members without an `onMemberConnection` handler are unaffected.
+   */
+  reset(left: SimulatedProcess, right: SimulatedProcess): void {
+    for (const [from, to] of [
+      [left, right],
+      [right, left],
+    ] as const) {
+      const [sender, receiver] = [from.incarnation, to.incarnation]
+      if (sender === undefined || receiver?.onMemberConnection === undefined) continue
+      const link = this.#link(from, to)
+      link.redialAtUs = this.#world.nowUs + REDIAL_US
+      const delayUs = this.#notifyMemberLost(receiver, from)
+      this.#world.schedule('disconnect', receiver, delayUs + REDIAL_US, () => {
+        if (!sender.isDead && !link.isCut) reconnect(receiver, from.nodeId)
+      })
+    }
   }
 
   /** Heals every link. */
@@ -208,6 +230,28 @@ export class SimulatedNetwork {
     for (const link of dead.clientLinks.values()) {
       if (link.connection !== undefined) this.#close(link.connection, dead)
     }
+    if (dead.outputLost || dead.process.nodeId === 0) return
+    for (const { incarnation } of this.#world.processes) {
+      if (incarnation?.onMemberConnection === undefined || this.#isCut(dead.process, incarnation.process))
+        continue
+      this.#notifyMemberLost(incarnation, dead.process)
+    }
+  }
+
+  /** As in TCP, the close arrives after the messages in flight. Returns its delay. */
+  #notifyMemberLost(to: Incarnation, member: ProcessIdentity): number {
+    const link = this.#link(member, to.process)
+    const delayUs = Math.max(
+      link.delayUs,
+      Math.max(link.lastArrivalUs, link.cloggedUntilUs) - this.#world.nowUs,
+    )
+    this.#world.schedule('disconnect', to, delayUs, () => {
+      if (to.lostMembers.has(member.nodeId)) return
+      this.#world.record('disconnect', to.process.number)
+      to.lostMembers.add(member.nodeId)
+      to.onMemberConnection?.(endpoint(member.nodeId), false)
+    })
+    return delayUs
   }
 
   #close(connection: Connection, by: Incarnation): void {
@@ -241,7 +285,7 @@ export class SimulatedNetwork {
     const queued = to.inboundBytes[from.process.number] ?? 0
     if (queued > 0 && queued + size > QUEUE_BYTES_MAX) return 'full'
     const link = this.#link(from.process, to.process)
-    if (link.isCut) return 'accepted'
+    if (link.isCut || this.#world.nowUs < link.redialAtUs) return 'accepted'
     const faults = this.#world.faults.network
     if (link.random.chance(faults.lossProbability)) return 'accepted'
     const check = checksum(message)
@@ -257,7 +301,10 @@ export class SimulatedNetwork {
           throw new AssertionError(`${from.process.name} left the bytes of a message alone after sending it`)
         }
         this.#world.recordMessage(to.process.number, from.process.number, check, message)
-        if (connection === undefined) to.heardFrom.add(from.process.nodeId)
+        if (connection === undefined) {
+          to.heardFrom.add(from.process.nodeId)
+          if (to.lostMembers.size > 0) reconnect(to, from.process.nodeId)
+        }
         // A copy, so that two processes never share bytes.
         to.onMessage?.(sender, this.#slab.copy(message))
       })
@@ -299,11 +346,15 @@ export class SimulatedNetwork {
       const random = this.#random.fork(`${from.name} to ${to.name}`)
       const { min, max } = this.#world.faults.network.delayMs
       const delayUs = Math.max(1, Math.round(random.between(min, max) * 1_000))
-      link = { delayUs, random, isCut: false, cloggedUntilUs: 0, lastArrivalUs: 0 }
+      link = { delayUs, random, isCut: false, redialAtUs: 0, cloggedUntilUs: 0, lastArrivalUs: 0 }
       this.#links.set(key, link)
     }
     return link
   }
+}
+
+function reconnect(to: Incarnation, member: number): void {
+  if (to.lostMembers.delete(member)) to.onMemberConnection?.(endpoint(member), true)
 }
 
 /** As with real sockets, a node is reachable if its address is known or it has dialed us. */

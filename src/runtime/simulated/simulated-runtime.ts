@@ -116,6 +116,10 @@ class IncarnationNetwork implements Network {
     this.#incarnation.onDisconnect = handler
   }
 
+  onMemberConnection(handler: (member: Endpoint, isConnected: boolean) => void): void {
+    this.#incarnation.onMemberConnection = handler
+  }
+
   send(to: Endpoint, message: Uint8Array): SendOutcome {
     if (this.#incarnation.isDead) return 'unreachable'
     return this.#world.network.send(this.#incarnation, to, message)

@@ -1,7 +1,7 @@
 import { unreachable } from '../../../foundation/assert.ts'
 import type { Caller } from '../../../foundation/caller.ts'
 import { DureError } from '../../../foundation/errors.ts'
-import { type GroupId, groupId, NODE_ID_MAX } from '../../../foundation/ids.ts'
+import { type GroupId, groupId, NODE_ID_MAX, nodeId } from '../../../foundation/ids.ts'
 import { REMOVAL_NAME } from '../../../ports/key-value/keyspace-removal.ts'
 import type { Endpoint } from '../../../runtime/network.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
@@ -144,6 +144,17 @@ export class Dispatcher {
     this.#duplicates.forget(from)
     watches.forget(from)
     clients.forget(from)
+  }
+
+  /** Lets the groups that a disconnected member leads elect another leader early. See `Network.onMemberConnection`. */
+  memberConnectionChanged(member: Endpoint, isConnected: boolean): void {
+    if (this.#isClosed) return
+    const { groups, heartbeats, router, scheduler } = this.#dependencies
+    for (const group of groups.all) group.connectionChanged(nodeId(member), isConnected)
+    if (isConnected) return
+    heartbeats.forgetLeader(nodeId(member))
+    router.abandonForwards(member)
+    scheduler.wake()
   }
 
   /** From now on, messages are dropped and requests are refused as `closed`. */

@@ -80,6 +80,20 @@ export class Router {
     this.#open.finish(forwarded.open, response)
   }
 
+  /** Ends the requests that were forwarded to a disconnected node, so that clients retry without waiting for a timeout. */
+  abandonForwards(node: Endpoint): void {
+    const message = `the request was forwarded to node ${node}, which closed the connection before it responded: try again`
+    // A copy, because a reply may forward another request.
+    for (const [id, { to, open }] of [...this.#forwarded]) {
+      if (to !== node) continue
+      this.onResponse(
+        to,
+        id,
+        errorResponse('unavailable', message, { outcome: open.outcomeOnTimeout, retryable: true }),
+      )
+    }
+  }
+
   /** Discards the outbox of a client whose connection has closed. */
   forget(to: Endpoint): void {
     const outbox = this.#outboxes.get(to)

@@ -150,6 +150,16 @@ export class Group {
     this.#step({ type: 'message', nowMs: this.#nowMs(), message })
   }
 
+  connectionChanged(from: NodeId, isConnected: boolean): void {
+    if (this.raft.leader !== from) return
+    const nowMs = this.#nowMs()
+    this.#step(
+      isConnected
+        ? { type: 'reconnected', nowMs, from }
+        : { type: 'disconnected', nowMs, from, rotation: this.id },
+    )
+  }
+
   appoint(appointment: Appointment): void {
     this.#step({ ...appointment, nowMs: this.#nowMs() })
   }

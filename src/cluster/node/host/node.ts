@@ -246,6 +246,9 @@ export class EmbeddedNode {
     })
     runtime.network.onMessage((from, message) => this.#dispatcher.receive(from, message))
     runtime.network.onDisconnect((from) => this.#dispatcher.forget(from))
+    runtime.network.onMemberConnection?.((member, isConnected) =>
+      this.#dispatcher.memberConnectionChanged(member, isConnected),
+    )
     scheduler.onIteration(this.#runIteration.bind(this), () => this.#open.size <= 1)
     this.#markDirectoryFormat()
     for (const group of this.#groups.all) {

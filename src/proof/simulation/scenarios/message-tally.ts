@@ -74,6 +74,7 @@ export class MessageTally {
     const watched: Network = {
       onMessage: (handler) => network.onMessage(handler),
       onDisconnect: (handler) => network.onDisconnect(handler),
+      onMemberConnection: (handler) => network.onMemberConnection?.(handler),
       connect: (address) => network.connect(address),
       disconnect: (to) => network.disconnect(to),
       setPeers: (peers, gone) => network.setPeers(peers, gone),

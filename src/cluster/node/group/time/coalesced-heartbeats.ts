@@ -97,6 +97,14 @@ export class CoalescedHeartbeats {
     return quiescent?.term === term && quiescent.index === commitIndex ? pair?.heardMs : undefined
   }
 
+  /**
+   * Stops covering the groups that a disconnected node leads, so that their election timers run. If the node
+   * reconnects, the response to its next coalesced heartbeat wakes its leaders, as after a restart of this node.
+   */
+  forgetLeader(node: NodeId): void {
+    this.#leaders.delete(node)
+  }
+
   receive(from: Endpoint, envelope: CoalescedHeartbeatEnvelope): void {
     if (from > NODE_ID_MAX) return
     const [node, { list }, heardMs] = [nodeId(from), envelope, this.#nowMs()]

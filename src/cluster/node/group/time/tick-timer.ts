@@ -45,7 +45,7 @@ export class TickTimer {
   before(event: RaftEvent): void {
     if (!this.#isPartition) return
     const type = event.type === 'message' ? event.message.type : event.type
-    if (type === 'tick' || type === 'vote-request' || type === 'campaign')
+    if (type === 'tick' || type === 'vote-request' || type === 'campaign' || type === 'disconnected')
       this.#replayLeaderHeartbeat(event.nowMs)
     if (type === 'tick' || type === 'heard' || type === 'compact' || type === 'heartbeat-response') return
     this.#busyMs = event.nowMs
