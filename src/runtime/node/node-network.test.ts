@@ -464,3 +464,19 @@ describe('the fault gate', () => {
     expect(heard).toEqual(['one: late', 'two: last'])
   })
 })
+
+test('reports a member that closes its connections, once, and its return', async () => {
+  const { two, stopOne, startOne } = await pair()
+  const reports: [Endpoint, boolean][] = []
+  two.onMemberConnection!((member, isConnected) => reports.push([member, isConnected]))
+  await until(() => two.isReachable(endpoint(1)))
+  await stopOne()
+  await until(() => reports.length > 0)
+  const restarted = await startOne()
+  restarted.onMessage(() => {})
+  await until(() => two.isReachable(endpoint(1)) && restarted.isReachable(endpoint(2)))
+  expect(reports).toEqual([
+    [1, false],
+    [1, true],
+  ])
+})

@@ -114,6 +114,14 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
     [4, () => cluster.read(someLeader())],
     [8, () => cluster.workOnTable(anyNode())],
     [3, () => cluster.node(anyNode()).flushTable()],
+    [
+      cutWeight,
+      () => {
+        // Safety must not depend on these reports being true.
+        const type = random() < 0.8 ? 'disconnected' : 'reconnected'
+        cluster.step(anyNode(), { type, nowMs: cluster.nowMs, from: someLeader() })
+      },
+    ],
     [1, () => cluster.transfer(someLeader(), anyNode())],
     [
       pauseWeight,
