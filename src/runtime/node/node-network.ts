@@ -2,15 +2,15 @@ import { createServer, type Server, type Socket } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import { assert } from '../../foundation/assert.ts'
 import type { Caller } from '../../foundation/caller.ts'
-import { DureError, type ErrorCode } from '../../foundation/errors.ts'
+import { DureError } from '../../foundation/errors.ts'
 import { NODE_ID_MAX } from '../../foundation/ids.ts'
 import { type Endpoint, endpoint, type Network, type SendOutcome } from '../network.ts'
 import type { Random } from '../random.ts'
 import { parseAddress } from './address.ts'
-import { checkHelloResponse } from './check-hello-response.ts'
 import { Connection, problemOf } from './connection.ts'
 import { FaultInjector } from './fault-injector.ts'
 import type { Framing, Hello, Refusal } from './framing.ts'
+import { checkHelloResponse, refusalCodes } from './greeting-errors.ts'
 import { identifyCaller } from './identify-caller.ts'
 import { Link } from './link.ts'
 import { listenError } from './listen-error.ts'
@@ -20,17 +20,6 @@ import { peerNodeOf, renewCertificates, serverOptions, type TlsSource } from './
 const GREETING_TIMEOUT_MS = 3_000
 const QUEUE_BYTES_MAX = 32 << 20
 const FULL_WARNING_INTERVAL_MS = 60_000
-
-/** The error code for each reason to refuse a connection. */
-const codes: Readonly<Record<Refusal['reason'], ErrorCode>> = {
-  'wrong-cluster': 'wrong-cluster',
-  'wrong-node': 'invalid',
-  version: 'unsupported',
-  malformed: 'protocol',
-  removed: 'unavailable',
-  full: 'unavailable',
-  forbidden: 'forbidden',
-}
 
 export interface NodeNetworkOptions {
   readonly framing: Framing
@@ -489,7 +478,7 @@ export class NodeNetwork implements Network {
       if (performance.now() - this.#warnedFullAtMs < FULL_WARNING_INTERVAL_MS) return
       this.#warnedFullAtMs = performance.now()
     }
-    const code = codes[refusal.reason]
+    const code = refusalCodes[refusal.reason]
     this.#problem(new DureError(code, `refused a connection from ${from}: ${refusal.message}`))
   }
 

@@ -11,7 +11,8 @@ beforeAll(() => console.log(describeSeeds(seeds)))
 
 const PARTITIONS = 64
 
-const processOf = ({ world }: ScenarioCluster, id: NodeId) => world.processes.find(({ nodeId }) => nodeId === id)!
+const processOf = ({ world }: ScenarioCluster, id: NodeId) =>
+  world.processes.find(({ nodeId }) => nodeId === id)!
 
 /** The groups that `id` leads. */
 const ledBy = (cluster: ScenarioCluster, id: NodeId) =>
@@ -28,30 +29,37 @@ async function quiescentCluster(seed: number): Promise<ScenarioCluster> {
   const cluster = new ScenarioCluster(seed, { nodes: 3 })
   cluster.becomeQuiet()
   await byClient(cluster, (store, runtime) =>
-    createKeyspace({ store, runtime }, 'visits', { copy: 'consensus', split: 'ring', partitions: PARTITIONS }),
+    createKeyspace({ store, runtime }, 'visits', {
+      copy: 'consensus',
+      split: 'ring',
+      partitions: PARTITIONS,
+    }),
   )
   cluster.run(10 * cluster.electionTimeoutMs)
   return cluster
 }
 
-test.for(seeds)('a killed leader is replaced early, and one that loses power by timeout (seed %i)', (seed) => {
-  const cluster = new ScenarioCluster(seed, { nodes: 3 })
-  const seen = new Set<boolean>()
-  // The simulator draws whether a crash takes the machine with it.
-  while (seen.size < 2) {
-    cluster.agree()
-    const old = cluster.leader()
-    const incarnation = processOf(cluster, old).incarnation!
-    const crashedMs = cluster.world.nowMs
-    cluster.crash(old)
-    const { outputLost: hasLostPower } = incarnation
-    seen.add(hasLostPower)
-    const path = hasLostPower ? 'raft/leader-timed-out' : 'raft/leader-disconnected'
-    expect(countMarks(path, () => cluster.leader())).toBeGreaterThan(0)
-    expect(cluster.world.nowMs - crashedMs > cluster.electionTimeoutMs / 2).toBe(hasLostPower)
-    cluster.restart(old)
-  }
-})
+test.for(seeds)(
+  'a killed leader is replaced early, and one that loses power by timeout (seed %i)',
+  (seed) => {
+    const cluster = new ScenarioCluster(seed, { nodes: 3 })
+    const seen = new Set<boolean>()
+    // The simulator draws whether a crash takes the machine with it.
+    while (seen.size < 2) {
+      cluster.agree()
+      const old = cluster.leader()
+      const incarnation = processOf(cluster, old).incarnation!
+      const crashedMs = cluster.world.nowMs
+      cluster.crash(old)
+      const { outputLost: hasLostPower } = incarnation
+      seen.add(hasLostPower)
+      const path = hasLostPower ? 'raft/leader-timed-out' : 'raft/leader-disconnected'
+      expect(countMarks(path, () => cluster.leader())).toBeGreaterThan(0)
+      expect(cluster.world.nowMs - crashedMs > cluster.electionTimeoutMs / 2).toBe(hasLostPower)
+      cluster.restart(old)
+    }
+  },
+)
 
 test.for(seeds)('quiescent partitions survive resets, and fail over together (seed %i)', async (seed) => {
   const cluster = await quiescentCluster(seed)

@@ -1,5 +1,16 @@
-import { DureError } from '../../foundation/errors.ts'
-import type { Hello } from './framing.ts'
+import { DureError, type ErrorCode } from '../../foundation/errors.ts'
+import type { Hello, Refusal } from './framing.ts'
+
+/** The error code for each reason to refuse a connection. */
+export const refusalCodes: Readonly<Record<Refusal['reason'], ErrorCode>> = {
+  'wrong-cluster': 'wrong-cluster',
+  'wrong-node': 'invalid',
+  version: 'unsupported',
+  malformed: 'protocol',
+  removed: 'unavailable',
+  full: 'unavailable',
+  forbidden: 'forbidden',
+}
 
 /** Returns an error if the node at `address` is not the one that our greeting `sent` asked for. */
 export function checkHelloResponse(address: string, sent: Hello, response: Hello): DureError | undefined {
