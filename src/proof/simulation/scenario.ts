@@ -126,6 +126,7 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
       inflightBytesMax: small ? random.integer(2_048, 65_536) : raftDefaults.inflightBytesMax,
       uncommittedBytesMax: small ? random.integer(2_048, 65_536) : raftDefaults.uncommittedBytesMax,
       durableProgressTimeoutMs,
+      ...drawBatching(new SeededRandom(seed).fork('batching')),
     },
     storage: {
       flushBytesMax: small ? Math.round(512 * 64 ** random.next()) : 1 << 20,
@@ -144,6 +145,10 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
     ...mishaps,
   }
 }
+
+/** Simulated clients are slower than real ones, so half of the seeds lengthen the intervals to make a leader count as busy. */
+const drawBatching = (random: SeededRandom): Scenario['raft'] =>
+  random.chance(0.5) ? {} : { hedgeIntervalMs: random.integer(5, 40), lingerMs: random.integer(2, 30) }
 
 /**
  * The smallest feed still holds the workload's largest entry, because an entry that is dropped immediately

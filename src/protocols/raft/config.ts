@@ -7,6 +7,11 @@ export interface RaftConfig {
   readonly heartbeatIntervalMs: number
   /** Sends heartbeats at multiples of their interval, so that those of many groups on a node share one message. */
   readonly alignsHeartbeats?: boolean
+  /**
+   * If set, a busy leader sends entries and read confirmations at once only to a quorum, and to the other followers at
+   * this interval; see `FastQuorum`.
+   */
+  readonly hedgeIntervalMs?: number
   /** Maximum data size of the entries in one append message. At least one entry is always sent. */
   readonly appendBytesMax: number
   /** Maximum number of unacknowledged append messages per follower. */

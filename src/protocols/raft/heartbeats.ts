@@ -3,10 +3,16 @@ import type { Core } from './core.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
 /**
- * Sends a heartbeat to every peer, with the commit index capped at the peer's match index, and the newest read context.
+ * Sends a heartbeat to every peer, or only to the fast quorum, with the commit index capped at the peer's match index, and the newest read context.
  */
-export function sendHeartbeats(core: Core, tracker: Tracker, readContext: number): void {
+export function sendHeartbeats(
+  core: Core,
+  tracker: Tracker,
+  readContext: number,
+  onlyPreferred = false,
+): void {
   for (const progress of tracker.peers) {
+    if (onlyPreferred && !progress.isPreferred) continue
     core.send({
       type: 'heartbeat',
       from: core.id,

@@ -7,6 +7,7 @@ import { Core, type RestoredState } from './core.ts'
 import type { Effect, Role } from './effect.ts'
 import { Election } from './election.ts'
 import type { RaftEvent } from './event.ts'
+import { FastQuorum } from './fast-quorum.ts'
 import { nextHeartbeatMs, sendHeartbeats } from './heartbeats.ts'
 import { LeadershipTransfer } from './leadership-transfer.ts'
 import type { Membership } from './membership.ts'
@@ -44,6 +45,7 @@ export interface FollowerProgress {
 export class Raft {
   readonly #core: Core
   readonly #tracker: Tracker
+  readonly #fastQuorum: FastQuorum
   readonly #election: Election
   readonly #snapshotSending: SnapshotSender
   readonly #snapshotReceiving: SnapshotReceiver
@@ -75,14 +77,15 @@ export class Raft {
     this.#reportedTerm = core.term
     this.#reportedCommitIndex = core.commitIndex
     this.#tracker = new Tracker(core.id, config, core.membership)
+    this.#fastQuorum = new FastQuorum(core, this.#tracker)
     this.#election = new Election(core, {
       becomeFollower: (term, leader) => this.#becomeFollower(term, leader),
       becomeLeader: () => this.#becomeLeader(),
     })
     this.#snapshotSending = new SnapshotSender(core, this.#tracker)
     this.#snapshotReceiving = new SnapshotReceiver(core)
-    this.#replication = new Replication(core, this.#tracker, this.#snapshotSending)
-    this.#reads = new ReadIndex(core, this.#tracker)
+    this.#replication = new Replication(core, this.#tracker, this.#snapshotSending, this.#fastQuorum)
+    this.#reads = new ReadIndex(core, this.#tracker, this.#fastQuorum)
     this.#transfer = new LeadershipTransfer(core, this.#tracker, this.#replication)
     this.#changes = new MembershipChanges(core)
     this.#proposer = new Proposer(core, this.#replication, this.#transfer, this.#changes)
@@ -310,7 +313,10 @@ export class Raft {
     }
     // Most messages postpone the deadline. To save timer updates, the host keeps the old one, ticks early, and gets the
     // new one then.
-    const deadlineMs = core.role === 'leader' ? this.#heartbeatDueMs : this.#election.deadlineMs
+    const deadlineMs =
+      core.role === 'leader'
+        ? Math.min(this.#heartbeatDueMs, this.#fastQuorum.dueMs)
+        : this.#election.deadlineMs
     if (ticked || deadlineMs < this.#reportedDeadlineMs) {
       this.#reportedDeadlineMs = deadlineMs
       core.emit({ type: 'deadline', atMs: deadlineMs })
@@ -355,6 +361,7 @@ export class Raft {
   #onMembershipInForce(): boolean {
     const core = this.#core
     const removed = this.#tracker.reconfigure(core.membership, core.log.lastIndex, core.nowMs)
+    this.#fastQuorum.reset()
     for (const progress of removed) {
       this.#snapshotSending.end(progress)
       // So that the removed node, if reachable, learns of its removal.
@@ -402,6 +409,10 @@ export class Raft {
     }
     this.#transfer.onTick()
     this.#snapshotSending.onTick()
+    if (this.#fastQuorum.takeDue()) {
+      this.#replication.sendToAll()
+      if (core.nowMs < this.#heartbeatDueMs) this.#reads.hedge()
+    }
     if (core.nowMs < this.#heartbeatDueMs) return
     this.#heartbeatDueMs = nextHeartbeatMs(core)
     sendHeartbeats(core, this.#tracker, this.#reads.heartbeatContext())
@@ -464,6 +475,8 @@ export class Raft {
     const core = this.#core
     let limit = Math.min(index, core.appliedIndex, core.persistence.durableIndex)
     if (core.role === 'leader') limit = Math.min(limit, this.#snapshotSending.keepAfter())
+    // A follower would need a snapshot if the entries that are deferred for it were discarded.
+    if (core.role === 'leader' && Number.isFinite(this.#fastQuorum.dueMs)) this.#replication.sendToAll()
     if (!core.log.compact(limit, keepBytes)) return
     core.emit({ type: 'compacted', index: logIndex(core.log.baseIndex), term: core.log.baseTerm })
   }

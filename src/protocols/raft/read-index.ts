@@ -1,6 +1,7 @@
 import { logIndex } from '../../foundation/ids.ts'
 import { mark } from '../../foundation/marks.ts'
 import type { Core } from './core.ts'
+import type { FastQuorum } from './fast-quorum.ts'
 import { sendHeartbeats } from './heartbeats.ts'
 import type { Progress } from './tracker/progress.ts'
 import type { Tracker } from './tracker/tracker.ts'
@@ -32,11 +33,13 @@ interface ReadRound {
 export class ReadIndex {
   readonly #core: Core
   readonly #tracker: Tracker
+  readonly #fastQuorum: FastQuorum
   #context = 0
   #waiting: number[] = []
   #rounds: ReadRound[] = []
 
-  constructor(core: Core, tracker: Tracker) {
+  constructor(core: Core, tracker: Tracker, fastQuorum: FastQuorum) {
+    this.#fastQuorum = fastQuorum
     this.#core = core
     this.#tracker = tracker
   }
@@ -60,7 +63,20 @@ export class ReadIndex {
   onResponse(progress: Progress, context: number): void {
     if (context <= progress.readContext) return
     progress.readContext = context
+    const oldest = this.#rounds[0]
+    if (oldest !== undefined && !progress.isPreferred && this.#isConfirmed(oldest))
+      this.#fastQuorum.completedBy(progress)
     this.#confirm()
+  }
+
+  /** Asks the followers outside the fast quorum too, if a round is unconfirmed. */
+  hedge(): void {
+    const newest = this.#rounds.at(-1)
+    if (newest !== undefined) sendHeartbeats(this.#core, this.#tracker, newest.context)
+  }
+
+  #isConfirmed({ context }: ReadRound): boolean {
+    return this.#tracker.hasQuorum((progress) => progress.readContext >= context)
   }
 
   /** After a membership change, the existing responses may already form a majority. */
@@ -91,11 +107,7 @@ export class ReadIndex {
     const rounds = this.#rounds
     if (rounds.length === 0) return
     let confirmed = 0
-    while (confirmed < rounds.length) {
-      const { context } = rounds[confirmed]!
-      if (!this.#tracker.hasQuorum((progress) => progress.readContext >= context)) break
-      confirmed++
-    }
+    while (confirmed < rounds.length && this.#isConfirmed(rounds[confirmed]!)) confirmed++
     if (confirmed === 0) return
     for (const round of rounds.splice(0, confirmed)) this.#respond(round)
     if (rounds.length === 0) this.#startRound()
@@ -109,7 +121,7 @@ export class ReadIndex {
       return
     }
     this.#rounds.push(round)
-    sendHeartbeats(this.#core, this.#tracker, round.context)
+    sendHeartbeats(this.#core, this.#tracker, round.context, this.#fastQuorum.defers())
   }
 
   #newRound(): ReadRound {

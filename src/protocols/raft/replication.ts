@@ -2,6 +2,7 @@ import { assert } from '../../foundation/assert.ts'
 import { logIndex } from '../../foundation/ids.ts'
 import type { Core } from './core.ts'
 import type { Entry } from './entry.ts'
+import type { FastQuorum } from './fast-quorum.ts'
 import type { AppendResponse } from './message.ts'
 import { countedBytes } from './raft-log.ts'
 import type { SnapshotSender } from './snapshot-sender.ts'
@@ -15,9 +16,13 @@ export class Replication {
   readonly #core: Core
   readonly #tracker: Tracker
   readonly #snapshots: SnapshotSender
+  readonly #fastQuorum: FastQuorum
   #uncommittedBytes = 0
+  /** Later entries are deferred for the followers outside the fast quorum. */
+  #releasedIndex = 0
 
-  constructor(core: Core, tracker: Tracker, snapshots: SnapshotSender) {
+  constructor(core: Core, tracker: Tracker, snapshots: SnapshotSender, fastQuorum: FastQuorum) {
+    this.#fastQuorum = fastQuorum
     this.#core = core
     this.#tracker = tracker
     this.#snapshots = snapshots
@@ -31,6 +36,7 @@ export class Replication {
   start(): void {
     const { log, commitIndex, membership, nowMs, id, persistence } = this.#core
     this.#tracker.reset(membership, log.lastIndex + 1, nowMs)
+    this.#fastQuorum.reset()
     const self = this.#tracker.get(id)
     if (self !== undefined) self.match = persistence.durableIndex
     this.#uncommittedBytes = log.bytesBetween(commitIndex + 1, log.lastIndex)
@@ -51,7 +57,8 @@ export class Replication {
     log.append(entries)
     persistence.appended(first)
     this.#uncommittedBytes += log.sizeBytes - before
-    this.sendToAll()
+    if (entries[0]!.kind !== 'command' || !this.#fastQuorum.defers()) return this.sendToAll()
+    for (const progress of this.#tracker.peers) this.send(progress)
   }
 
   /**
@@ -65,7 +72,9 @@ export class Replication {
     return bytes <= this.#core.config.uncommittedBytesMax
   }
 
+  /** Sends to every follower, including the entries that were deferred. */
   sendToAll(): void {
+    this.#releasedIndex = this.#core.log.lastIndex
     for (const progress of this.#tracker.peers) this.send(progress)
   }
 
@@ -75,7 +84,7 @@ export class Replication {
    */
   send(progress: Progress, evenEmpty = false): void {
     const { log } = this.#core
-    while (!progress.isPaused) {
+    while (!progress.isPaused && !this.#isDeferred(progress)) {
       if (progress.next <= log.baseIndex || this.#needsFoundation(progress)) {
         this.#snapshots.start(progress)
         return
@@ -107,7 +116,7 @@ export class Replication {
       this.#snapshots.end(progress)
       progress.becomeReplicate()
     }
-    if (moved) this.advanceCommit()
+    if (moved && this.advanceCommit()) this.#fastQuorum.completedBy(progress)
     this.send(progress)
   }
 
@@ -161,6 +170,10 @@ export class Replication {
     this.#uncommittedBytes -= log.bytesBetween(commitIndex + 1, index)
     assert(this.#uncommittedBytes >= 0, 'no more is committed than was appended')
     return this.#core.commitTo(index)
+  }
+
+  #isDeferred({ isPreferred, state, next }: Progress): boolean {
+    return !isPreferred && state === 'replicate' && next > this.#releasedIndex
   }
 
   #onRejected(progress: Progress, response: AppendResponse): void {

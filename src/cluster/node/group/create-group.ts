@@ -3,7 +3,7 @@ import { Raft } from '../../../protocols/raft/raft.ts'
 import { PROTOCOL_VERSION_MAX } from '../../wire/protocol-version.ts'
 import type { RecoveredState } from '../backup/recovery/recover.ts'
 import { MemoryBudget } from '../host/memory-budget.ts'
-import { type NodeOptions, storageDefaults } from '../host/node-options.ts'
+import { batchingDefaults, type NodeOptions, storageDefaults } from '../host/node-options.ts'
 import type { OwnedKeyRange } from '../state-machine/owned-key-range.ts'
 import { StateMachine, stateMachineBounds } from '../state-machine/state-machine.ts'
 import { Group } from './group.ts'
@@ -19,7 +19,7 @@ const COMPARED_LESS_OFTEN = 10
 /** The dependencies that a node passes to each of its groups. */
 export type CreateGroupDependencies = Omit<
   GroupDependencies,
-  'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'protocolVersion'
+  'id' | 'raft' | 'table' | 'stateMachine' | 'storage' | 'electionTimeoutMs' | 'lingerMs' | 'protocolVersion'
 >
 
 export type SharedGroupDependencies = Pick<GroupDependencies, 'heartbeats' | 'budget'>
@@ -50,9 +50,10 @@ export function createGroup(
     id: options.nodeId,
     random: () => random.next(),
     alignsHeartbeats,
-    ...(appointed && { appointed }),
+    // A write to a primary keyspace may ask for more acknowledgements than a quorum.
+    ...(appointed && { appointed, hedgeIntervalMs: 0 }),
   }
-  const config = { ...raftDefaults, ...options.raft, ...own }
+  const config = { ...raftDefaults, ...batchingDefaults, ...options.raft, ...own }
   const { protocolVersion = PROTOCOL_VERSION_MAX } = options
   const given = { ...storageDefaults, ...options.storage }
   const compareIntervalMs = given.compareIntervalMs * (partition === undefined ? 1 : COMPARED_LESS_OFTEN)
@@ -64,6 +65,7 @@ export function createGroup(
     ...dependencies,
     id: found.id,
     electionTimeoutMs: config.electionTimeoutMs,
+    lingerMs: config.lingerMs,
     table: found.table,
     raft: new Raft(config, found.state),
     protocolVersion,

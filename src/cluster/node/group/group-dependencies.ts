@@ -16,6 +16,8 @@ export interface GroupDependencies extends HousekeepingDependencies {
   readonly addressOf: (node: NodeId) => string
   readonly areReplicasMoving: () => boolean
   readonly electionTimeoutMs: number
+  /** See `Linger`. */
+  readonly lingerMs: number
   /** Called when the members, their records or the leader change. */
   readonly membersChanged: () => void
   /** Asks whether a node may be removed. The response says what prevents it. */

@@ -27,6 +27,7 @@ import { detachCommands, detachEntries, Slab } from './detach-bytes.ts'
 import { Flushes } from './flushes.ts'
 import type { GroupDependencies } from './group-dependencies.ts'
 import { Admission } from './requests/admission.ts'
+import { Linger } from './requests/linger.ts'
 import type { OpenRequest } from './requests/open-requests.ts'
 import { Proposals, refusal } from './requests/proposals.ts'
 import { RangeSnapshots } from './requests/range-snapshots.ts'
@@ -52,6 +53,7 @@ export class Group {
   readonly watches: WatchHub
   readonly #dependencies: GroupDependencies
   readonly #proposals: Proposals
+  readonly #linger: Linger
   readonly #admission: Admission
   readonly #snapshotReads: SnapshotReads
   readonly #reads: Reads
@@ -93,6 +95,7 @@ export class Group {
       this.#snapshotReads.afterOldest(resume),
     )
     this.#proposals = new Proposals(dependencies.open)
+    this.#linger = new Linger(dependencies.runtime, dependencies.lingerMs, dependencies.wake)
     this.#admission = new Admission(dependencies, this.#proposals, this.#snapshotReads)
     this.#reads = new Reads(dependencies.open)
     this.#ranges = new RangeSnapshots(dependencies.runtime)
@@ -252,7 +255,7 @@ export class Group {
 
   get hasPending(): boolean {
     return (
-      this.#proposals.hasPending ||
+      this.#isProposalDue() ||
       this.#reads.hasPending ||
       this.#housekeeping.hasPending ||
       this.#time.isDue ||
@@ -264,13 +267,15 @@ export class Group {
   runIteration(): void {
     if (this.#isClosed) return
     this.#memberRequests.runIteration()
-    if (this.#proposals.hasPending) {
+    if (this.#isProposalDue()) {
       const token = ++this.#lastToken
       const commands = detachCommands(this.#proposals.takePending(token), this.#slab)
       const logTimeMs = this.#time.nowMs()
       for (const command of commands) stampLogTime(command, logTimeMs)
       if (commands.length > 0) this.#time.isServed()
-      this.#step({ type: 'propose', nowMs: this.#nowMs(), token, commands })
+      const nowMs = this.#nowMs()
+      this.#linger.proposed(nowMs)
+      this.#step({ type: 'propose', nowMs, token, commands })
     }
     if (this.#housekeeping.hasPending) {
       const commands = this.#housekeeping.takePending(this.#time.nowMs())
@@ -296,11 +301,18 @@ export class Group {
   close(): void {
     this.#isClosed = true
     this.#tickTimer.close()
+    this.#linger.close()
     this.#flushes.close()
     this.#time.stop()
     this.#housekeeping.close()
     this.#ranges.close()
     this.#transfers.close()
+  }
+
+  /** A single voter sends no messages, and its log already batches the syncs. */
+  #isProposalDue(): boolean {
+    const { pending, inFlight } = this.#proposals
+    return pending > 0 && (this.raft.membership.voters.length === 1 || !this.#linger.holds(pending, inFlight))
   }
 
   #mustForward(request: Request, hops: number, timeoutMs: number, open: OpenRequest): boolean {

@@ -31,7 +31,7 @@ export interface NodeOptions {
   readonly openTables: (done: (error: Error | undefined, tables: TableStore | undefined) => void) => void
   /** The highest protocol version that this node supports. Only upgrade tests override `PROTOCOL_VERSION_MAX`. */
   readonly protocolVersion?: number
-  readonly raft?: { readonly [Name in keyof typeof raftDefaults]?: number }
+  readonly raft?: { readonly [Name in keyof (typeof raftDefaults & typeof batchingDefaults)]?: number }
   readonly storage?: Partial<StorageOptions>
   /** Identifies clients with restricted permissions. Omit it if all clients have full access. */
   readonly callers?: CallerSource
@@ -76,6 +76,9 @@ export interface StorageOptions {
   /** How long leaderless keyspaces keep tombstones. It must exceed the longest message delay. */
   readonly forgetAfterMs: number
 }
+
+/** How a leader batches under load: see `RaftConfig.hedgeIntervalMs` and `Linger`. */
+export const batchingDefaults = { hedgeIntervalMs: 5, lingerMs: 2 } as const
 
 export const storageDefaults: StorageOptions = {
   flushBytesMax: 32 << 20,

@@ -15,6 +15,8 @@ export class Progress {
   readonly id: NodeId
   readonly inflights: Inflights
   isLearner: boolean
+  /** Whether it is one of the followers that get every message at once; see `FastQuorum`. */
+  isPreferred = false
   state: ProgressState = 'probe'
   /** The last index known to be durable on the member and equal to our log. */
   match = 0

@@ -22,6 +22,7 @@ interface Appended {
 export class Proposals {
   readonly #open: OpenRequests
   #pending: OpenRequest[] = []
+  #inFlight = 0
   #commands: Uint8Array[] = []
   /** The core responds to a proposal in the same step, so at most one is outstanding. */
   #proposed: { readonly token: number; readonly requests: readonly OpenRequest[] } | undefined
@@ -31,8 +32,14 @@ export class Proposals {
     this.#open = open
   }
 
-  get hasPending(): boolean {
-    return this.#pending.length > 0
+  /** The number of commands that wait to be proposed. */
+  get pending(): number {
+    return this.#pending.length
+  }
+
+  /** The number of commands in batches that are appended and not completely applied. */
+  get inFlight(): number {
+    return this.#inFlight
   }
 
   enqueue(command: Uint8Array, request: OpenRequest): void {
@@ -58,6 +65,7 @@ export class Proposals {
   appended(token: number, firstIndex: LogIndex, term: Term): void {
     const requests = this.#takeProposed(token)
     for (const request of requests) request.outcomeOnTimeout = 'unknown'
+    this.#inFlight += requests.length
     if (requests.length > 0) this.#appended.push({ firstIndex, term, requests })
   }
 
@@ -71,7 +79,7 @@ export class Proposals {
     if (oldest === undefined || index < oldest.firstIndex) return
     assert(oldest.term === term && result !== undefined, 'what a leader appended is what is applied')
     const at = index - oldest.firstIndex
-    if (at === oldest.requests.length - 1) this.#appended.shift()
+    if (at === oldest.requests.length - 1) this.#inFlight -= this.#appended.shift()!.requests.length
     this.#open.finish(oldest.requests[at]!, { status: 'command', result })
   }
 
@@ -82,6 +90,7 @@ export class Proposals {
   leadershipLost(): void {
     if (this.#appended.size === 0) return
     mark('node/proposals-left-open')
+    this.#inFlight = 0
     const message =
       'leadership changed while the write was in flight: it may have been applied, or may still be'
     const unknown = errorResponse('unavailable', message, { outcome: 'unknown', retryable: true })

@@ -1,0 +1,78 @@
+import { mark } from '../../foundation/marks.ts'
+import type { Core } from './core.ts'
+import type { Progress } from './tracker/progress.ts'
+import type { Tracker } from './tracker/tracker.ts'
+
+/**
+ * A busy leader sends entries and read confirmations at once only to the followers that it needs for a quorum. The
+ * others get them in one batch per `hedgeIntervalMs`, which saves most of their messages and syncs. A follower whose
+ * response completes a quorum is preferred from then on, so a slow or dead follower is replaced after one interval.
+ *
+ * This only delays messages, as any network may. What counts as a quorum does not change.
+ */
+export class FastQuorum {
+  readonly #core: Core
+  readonly #tracker: Tracker
+  /** The peers, most preferred first. */
+  #order: Progress[] = []
+  #lastRequestMs = Number.NEGATIVE_INFINITY
+  #dueMs = Number.POSITIVE_INFINITY
+
+  constructor(core: Core, tracker: Tracker) {
+    this.#core = core
+    this.#tracker = tracker
+  }
+
+  /** When the deferred followers must be served. Infinite if nothing is deferred. */
+  get dueMs(): number {
+    return this.#dueMs
+  }
+
+  /** Chooses the quorum for the current members. It starts with the nodes after this one, which spreads the load. */
+  reset(): void {
+    const { peers } = this.#tracker
+    const { id } = this.#core
+    this.#order = [...peers.filter((peer) => peer.id > id), ...peers.filter((peer) => peer.id < id)]
+    this.#dueMs = Number.POSITIVE_INFINITY
+    this.#choose()
+  }
+
+  /** Called for each append or read round. Returns whether the followers outside the quorum get it later. */
+  defers(): boolean {
+    const { nowMs, config } = this.#core
+    const { hedgeIntervalMs = 0 } = config
+    const isBusy = nowMs - this.#lastRequestMs < hedgeIntervalMs
+    this.#lastRequestMs = nowMs
+    if (!isBusy || this.#order.at(-1)?.isPreferred !== false) return false
+    mark('raft/followers-deferred')
+    // Multiples of the interval, so that the batches of many groups on a node share one message.
+    this.#dueMs = Math.min(this.#dueMs, (Math.floor(nowMs / hedgeIntervalMs) + 1) * hedgeIntervalMs)
+    return true
+  }
+
+  /** Returns true, once, when the deferred messages are due. */
+  takeDue(): boolean {
+    if (this.#core.nowMs < this.#dueMs) return false
+    this.#dueMs = Number.POSITIVE_INFINITY
+    return true
+  }
+
+  /** Records that the response of this follower completed a quorum. */
+  completedBy(progress: Progress): void {
+    if (progress.isPreferred) return
+    mark('raft/fast-quorum-changed')
+    // In a larger quorum, the member that is furthest behind is the one to replace.
+    const others = this.#order.filter((peer) => peer !== progress)
+    others.sort((a, b) => b.match - a.match || b.readContext - a.readContext)
+    this.#order = [progress, ...others]
+    this.#choose()
+  }
+
+  #choose(): void {
+    for (const peer of this.#order) peer.isPreferred = false
+    for (const peer of this.#order) {
+      if (this.#tracker.hasQuorum(({ isPreferred }) => isPreferred)) break
+      peer.isPreferred = !peer.isLearner
+    }
+  }
+}
