@@ -15,7 +15,7 @@ import type {
 } from '../../ports/key-value/key-value-store.ts'
 import { refuseArgument } from '../../ports/key-value/limits.ts'
 import type { StagedCommit, StagedCommits } from '../../ports/key-value/sql-transaction.ts'
-import { absent } from '../../ports/key-value/version.ts'
+import { absent, type Version } from '../../ports/key-value/version.ts'
 import { type Claim, confirmationOf } from '../core/claim/claim.ts'
 import type { IndexSet } from '../keyspace/indexes/index-set.ts'
 import { binaryOfText } from '../keyspace/indexes/index-value.ts'
@@ -279,6 +279,14 @@ export class Attempt implements Tx, Staging {
   /** All single keys that were read or written. Ranges are not included. */
   get keys(): ReadonlySet<string> {
     return new Set([...this.#reads.all, ...this.#writes].map(({ key }) => text(key)))
+  }
+
+  /** The keys that were both read and written, with the versions that were read. */
+  get updates(): ReadonlyMap<string, Version> {
+    const updates = new Map<string, Version>()
+    for (const { key, stored } of this.#writes)
+      if (stored !== undefined) updates.set(text(key), stored.version)
+    return updates
   }
 
   /** The attempt's keys if its commit can be batched, which requires that it uses only single keys of keyspaces. */

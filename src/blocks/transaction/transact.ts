@@ -16,7 +16,7 @@ import { sessionNames } from '../../ports/key-value/names.ts'
 import { writesOf } from '../../ports/key-value/read-session.ts'
 import { type SqlCallOptions, stagingOf } from '../../ports/key-value/sql-transaction.ts'
 import { validateCallOptions } from '../../ports/key-value/validation.ts'
-import { absent } from '../../ports/key-value/version.ts'
+import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { Timer } from '../../runtime/runtime.ts'
 import { inSpan } from '../../tracing/in-span.ts'
 import { CommitBatcher } from '../core/batching/commit-batcher.ts'
@@ -27,6 +27,7 @@ import { type Claim, claimsOf, commitHolding, comparisonsOf } from '../core/clai
 import { AdaptiveConsistency } from './adaptive-consistency.ts'
 import { Attempt } from './attempt.ts'
 import { ConflictQueue, type Ticket } from './conflict-queue.ts'
+import { ContentionPacer } from './contention-pacer.ts'
 import { type OpenTransaction, sqlTransactionOf } from './open-transaction.ts'
 import { ReusedKeys } from './reused-keys.ts'
 import { StoredResult } from './stored-result.ts'
@@ -59,6 +60,8 @@ const optionNames: Names<TransactOptions> = {
 const NO_OPTIONS = {}
 const TIMEOUT_MS = 5_000
 const CONFLICT_BACKOFF: JitteredBackoff = { firstMs: 1, maxMs: 100, jitter: 'full' }
+/** The largest part of its remaining time that a call spends in its pause. */
+const PAUSE_SHARE_MAX = 1 / 4
 
 /** The transaction whose function is running in the current async context. It is used to detect nesting. */
 interface Running {
@@ -71,6 +74,7 @@ const running = new AsyncLocalStorage<Running>()
 export class Transactions {
   readonly #context: BlockContext
   readonly #conflicts = new ConflictQueue()
+  readonly #pacer: ContentionPacer
   readonly #readPolicy: AdaptiveConsistency
   readonly #readBatcher: ReadBatcher
   readonly #commitBatcher: CommitBatcher
@@ -82,6 +86,7 @@ export class Transactions {
   /** `currentCall` returns an object that identifies the request that is being handled. */
   constructor(context: BlockContext, currentCall: () => object | undefined = () => undefined) {
     this.#context = context
+    this.#pacer = new ContentionPacer(context.runtime.clock)
     this.#readPolicy = new AdaptiveConsistency(context.runtime.clock)
     this.#reusedKeys = new ReusedKeys(context, currentCall)
     this.#readBatcher = new ReadBatcher(context)
@@ -105,7 +110,7 @@ export class Transactions {
     const call: SqlCallOptions = options === NO_OPTIONS ? NO_OPTIONS : this.#checkedCall(options)
     const { idempotencyKey, holding, tx } = options
     this.#refuseNested()
-    const { store, runtime } = this.#context
+    const { store } = this.#context
     const storedResult = idempotencyKey === undefined ? undefined : new StoredResult(idempotencyKey)
     const run = new TransactionCall(this.#context, {
       body,
@@ -113,6 +118,7 @@ export class Transactions {
       holding: [...claimsOf(holding)],
       claims: comparisonsOf(holding, store),
       call,
+      pacer: this.#pacer,
       readPolicy: this.#readPolicy,
       commitBatcher: this.#commitBatcher,
     })
@@ -137,16 +143,18 @@ export class Transactions {
         )
         // An SQL transaction keeps the store's lock after a conflict, so it must never wait for others that need it.
         const skipsQueue = ticket !== undefined || tx !== undefined
-        const done = await run.attempt(
-          attempt,
-          () => skipsQueue || this.#conflicts.isEmpty || !this.#conflicts.isReserved(attempt.keys),
-        )
+        const done = await run.attempt(attempt, () => skipsQueue || !this.#mustWait(attempt))
         if (done !== undefined) {
           this.#reusedKeys.resolved(idempotencyKey, false)
           return done.result
         }
-        if (skipsQueue) await sleep(backoffTimers(runtime), run.retryDelayMs, call.signal)
-        else await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
+        if (skipsQueue) await run.backOff()
+        else {
+          // The pause comes before the ticket, which would also hold up transactions that only share a read.
+          await run.pause(attempt)
+          await run.within((ticket = this.#conflicts.enqueue(attempt.keys)).ready)
+          run.isFirstInProcess = true
+        }
       }
     } catch (error) {
       throw run.isOutcomeUnknown && error instanceof DureError ? unknownOutcomeError(error) : error
@@ -158,6 +166,12 @@ export class Transactions {
       this.counts.transactionRuns += run.attempts
       if (ticket !== undefined) this.#conflicts.release(ticket)
     }
+  }
+
+  /** Whether a new transaction must let others go first, in this process or in another one. */
+  #mustWait(attempt: Attempt): boolean {
+    if (!this.#conflicts.isEmpty && this.#conflicts.isReserved(attempt.keys)) return true
+    return !this.#pacer.isIdle && this.#pacer.remainingMs(attempt.updates.keys()) > 0
   }
 
   #checkedCall(options: TransactOptions): SqlCallOptions {
@@ -184,6 +198,7 @@ interface TransactionRequest<Result> {
   readonly holding: readonly Claim[]
   readonly claims: readonly Comparison[]
   readonly call: SqlCallOptions
+  readonly pacer: ContentionPacer
   readonly readPolicy: AdaptiveConsistency
   readonly commitBatcher: CommitBatcher
 }
@@ -202,6 +217,13 @@ class TransactionCall<Result> {
   #cancelReason: DureError | undefined
   /** Rejects the pending call of `within`. */
   #rejectPending: (reason: DureError) => void = () => {}
+  #attemptStartMs: number
+  /** For each key that this call updates, how many attempts lost it to another process. */
+  #conflicts: Map<string, number> | undefined
+  /** Whether the last attempt added to `#conflicts`. */
+  #hasLostKey = false
+  /** Whether the call is at the head of the conflict queue, so that its conflicts come from other processes. */
+  isFirstInProcess = false
   /** How many times the function has run. */
   attempts = 0
   /** Whether a commit got no response, and so may have been applied or may still be. */
@@ -211,7 +233,8 @@ class TransactionCall<Result> {
     this.#context = context
     this.#request = request
     this.#timeoutMs = request.call.timeoutMs ?? TIMEOUT_MS
-    this.#deadlineMs = context.runtime.clock.monotonicMs() + this.#timeoutMs
+    this.#attemptStartMs = context.runtime.clock.monotonicMs()
+    this.#deadlineMs = this.#attemptStartMs + this.#timeoutMs
     const { signal } = request.call
     this.#timer = context.runtime.timer(this.#timeoutMs, () => this.#cancel(this.#timeoutError()))
     this.#abort = () => this.#cancel(aborted(signal))
@@ -227,9 +250,25 @@ class TransactionCall<Result> {
     return tx === undefined ? { signal, timeoutMs } : { signal, timeoutMs, tx }
   }
 
-  /** The delay before the next attempt, after a conflict with another process. */
-  get retryDelayMs(): number {
-    return backoffMs(CONFLICT_BACKOFF, this.attempts, this.#context.runtime.random.next())
+  /** Waits before the next attempt, after a conflict with another process. */
+  backOff(): Promise<void> {
+    const { runtime } = this.#context
+    // Contenders for a key pause after their commits. If the loser also backed off exponentially, it would starve.
+    const draw = runtime.random.next()
+    const delayMs = this.#hasLostKey
+      ? backoffMs({ ...CONFLICT_BACKOFF, firstMs: Math.max(this.#attemptMs, 1) }, 0, draw)
+      : backoffMs(CONFLICT_BACKOFF, this.attempts, draw)
+    return sleep(backoffTimers(runtime), delayMs, this.#request.call.signal)
+  }
+
+  /** Leaves the contended keys that the attempt updates to other processes, for a part of the remaining time at most. */
+  async pause(attempt: Attempt): Promise<void> {
+    const { runtime } = this.#context
+    const { pacer, call } = this.#request
+    const remainingMs = pacer.remainingMs(attempt.updates.keys())
+    if (remainingMs === 0) return
+    const delayMs = Math.min(remainingMs, this.callOptions().timeoutMs! * PAUSE_SHARE_MAX)
+    await sleep(backoffTimers(runtime), delayMs, call.signal)
   }
 
   /** Runs the function once and commits. Returns undefined if the transaction must be retried. */
@@ -237,7 +276,8 @@ class TransactionCall<Result> {
     attempt: Attempt,
     mayCommit: () => boolean,
   ): Promise<{ readonly result: Result } | undefined> {
-    this.attempts++
+    if (this.attempts++ > 0) this.#attemptStartMs = this.#context.runtime.clock.monotonicMs()
+    this.#hasLostKey = false
     const { storedResult, claims } = this.#request
     const state: Running = { store: this.#context.store, hasEnded: false }
     let outcome: Outcome<Result>
@@ -337,16 +377,39 @@ class TransactionCall<Result> {
       return undefined
     }
     if (response.committed) {
-      if (isFinal) attempt.committed()
+      if (isFinal) this.#onCommit(attempt, response.version)
       return outcome
     }
     // Another call with this idempotency key has committed. The next attempt reads its result.
     if (storedResult !== undefined && response.found.at(-1) !== absent) return undefined
     if (claims.every(({ version }, i) => response.found[i] === version)) {
       this.#request.readPolicy.onConflict()
+      if (this.isFirstInProcess) this.#countConflicts(attempt, comparisons, response.found)
       return undefined
     }
     throw claimLostError()
+  }
+
+  get #attemptMs(): number {
+    return this.#context.runtime.clock.monotonicMs() - this.#attemptStartMs
+  }
+
+  #onCommit(attempt: Attempt, version: Version): void {
+    attempt.committed()
+    const { pacer } = this.#request
+    const conflicts = this.#conflicts
+    if (pacer.isIdle && conflicts === undefined) return
+    pacer.onCommit({ updates: attempt.updates, version, conflicts, attemptMs: this.#attemptMs })
+  }
+
+  #countConflicts({ updates }: Attempt, comparisons: readonly Comparison[], found: readonly Version[]): void {
+    for (const [i, { key, version }] of comparisons.entries()) {
+      const name = text(key)
+      if (found[i] === version || !updates.has(name)) continue
+      this.#conflicts ??= new Map()
+      this.#conflicts.set(name, (this.#conflicts.get(name) ?? 0) + 1)
+      this.#hasLostKey = true
+    }
   }
 
   #send(
