@@ -2,15 +2,17 @@
  * The benchmarks: `npm run bench -- --help` says how to run them, docs/benchmarks.md what they measure.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { cpus, tmpdir } from 'node:os'
+import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type Benchmark, CannotRun, type Report } from './benchmarks/benchmark.ts'
 import { benchmarkNames, loadBenchmark } from './benchmarks/catalogue.ts'
 import { HELP, type Options, readOptions } from './options.ts'
+import { describeError } from './report/describe-error.ts'
+import { machine } from './report/machine.ts'
 
 const EXIT_USAGE = 64
-const EXIT_UNAVAILABLE = 3
-const EXIT_BUG = 70
+/** The highest code of a run is its exit code. */
+const EXIT_CODES = { regressed: 1, unavailable: 3, failed: 70 } as const
 const EXIT_INTERRUPTED = 130
 
 async function main(args: readonly string[]): Promise<number> {
@@ -41,10 +43,11 @@ async function main(args: readonly string[]): Promise<number> {
       const benchmark: Benchmark = await loadBenchmark(name)
       const report = await benchmark({ ...options.settings, directory: join(directory, name), progress })
       reports.push(report)
+      if (report.problem !== undefined) exitCode = Math.max(exitCode, EXIT_CODES[report.problem])
       if (!options.json) process.stdout.write(`## ${name}\n\n${report.text}\n\n`)
     } catch (error) {
-      exitCode = error instanceof CannotRun ? EXIT_UNAVAILABLE : EXIT_BUG
-      progress(`${name}: ${error instanceof CannotRun ? error.message : describe(error)}`)
+      exitCode = Math.max(exitCode, EXIT_CODES[error instanceof CannotRun ? 'unavailable' : 'failed'])
+      progress(`${name}: ${error instanceof CannotRun ? error.message : describeError(error)}`)
     }
   }
   const result = JSON.stringify({ machine: machine(), settings: options.settings, reports }, undefined, 2)
@@ -55,26 +58,6 @@ async function main(args: readonly string[]): Promise<number> {
 
 function progress(line: string): void {
   process.stderr.write(`${line}\n`)
-}
-
-function describe(error: unknown): string {
-  if (!(error instanceof Error)) return String(error)
-  // An `await using` whose clean-up fails wraps both errors in a SuppressedError.
-  if ('suppressed' in error && 'error' in error)
-    return `${describe(error.suppressed)}\nand then, during the clean-up: ${describe(error.error)}`
-  const cause = error.cause === undefined ? '' : `\ncaused by: ${describe(error.cause)}`
-  return `${error.stack ?? error.message}${cause}`
-}
-
-/** Describes the machine, without which the figures mean little. */
-function machine(): object {
-  const processors = cpus()
-  return {
-    cores: processors.length,
-    processor: processors[0]?.model.trim() ?? 'unknown',
-    platform: `${process.platform} ${process.arch}`,
-    node: process.version,
-  }
 }
 
 process.exitCode = await main(process.argv.slice(2))

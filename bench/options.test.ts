@@ -1,10 +1,21 @@
 import { expect, test } from 'vitest'
 import { readOptions } from './options.ts'
 
-const known = ['speed', 'failover']
+const known = ['speed', 'failover', 'summary']
 
-test('without arguments it is the speed benchmark, both contenders, all four levels', () => {
-  const { benchmarks, settings } = readOptions([], known)
+test('without a name it is the summary, whose parts --rows selects', () => {
+  expect(readOptions([], known).benchmarks).toEqual(['summary'])
+  expect(readOptions(['--rows', 'stall,speed'], known).settings.summaryParts).toEqual(['stall', 'speed'])
+})
+
+test('an option that would have no effect is refused', () => {
+  expect(() => readOptions(['--in-flight', '8'], known)).toThrow('--in-flight does not apply to the summary')
+  expect(() => readOptions(['speed', '--baseline', 'a.json'], known)).toThrow('only to the summary')
+  expect(() => readOptions(['speed', '--rows', 'keys'], known)).toThrow('--rows applies to summary')
+})
+
+test('speed has both contenders and all four levels by default', () => {
+  const { benchmarks, settings } = readOptions(['speed'], known)
   expect(benchmarks).toEqual(['speed'])
   expect(settings).toMatchObject({
     contenders: ['etcd', 'dure'],
@@ -13,8 +24,8 @@ test('without arguments it is the speed benchmark, both contenders, all four lev
   })
 })
 
-test('all stands for every benchmark', () => {
-  expect(readOptions(['all'], known).benchmarks).toEqual(known)
+test('all stands for every benchmark except the summary', () => {
+  expect(readOptions(['all'], known).benchmarks).toEqual(['speed', 'failover'])
 })
 
 test('--rows selects the stores and the parts of indexes independently', () => {
@@ -31,9 +42,11 @@ test('what is not known is refused, naming what is', () => {
   expect(() => readOptions(['sped'], known)).toThrow(
     "benchmark 'sped' is not known; it can be speed, failover",
   )
-  expect(() => readOptions(['--only', 'redis'], known)).toThrow(
+  expect(() => readOptions(['speed', '--only', 'redis'], known)).toThrow(
     "--only 'redis' is not known; it can be etcd, dure",
   )
-  expect(() => readOptions(['--in-flight', '0'], known)).toThrow("--in-flight '0' is not a whole number")
+  expect(() => readOptions(['speed', '--in-flight', '0'], known)).toThrow(
+    "--in-flight '0' is not a whole number",
+  )
   expect(() => readOptions(['--fast'], known)).toThrow('--fast')
 })

@@ -1,14 +1,24 @@
 import { parseArgs } from 'node:util'
-import { INDEX_PARTS, INDEX_STORES, type Settings, WORKER_ROWS } from './benchmarks/benchmark.ts'
+import {
+  INDEX_PARTS,
+  INDEX_STORES,
+  type Settings,
+  SUMMARY_PARTS,
+  WORKER_ROWS,
+} from './benchmarks/benchmark.ts'
 
-export const HELP = `npm run bench                              writes and strong reads, alternating etcd and Dure
-npm run bench -- --quick                   the same in a minute, one round each
+export const HELP = `npm run bench                              the summary: all headline ratios in one table, in under 15 minutes
+npm run bench -- --output before.json      the same, kept as a baseline
+npm run bench -- --baseline before.json    the same, with a mark on each ratio that got worse
+npm run bench -- --quick --rows speed      a short run of one part, to check the setup
 npm run bench -- speed --in-flight 256 --operations put --rounds 5
 npm run bench -- failover restart --only dure
 npm run bench -- all --full --output figures.json
 
 Benchmarks
-  speed         writes and linearizable reads at 1, 64, 256 and 1,000 in flight (the default)
+  summary       short runs of the headline loads, against etcd, Redis and libraries on PostgreSQL (the default)
+  speed         writes and linearizable reads at 1, 64, 256 and 1,000 in flight, against etcd
+  processes     the same from 16 client processes with one call in flight each
   tls           writes and reads with and without TLS
   dashboard     the dashboard of a full cluster in Chromium: load time, and the CPU cost of ten tabs
   watch         1,000 watchers of the same keys: delivery rate and latency
@@ -42,22 +52,29 @@ Benchmarks
   two-databases one transaction over PostgreSQL and MariaDB, against two separate commits
   start-up      the package size, its import time against pg-boss, and dure --help
   verify        the history checkers, against Porcupine where Go is installed
-  all           every one of them
+  all           every one of them except the summary
 
 Options
   --only etcd|dure         measure only this store
   --in-flight 1,64         calls in flight, for speed
-  --operations put,get     kinds of call, for speed
+  --operations put,get     kinds of call, for speed and processes
+  --rows speed,locks       parts of the summary: ${SUMMARY_PARTS.slice(0, 6).join(', ')},
+                           ${SUMMARY_PARTS.slice(6).join(', ')} (all)
   --rows postgres,keys     parts of workers: ${WORKER_ROWS.join(', ')} (all)
   --rows directory,puts    stores and parts of indexes: ${INDEX_STORES.join(', ')}; ${INDEX_PARTS.join(', ')} (all)
-  --rounds N               rounds of each (speed, watch, leases, coordination, queue, workers, postgres, events, verify), kills (failover), seeds (simulator)
-  --seconds N              length of a round (speed, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
+  --rounds N               rounds of each (speed, processes, partitions, watch, leases, coordination, queue, workers, postgres, events, verify), kills (failover), seeds (simulator)
+  --seconds N              length of a round (speed, processes, partitions, watch, leases, coordination, queue, postgres, events), of the load (stall, postgres-soak, idle-groups), of all seeds (simulator)
   --etcd-connections N     HTTP/2 connections of etcd's client (1)
   --quick, --full          short runs to check the setup; the full lengths that the goals specify
   --directory PATH         where data directories go (the system's temporary directory)
   --json                   JSON on stdout instead of tables
   --output FILE            JSON in a file as well
+  --baseline FILE          compare the summary with the --output file of an earlier one
+
+Exit codes: 1 worse than the baseline, 3 a prerequisite is missing, 64 wrong usage, 70 a benchmark failed
 `
+
+const LOAD_OPTIONS = ['only', 'in-flight', 'operations', 'rounds', 'seconds'] as const
 
 /** The parsed and validated command line of the harness. */
 export interface Options {
@@ -77,8 +94,8 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
     options: {
       help: { type: 'boolean', default: false },
       only: { type: 'string' },
-      'in-flight': { type: 'string', default: '1,64,256,1000' },
-      operations: { type: 'string', default: 'put,get' },
+      'in-flight': { type: 'string' },
+      operations: { type: 'string' },
       rows: { type: 'string' },
       rounds: { type: 'string' },
       seconds: { type: 'string' },
@@ -88,11 +105,19 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
       directory: { type: 'string' },
       json: { type: 'boolean', default: false },
       output: { type: 'string' },
+      baseline: { type: 'string' },
     },
   })
-  const named = positionals.length === 0 ? ['speed'] : positionals
-  const benchmarks = named.includes('all') ? known : named
+  const named = positionals.length === 0 ? ['summary'] : positionals
+  const benchmarks = named.includes('all') ? known.filter((name) => name !== 'summary') : named
   for (const name of benchmarks) oneOf('benchmark', name, known)
+  const loadOption = LOAD_OPTIONS.find((name) => values[name] !== undefined)
+  if (benchmarks.includes('summary') && loadOption !== undefined)
+    throw new Error(
+      `--${loadOption} does not apply to the summary, whose loads are fixed; name a benchmark, such as speed`,
+    )
+  if (!benchmarks.includes('summary') && values.baseline !== undefined)
+    throw new Error(`--baseline applies only to the summary, not to ${benchmarks.join(', ')}`)
   const rows = readRows(values.rows, benchmarks)
   return {
     help: values.help,
@@ -104,11 +129,17 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
       mode: values.full ? 'full' : values.quick ? 'quick' : 'normal',
       contenders:
         values.only === undefined ? ['etcd', 'dure'] : [oneOf('--only', values.only, ['etcd', 'dure'])],
-      inFlight: values['in-flight'].split(',').map((text) => wholeNumber('--in-flight', text)),
-      operations: values.operations.split(',').map((text) => oneOf('--operations', text, ['put', 'get'])),
+      inFlight: (values['in-flight'] ?? '1,64,256,1000')
+        .split(',')
+        .map((text) => wholeNumber('--in-flight', text)),
+      operations: (values.operations ?? 'put,get')
+        .split(',')
+        .map((text) => oneOf('--operations', text, ['put', 'get'])),
       rows: selected(rows, WORKER_ROWS),
       indexStores: selected(rows, INDEX_STORES),
       indexParts: selected(rows, INDEX_PARTS),
+      summaryParts: selected(rows, SUMMARY_PARTS),
+      baseline: values.baseline,
       rounds: values.rounds === undefined ? undefined : wholeNumber('--rounds', values.rounds),
       seconds: values.seconds === undefined ? undefined : wholeNumber('--seconds', values.seconds),
       etcdConnections: wholeNumber('--etcd-connections', values['etcd-connections']),
@@ -119,9 +150,12 @@ export function readOptions(args: readonly string[], known: readonly string[]): 
 /** Accepts the names of the chosen benchmarks, so that a name of another one does not silently select everything. */
 function readRows(text: string | undefined, benchmarks: readonly string[]): readonly string[] {
   const known = new Set<string>([
-    ...(benchmarks.includes('workers') || !benchmarks.includes('indexes') ? WORKER_ROWS : []),
+    ...(benchmarks.includes('summary') ? SUMMARY_PARTS : []),
+    ...(benchmarks.includes('workers') ? WORKER_ROWS : []),
     ...(benchmarks.includes('indexes') ? [...INDEX_STORES, ...INDEX_PARTS] : []),
   ])
+  if (text !== undefined && known.size === 0)
+    throw new Error(`--rows applies to summary, workers and indexes, not to ${benchmarks.join(', ')}`)
   return text?.split(',').map((name) => oneOf('--rows', name, [...known])) ?? []
 }
 

@@ -6,6 +6,24 @@ export type WorkerRow = (typeof WORKER_ROWS)[number]
 export const INDEX_STORES = ['directory', 'cluster', 'postgres'] as const
 export const INDEX_PARTS = ['puts', 'pages'] as const
 
+/** The parts of the summary, in the order in which they run. */
+export const SUMMARY_PARTS = [
+  'speed',
+  'processes',
+  'locks',
+  'contended-lock',
+  'counter',
+  'partitions',
+  'failover',
+  'stall',
+  'idle-groups',
+  'queue',
+  'workers',
+  'postgres-jobs',
+  'postgres-locks-sagas',
+] as const
+export type SummaryPart = (typeof SUMMARY_PARTS)[number]
+
 /** The settings passed to every benchmark. */
 export interface Settings {
   /** The parent of all data directories. It is removed at the end. */
@@ -18,20 +36,27 @@ export interface Settings {
   readonly rows: readonly WorkerRow[]
   readonly indexStores: readonly (typeof INDEX_STORES)[number][]
   readonly indexParts: readonly (typeof INDEX_PARTS)[number][]
+  readonly summaryParts: readonly SummaryPart[]
+  /** The `--output` file of an earlier summary. */
+  readonly baseline: string | undefined
   readonly rounds: number | undefined
   readonly seconds: number | undefined
+  /** Replaces the length of the warm-up before the first round. The summary shortens it. */
+  readonly warmUpSeconds?: number
   readonly etcdConnections: number
   /** Prints one line of progress. */
   readonly progress: (line: string) => void
 }
 
 /** The results of a benchmark. */
-export interface Report {
+export interface Report<Data = unknown> {
   readonly benchmark: string
   /** Plain data, for `--json`. */
-  readonly data: unknown
+  readonly data: Data
   /** The same results as Markdown. */
   readonly text: string
+  /** Why the command must not exit with 0, although there are results. */
+  readonly problem?: 'failed' | 'unavailable' | 'regressed' | undefined
 }
 
 /** One benchmark. It rejects with `CannotRun` if a prerequisite is missing. */

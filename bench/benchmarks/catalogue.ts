@@ -1,7 +1,9 @@
 import type { Benchmark } from './benchmark.ts'
 
 const LOADERS: ReadonlyMap<string, () => Promise<Benchmark>> = new Map([
+  ['summary', async () => (await import('../summary/summary.ts')).summary],
   ['speed', async () => (await import('./speed.ts')).speed],
+  ['processes', async () => (await import('./processes.ts')).processes],
   ['tls', async () => (await import('./tls.ts')).tls],
   ['dashboard', async () => (await import('./dashboard.ts')).dashboard],
   ['watch', async () => (await import('./watch.ts')).watch],

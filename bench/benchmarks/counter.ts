@@ -29,7 +29,7 @@ export interface CounterFigures {
 }
 
 /** Increments one counter with `transact` from 16 clients on three nodes. Each has its own connection and one call in flight. */
-export async function counter(settings: Settings): Promise<Report> {
+export async function counter(settings: Settings): Promise<Report<CounterFigures>> {
   await using cleanup = new AsyncDisposableStack()
   const cluster = new DureContender({ directory: join(settings.directory, 'dure') })
   await cluster.start()
@@ -91,7 +91,7 @@ async function measure(options: OpenOptions, settings: Settings): Promise<Counte
   }
 }
 
-function report(benchmark: string, data: CounterFigures): Report {
+function report(benchmark: string, data: CounterFigures): Report<CounterFigures> {
   const cells = {
     clients: data.clients,
     'calls/s': data.perSecond,

@@ -24,7 +24,7 @@ interface Failover {
  * right after the kill, so only a new leader can acknowledge it. The node restarts and catches up before the next
  * kill.
  */
-export async function failover(settings: Settings): Promise<Report> {
+export async function failover(settings: Settings): Promise<Report<readonly Failover[]>> {
   const found: Failover[] = []
   for (const contender of availableContenders(settings)) {
     await using cleanup = new AsyncDisposableStack()

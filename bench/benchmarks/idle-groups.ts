@@ -32,7 +32,7 @@ export interface IdleGroupsData {
 }
 
 /** Measures the CPU use of one client and three nodes while 1,000 consumer groups of one topic wait for events. */
-export async function idleGroups(settings: Settings): Promise<Report> {
+export async function idleGroups(settings: Settings): Promise<Report<IdleGroupsData>> {
   const measureMs = (settings.seconds ?? SECONDS[settings.mode]) * 1_000
   await using cleanup = new AsyncDisposableStack()
   const cluster = new DureContender({ directory: settings.directory })

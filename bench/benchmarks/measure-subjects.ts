@@ -39,7 +39,7 @@ export async function measureSubjects(
   const measureMs = (settings.seconds ?? length.seconds) * 1_000
   const warmUpMs = Math.min(WARM_UP_MS_MAX, measureMs / 3)
   for (const { generator, does, skipsFirstLoad } of subjects)
-    if (!skipsFirstLoad) await firstLoad(generator, does)
+    if (!skipsFirstLoad) await firstLoad(generator, does, settings.warmUpSeconds)
   const found: MeasuredCase[] = []
   for (const together of cases) {
     const turns = [together].flat().flatMap(({ name, warmUpCalls = 0, ...load }) =>

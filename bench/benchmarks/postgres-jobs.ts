@@ -24,8 +24,12 @@ export interface Figure {
   readonly value: number
 }
 
-/** Runs every job load on one library, in an empty database. Each figure is the median over the rounds. */
-export async function measureJobs(target: JobTarget, settings: Settings): Promise<Figure[]> {
+/** `summary` leaves out the loads that the summary does not show. */
+export type JobScope = 'all' | 'summary'
+
+/** Runs the job loads on one library, in an empty database. Each figure is the median over the rounds. */
+export async function measureJobs(target: JobTarget, settings: Settings, scope: JobScope): Promise<Figure[]> {
+  const isAll = scope === 'all'
   const { library, url } = target
   const { backlog, samples, longSamples } = settings.mode === 'quick' ? QUICK_SIZES : SIZES
   const rounds = settings.rounds ?? LENGTHS[settings.mode].rounds
@@ -53,7 +57,7 @@ export async function measureJobs(target: JobTarget, settings: Settings): Promis
   // Loads with workers come first: the others leave jobs behind, and more of them in a faster library.
   await loads.backlog(backlog, workers)
   await repeat(async () => {
-    for (const count of WORKER_PROCESSES) {
+    for (const count of isAll ? WORKER_PROCESSES : [workers.length]) {
       const { addedPerSecond, drainedPerSecond } = await loads.backlog(backlog, workers.slice(0, count))
       record('add jobs in bulk', 'jobs/s', addedPerSecond)
       record(
@@ -70,6 +74,7 @@ export async function measureJobs(target: JobTarget, settings: Settings): Promis
       'median ms',
       await loads.commitToStart(workers[0]!, WORK_MS, samples),
     )
+    if (!isAll) return
     record(
       `${name}, 1 s transaction`,
       'median ms',
@@ -77,6 +82,7 @@ export async function measureJobs(target: JobTarget, settings: Settings): Promis
     )
   })
   await repeat(async () => {
+    if (!isAll) return
     const load = { ...length, inFlight: TRANSACTIONS_IN_FLIGHT }
     const { perSecond, unrelatedMs } = await loads.transactions(load, WORK_MS)
     record(
@@ -87,7 +93,7 @@ export async function measureJobs(target: JobTarget, settings: Settings): Promis
     record('an unrelated write during those transactions', 'median ms', unrelatedMs)
   })
   await repeat(async () => {
-    for (const inFlight of [50, 1]) {
+    for (const inFlight of isAll ? [50, 1] : [50]) {
       record(
         `add one job per call, ${inFlight} in flight`,
         'jobs/s',

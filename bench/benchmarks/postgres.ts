@@ -6,7 +6,7 @@ import { LoadGenerator } from '../load/load-generator.ts'
 import { formatNumber, formatTable } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
 import { type Case, measureSubjects, type Subject } from './measure-subjects.ts'
-import { type Figure, measureJobs } from './postgres-jobs.ts'
+import { type Figure, type JobScope, measureJobs } from './postgres-jobs.ts'
 import { SAGA_CASES } from './sagas.ts'
 
 const JOB_LIBRARIES: readonly JobLibrary[] = ['Dure', 'graphile-worker', 'pg-boss']
@@ -27,17 +27,24 @@ const COORDINATORS: readonly { readonly name: string; readonly store: PostgresSt
 
 /** Jobs, locks and sagas of Dure on PostgreSQL, compared with their peers. */
 export async function postgres(settings: Settings): Promise<Report> {
+  const figures = [
+    ...(await measureJobLibraries(settings, 'all')),
+    ...(await measureLocksAndSagas(CASES, settings)),
+  ]
+  return { benchmark: 'postgres', data: figures, text: formatFigures(figures) }
+}
+
+export async function measureJobLibraries(settings: Settings, scope: JobScope): Promise<Figure[]> {
   const figures: Figure[] = []
   for (const library of JOB_LIBRARIES) {
     // A server for each library, so that none pays for the vacuum or the checkpoint of another.
     await using server = await startPostgres()
-    figures.push(...(await measureJobs({ library, url: server.urls[0]! }, settings)))
+    figures.push(...(await measureJobs({ library, url: server.urls[0]! }, settings, scope)))
   }
-  figures.push(...(await measureLocksAndSagas(settings)))
-  return { benchmark: 'postgres', data: figures, text: formatFigures(figures) }
+  return figures
 }
 
-async function measureLocksAndSagas(settings: Settings): Promise<Figure[]> {
+export async function measureLocksAndSagas(cases: readonly Case[], settings: Settings): Promise<Figure[]> {
   await using cleanup = new AsyncDisposableStack()
   const url = cleanup.use(await startPostgres()).urls[0]!
   const subjects: Subject[] = []
@@ -48,7 +55,7 @@ async function measureLocksAndSagas(settings: Settings): Promise<Figure[]> {
     const generator = cleanup.use(await LoadGenerator.startCoordinating({ name, pids: [] }, target, 1))
     subjects.push({ name, does: [work], generator })
   }
-  return (await measureSubjects(subjects, CASES, settings)).map(
+  return (await measureSubjects(subjects, cases, settings)).map(
     ({ name, work, inFlight, store, result }) => ({
       load: `${name}, ${inFlight} in flight`,
       unit: `${work}s/s`,

@@ -20,12 +20,17 @@ const JOB_CASES: readonly Case[] = [
 /** Compares Dure's jobs, embedded and on three nodes, with BullMQ. Only one is under load at a time. */
 export async function queue(settings: Settings): Promise<Report> {
   await using cleanup = new AsyncDisposableStack()
-  const subjects = await startAll(settings, cleanup)
+  const subjects = await startQueues(settings, cleanup, { hasCluster: true })
   const found = await measureSubjects(subjects, JOB_CASES, settings)
   return { benchmark: 'queue', data: found, text: formatCalls(found) }
 }
 
-async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Promise<readonly Subject[]> {
+/** Starts Dure embedded, optionally Dure on three nodes, and BullMQ if Redis is installed. */
+export async function startQueues(
+  settings: Settings,
+  cleanup: AsyncDisposableStack,
+  { hasCluster }: { readonly hasCluster: boolean },
+): Promise<readonly Subject[]> {
   const subjects: Subject[] = []
   const add = async (name: string, pids: readonly number[], target: CoordinatorTarget): Promise<void> => {
     const generator = cleanup.use(await LoadGenerator.startCoordinating({ name, pids }, target, 1))
@@ -33,11 +38,13 @@ async function startAll(settings: Settings, cleanup: AsyncDisposableStack): Prom
   }
   const directory = join(settings.directory, 'one-directory')
   await add('dure, embedded', [], { store: 'dure-jobs', options: { directory } })
-  const cluster = new DureContender({ directory: join(settings.directory, 'dure') })
-  cleanup.defer(() => cluster.stop())
-  await cluster.start()
-  const options = { connect: cluster.target.addresses }
-  await add('dure, three nodes', cluster.pids, { store: 'dure-jobs', options })
+  if (hasCluster) {
+    const cluster = new DureContender({ directory: join(settings.directory, 'dure') })
+    cleanup.defer(() => cluster.stop())
+    await cluster.start()
+    const options = { connect: cluster.target.addresses }
+    await add('dure, three nodes', cluster.pids, { store: 'dure-jobs', options })
+  }
   // With `--only`, BullMQ is left out.
   const program = settings.contenders.length > 1 ? findRedis() : undefined
   if (program !== undefined) {

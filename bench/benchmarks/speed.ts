@@ -1,19 +1,19 @@
 import { availableContenders } from '../contenders/available.ts'
 import type { Contender } from '../contenders/contender.ts'
-import type { Load, LoadResult } from '../load/load.ts'
+import type { Load, LoadResult, LoadRunner } from '../load/load.ts'
 import { LoadGenerator } from '../load/load-generator.ts'
 import { median } from '../measurement/median.ts'
 import { type Comparison, formatComparison } from '../report/comparison.ts'
 import { formatNumber } from '../report/table.ts'
 import type { Report, Settings } from './benchmark.ts'
 
-const KEYS = 100_000
+export const KEYS = { full: 100_000, normal: 100_000, quick: 5_000 } as const
 const FILL_IN_FLIGHT = 256
 const FILL_TIMEOUT_MS = 120_000
 /** Before each round. */
 const WARM_UP_MS = 1_000
 /** JIT warm-up, once before the first round. */
-const FIRST_WARM_UP_MS = 10_000
+const FIRST_WARM_UP_SECONDS = 10
 const OPERATIONS_MAX = 2_000_000
 const LENGTHS = {
   full: { rounds: 5, seconds: 5 },
@@ -37,60 +37,72 @@ export async function compareSpeed(
   settings: Settings,
 ): Promise<readonly Comparison[]> {
   await using cleanup = new AsyncDisposableStack()
+  for (const contender of contenders.values()) await startAndFill(contender, settings, cleanup)
+  return await measureSpeed(contenders, settings)
+}
+
+/** Measures clusters that are running and filled, with one client process for each. */
+export async function measureSpeed(
+  contenders: ReadonlyMap<string, Contender>,
+  settings: Settings,
+): Promise<readonly Comparison[]> {
+  await using cleanup = new AsyncDisposableStack()
   const generators = new Map<string, LoadGenerator>()
   for (const [name, contender] of contenders) {
-    cleanup.defer(() => contender.stop())
-    await contender.start()
     const generator = cleanup.use(await LoadGenerator.start(contender))
     generators.set(name, generator)
-    await fill(name, generator, settings)
-    if (settings.mode !== 'quick') await warmUp(generator)
+    if (settings.mode !== 'quick') await warmUp(generator, settings)
   }
-
   const comparisons: Comparison[] = []
   for (const operation of settings.operations) {
     for (const inFlight of settings.inFlight) {
-      const results = await rounds(generators, operation, inFlight, settings)
+      const results = await alternateRounds(generators, operation, inFlight, settings)
       comparisons.push({ operation, inFlight, results })
     }
   }
   return comparisons
 }
 
-/** Writes every key before the first round, so that all reads find a value. */
-async function fill(name: string, generator: LoadGenerator, settings: Settings): Promise<void> {
+/** Starts a cluster, which `cleanup` stops, and writes every key, so that all reads find a value. */
+export async function startAndFill(
+  contender: Contender,
+  settings: Settings,
+  cleanup: AsyncDisposableStack,
+): Promise<void> {
+  cleanup.defer(() => contender.stop())
+  await contender.start()
+  await using generator = await LoadGenerator.start(contender)
+  const keys = KEYS[settings.mode]
   const load: Load = {
     operation: 'fill',
     inFlight: FILL_IN_FLIGHT,
     warmUpMs: 0,
     measureMs: FILL_TIMEOUT_MS,
-    operationsMax: KEYS,
-    keys: KEYS,
+    operationsMax: keys,
+    keys,
     seed: 1,
   }
   const { operations, measuredMs, firstError } = await generator.run(load)
-  if (operations < KEYS) {
+  if (operations < keys) {
     throw new Error(
-      `${name} took ${operations} of ${KEYS} keys in ${measuredMs} ms; first error: ${firstError}`,
+      `${contender.name} took ${operations} of ${keys} keys in ${measuredMs} ms; first error: ${firstError}`,
     )
   }
-  settings.progress(`${name}: ${KEYS} keys in ${formatNumber(measuredMs / 1_000)} s`)
+  settings.progress(`${contender.name}: ${keys} keys in ${formatNumber(measuredMs / 1_000)} s`)
 }
 
-async function warmUp(generator: LoadGenerator): Promise<void> {
-  await generator.run({
-    operation: 'put',
-    inFlight: 1,
-    warmUpMs: 0,
-    measureMs: FIRST_WARM_UP_MS,
-    operationsMax: OPERATIONS_MAX,
-    keys: KEYS,
-    seed: 0,
-  })
+/** Runs each kind of call with many in flight, and then writes at the first measured load. */
+async function warmUp(generator: LoadGenerator, settings: Settings): Promise<void> {
+  const { operations, inFlight, warmUpSeconds = FIRST_WARM_UP_SECONDS } = settings
+  const load = { warmUpMs: 0, operationsMax: OPERATIONS_MAX, keys: KEYS[settings.mode], seed: 0 }
+  for (const operation of operations)
+    await generator.run({ ...load, operation, inFlight: FILL_IN_FLIGHT, measureMs: WARM_UP_MS })
+  await generator.run({ ...load, operation: 'put', inFlight: inFlight[0]!, measureMs: warmUpSeconds * 1_000 })
 }
 
-async function rounds(
-  generators: ReadonlyMap<string, LoadGenerator>,
+/** Runs one load on each cluster in turn, and returns the medians over the rounds. */
+export async function alternateRounds(
+  generators: ReadonlyMap<string, LoadRunner>,
   operation: 'put' | 'get',
   inFlight: number,
   settings: Settings,
@@ -106,7 +118,7 @@ async function rounds(
         warmUpMs: WARM_UP_MS,
         measureMs: (settings.seconds ?? length.seconds) * 1_000,
         operationsMax: OPERATIONS_MAX,
-        keys: KEYS,
+        keys: KEYS[settings.mode],
         seed: round + 1,
       })
       settings.progress(describeRound(name, operation, inFlight, round, result))

@@ -25,7 +25,7 @@ interface Stall {
  * Saturates the cluster while each node's disk in turn, including the leader's, takes 500 ms per sync. A slow disk
  * must not cause an election. Only Dure is measured, because etcd has no such fault injection.
  */
-export async function stall(settings: Settings): Promise<Report> {
+export async function stall(settings: Settings): Promise<Report<Stall>> {
   await using cleanup = new AsyncDisposableStack()
   const contender = new DureContender({ directory: join(settings.directory, 'dure'), allowFaults: true })
   cleanup.defer(() => contender.stop())

@@ -147,6 +147,10 @@ export async function workers(settings: Settings): Promise<Report> {
   }
 }
 
+/** Drains the backlog of the `cluster` row with one library. */
+export const drainWith = (library: JobLibrary, settings: Settings): Promise<Drained> =>
+  measure(run(library), settings)
+
 function nameOf({ library, variant }: Run): string {
   const name = library === 'Dure' ? 'Dure on PostgreSQL' : library
   return variant === '' ? name : `${name} (${variant})`

@@ -2,11 +2,11 @@ import { pause } from '../../src/proof/clusters/wait-for.ts'
 import type { ContenderClient } from '../contenders/contender.ts'
 import { cpuTimeMs } from '../measurement/cpu-time.ts'
 import { Histogram } from '../measurement/histogram.ts'
-import { Draw, drawValues, keyOf } from './keys.ts'
+import { Draw, drawValues, firstKeys, keyOf } from './keys.ts'
 import type { Load, LoadResult } from './load.ts'
 
 /** The part of a client that this load uses. */
-type KeyValueClient = Pick<ContenderClient, 'put' | 'get'>
+export type KeyValueClient = Pick<ContenderClient, 'put' | 'get'>
 
 const VALUES = 1_024
 /** The delay after an error, so that a refused connection does not cause a busy loop. */
@@ -21,8 +21,9 @@ export async function runClosedLoop(
   client: KeyValueClient,
   load: Load,
   serverPids: readonly number[],
+  latencies = new Histogram(),
 ): Promise<LoadResult> {
-  const loop = new ClosedLoop(client, load, serverPids)
+  const loop = new ClosedLoop(client, load, serverPids, latencies)
   await Promise.all(Array.from({ length: load.inFlight }, () => loop.call()))
   return loop.result()
 }
@@ -31,7 +32,7 @@ class ClosedLoop {
   readonly #client: KeyValueClient
   readonly #load: Load
   readonly #serverPids: readonly number[]
-  readonly #histogram = new Histogram()
+  readonly #histogram: Histogram
   readonly #keys: readonly Uint8Array[]
   readonly #values: readonly Uint8Array[]
   readonly #draw: Draw
@@ -43,13 +44,13 @@ class ClosedLoop {
   #errors = 0
   #firstError: string | undefined
 
-  constructor(client: KeyValueClient, load: Load, serverPids: readonly number[]) {
+  constructor(client: KeyValueClient, load: Load, serverPids: readonly number[], latencies: Histogram) {
+    this.#histogram = latencies
     this.#client = client
     this.#load = load
     this.#serverPids = serverPids
     // Random keys are generated in advance. A fill uses each key once and may have millions, so its keys are not.
-    this.#keys =
-      load.operation === 'fill' ? [] : Array.from({ length: load.keys }, (_, number) => keyOf(number))
+    this.#keys = load.operation === 'fill' ? [] : firstKeys(load.keys)
     this.#values = drawValues(VALUES, load.seed)
     this.#draw = new Draw(load.seed + 1)
     this.#measureFromMs = performance.now() + load.warmUpMs

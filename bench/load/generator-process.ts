@@ -10,7 +10,8 @@ import { connectJobQueues } from '../contenders/connect-job-queues.ts'
 import type { ContenderClient, LeaseHandle } from '../contenders/contender.ts'
 import type { Coordinator } from '../contenders/coordinator.ts'
 import type { EventPeer } from '../contenders/event-peer.ts'
-import { runClosedLoop } from './closed-loop.ts'
+import { Histogram } from '../measurement/histogram.ts'
+import { type KeyValueClient, runClosedLoop } from './closed-loop.ts'
 import { coordinate } from './coordinate.ts'
 import { CountingWorker } from './counting-worker.ts'
 import { FanOut } from './fan-out.ts'
@@ -19,6 +20,7 @@ import type { Answer, Order } from './load.ts'
 import { PublishAtRate } from './publish-at-rate.ts'
 
 let client: ContenderClient | undefined
+let keyspace: KeyValueClient | undefined
 let fanOut: FanOut | undefined
 let leases: readonly LeaseHandle[] = []
 let coordinators: Coordinator[] = []
@@ -46,8 +48,16 @@ async function obey(order: Order): Promise<Answer> {
       await client?.close()
       client = await connect(order.target)
       return { kind: 'connected' }
-    case 'run':
-      return { kind: 'finished', result: await runClosedLoop(connected(), order.load, order.serverPids) }
+    case 'connect-keyspace': {
+      const { KeyspaceClient } = await import('../contenders/dure/keyspace-client.ts')
+      keyspace = await KeyspaceClient.connect(order.addresses, order.keyspace)
+      return { kind: 'connected' }
+    }
+    case 'run': {
+      const latencies = new Histogram()
+      const result = await runClosedLoop(keyspace ?? connected(), order.load, order.serverPids, latencies)
+      return { kind: 'finished', result, latencies: latencies.toData() }
+    }
     case 'watch':
       fanOut = await FanOut.start(connected(), order.watchers)
       return { kind: 'prepared' }

@@ -7,6 +7,14 @@ const VALUE_BYTES = 256
 export const keyOf = (number: number): Uint8Array =>
   utf8(`key-${String(number).padStart(KEY_BYTES - 4, '0')}`)
 
+let cachedKeys: readonly Uint8Array[] = []
+
+/** The keys 0 … `count` - 1. They are kept for the next round, so that generating them does not delay its start. */
+export function firstKeys(count: number): readonly Uint8Array[] {
+  if (cachedKeys.length !== count) cachedKeys = Array.from({ length: count }, (_, number) => keyOf(number))
+  return cachedKeys
+}
+
 /** Uniform whole numbers from a seed (mulberry32): the same sequence for every contender. */
 export class Draw {
   #state: number

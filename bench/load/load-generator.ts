@@ -4,6 +4,7 @@ import type { Contender } from '../contenders/contender.ts'
 import type { CoordinatorTarget } from '../contenders/coordinator.ts'
 import type { EventTarget } from '../contenders/event-peer.ts'
 import type { JobTarget, Tuning } from '../contenders/job-queues.ts'
+import type { Histogram } from '../measurement/histogram.ts'
 import type { JobProgress } from './counting-worker.ts'
 import type {
   Answer,
@@ -53,6 +54,16 @@ export class LoadGenerator implements AsyncDisposable {
     return generator
   }
 
+  /** Starts a generator for `run` only, on one keyspace of a Dure cluster. */
+  static async startOnKeyspace(cluster: Contender, keyspace: string): Promise<LoadGenerator> {
+    const generator = new LoadGenerator(cluster)
+    await generator.#order(
+      { kind: 'connect-keyspace', addresses: cluster.target.addresses, keyspace },
+      GRACE_MS,
+    )
+    return generator
+  }
+
   /** Starts a generator for `coordinate` only, with the given number of clients. */
   static async startCoordinating(
     loaded: Loaded,
@@ -82,10 +93,12 @@ export class LoadGenerator implements AsyncDisposable {
     return this.#child.pid!
   }
 
-  async run(load: Load): Promise<LoadResult> {
+  /** The latencies of the measured calls are also added to `latencies`. */
+  async run(load: Load, latencies?: Histogram): Promise<LoadResult> {
     const order: Order = { kind: 'run', load, serverPids: this.#contender.pids }
     const answer = await this.#order(order, load.warmUpMs + load.measureMs + GRACE_MS)
     if (answer.kind !== 'finished') throw new Error(`a load was answered with ${answer.kind}`)
+    latencies?.merge(answer.latencies)
     return answer.result
   }
 

@@ -2,6 +2,7 @@ import type { Target } from '../contenders/contender.ts'
 import type { CoordinatorTarget, Work } from '../contenders/coordinator.ts'
 import type { EventTarget } from '../contenders/event-peer.ts'
 import type { JobTarget, Tuning } from '../contenders/job-queues.ts'
+import type { HistogramData } from '../measurement/histogram.ts'
 import type { JobProgress } from './counting-worker.ts'
 
 /** A closed loop of `inFlight` callers, each with one call in flight, bounded by count and by time. */
@@ -38,6 +39,11 @@ export interface LoadResult {
   /** Failed calls, including those in the warm-up. The loop continues after an error. */
   readonly errors: number
   readonly firstError: string | undefined
+}
+
+/** One process or several that run a load. */
+export interface LoadRunner {
+  run(load: Load): Promise<LoadResult>
 }
 
 /** Many watchers of one prefix, and a writer that puts keys under it. */
@@ -100,6 +106,7 @@ export type Order =
   | { readonly kind: 'job-progress' }
   | { readonly kind: 'stop-worker' }
   | { readonly kind: 'connect'; readonly target: Target }
+  | { readonly kind: 'connect-keyspace'; readonly addresses: readonly string[]; readonly keyspace: string }
   | { readonly kind: 'run'; readonly load: Load; readonly serverPids: readonly number[] }
   | { readonly kind: 'watch'; readonly watchers: number }
   | { readonly kind: 'fan-out'; readonly load: FanOutLoad; readonly serverPids: readonly number[] }
@@ -113,7 +120,7 @@ export type Order =
 export type Answer =
   | { readonly kind: 'job-progress'; readonly progress: JobProgress }
   | { readonly kind: 'connected' }
-  | { readonly kind: 'finished'; readonly result: LoadResult }
+  | { readonly kind: 'finished'; readonly result: LoadResult; readonly latencies: HistogramData }
   | { readonly kind: 'prepared' }
   | { readonly kind: 'measured'; readonly result: RateResult }
   | { readonly kind: 'failed'; readonly message: string }

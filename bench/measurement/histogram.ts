@@ -6,6 +6,13 @@ const UNITS_PER_MS = 10_000
 const UNITS_MAX = 0x7fffffff
 const BUCKETS = (31 - SUB_BUCKET_BITS) * SUB_BUCKETS + SUB_BUCKETS
 
+/** The contents of a histogram as plain data, for another process. */
+export interface HistogramData {
+  /** Only the buckets that are not empty. */
+  readonly counts: readonly (readonly [bucket: number, count: number])[]
+  readonly maximumMs: number
+}
+
 /**
  * Counts latencies in buckets whose width grows with the latency: constant memory, no allocation while recording.
  *
@@ -34,6 +41,22 @@ export class Histogram {
     this.#counts[bucketOf(units)]!++
     this.#count++
     if (latencyMs > this.#maximumMs) this.#maximumMs = latencyMs
+  }
+
+  toData(): HistogramData {
+    return {
+      counts: [...this.#counts.entries()].filter(([, count]) => count > 0),
+      maximumMs: this.#maximumMs,
+    }
+  }
+
+  /** Adds the latencies of another histogram. */
+  merge({ counts, maximumMs }: HistogramData): void {
+    for (const [bucket, count] of counts) {
+      this.#counts[bucket]! += count
+      this.#count += count
+    }
+    this.#maximumMs = Math.max(this.#maximumMs, maximumMs)
   }
 
   /** The latency in milliseconds that `percent` of all recorded ones do not exceed; 0 when none was recorded. */

@@ -19,10 +19,10 @@ const result = (operationsPerSecond: number, p99Ms: number, errors = 0): LoadRes
 
 test('a ratio is Dure over etcd, held against the goal for its calls in flight', () => {
   const text = formatComparison([
-    { operation: 'put', inFlight: 256, results: { etcd: result(10_000, 20), dure: result(30_000, 20) } },
+    { operation: 'put', inFlight: 256, results: { etcd: result(10_000, 20), dure: result(60_000, 20) } },
     { operation: 'get', inFlight: 256, results: { etcd: result(10_000, 20), dure: result(49_000, 21) } },
   ])
-  expect(text).toMatch(/write +\| +256 +\| +3 × \| +3 × .* met +\|/)
+  expect(text).toMatch(/write +\| +256 +\| +6 × \| +6 × .* met +\|/)
   expect(text).toMatch(/strong read \| +256 \| +4.9 × \| +5 × .* missed: throughput, p99 \|/)
 })
 

@@ -10,10 +10,13 @@ export interface Comparison {
 }
 
 /** The target ratio of Dure's throughput to etcd's, by calls in flight. */
-const GOALS: { readonly [operation in Comparison['operation']]: ReadonlyMap<number, number> } = {
+export type Goals = { readonly [operation in Comparison['operation']]: ReadonlyMap<number, number> }
+
+/** The goals for one client process. */
+export const SPEED_GOALS: Goals = {
   put: new Map([
     [1, 1.3],
-    [256, 3],
+    [256, 6],
     [1_000, 3],
   ]),
   get: new Map([
@@ -26,10 +29,10 @@ const GOALS: { readonly [operation in Comparison['operation']]: ReadonlyMap<numb
 const NAMES = { put: 'write', get: 'strong read' } as const
 
 /** Each contender has its line; the ratios of Dure to etcd follow when both were measured. */
-export function formatComparison(comparisons: readonly Comparison[]): string {
+export function formatComparison(comparisons: readonly Comparison[], goals = SPEED_GOALS): string {
   const both = comparisons.filter(({ results }) => results.etcd !== undefined && results.dure !== undefined)
   const parts = [formatResults(comparisons)]
-  if (both.length > 0) parts.push(formatRatios(both))
+  if (both.length > 0) parts.push(formatRatios(both, goals))
   const errors = comparisons.flatMap(({ operation, inFlight, results }) =>
     Object.entries(results)
       .filter(([, result]) => result.errors > 0)
@@ -73,7 +76,7 @@ function formatResults(comparisons: readonly Comparison[]): string {
 }
 
 /** Ratios are Dure's figure divided by etcd's: higher is better for throughput, and lower for latency. */
-function formatRatios(comparisons: readonly Comparison[]): string {
+function formatRatios(comparisons: readonly Comparison[], goals: Goals): string {
   const columns: Column[] = [
     { title: 'call', align: 'left' },
     { title: 'in flight', align: 'right' },
@@ -88,7 +91,7 @@ function formatRatios(comparisons: readonly Comparison[]): string {
     const dure = results.dure!
     const etcd = results.etcd!
     const throughput = dure.operationsPerSecond / etcd.operationsPerSecond
-    const goal = GOALS[operation].get(inFlight)
+    const goal = goals[operation].get(inFlight)
     const p99 = dure.p99Ms / etcd.p99Ms
     return [
       NAMES[operation],

@@ -108,6 +108,8 @@ function openSession(address: string): ClientHttp2Session {
     settings: { initialWindowSize: STREAM_WINDOW_BYTES, enablePush: false },
   })
   session.once('connect', () => {
+    // A call that timed out may have destroyed the session before it connected.
+    if (session.destroyed) return
     session.setLocalWindowSize(SESSION_WINDOW_BYTES)
     if ('setNoDelay' in session.socket) session.socket.setNoDelay(true)
   })

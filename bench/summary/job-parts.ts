@@ -1,0 +1,101 @@
+import { type MeasuredCase, measureSubjects } from '../benchmarks/measure-subjects.ts'
+import { measureJobLibraries, measureLocksAndSagas } from '../benchmarks/postgres.ts'
+import type { Figure } from '../benchmarks/postgres-jobs.ts'
+import { startQueues } from '../benchmarks/queue.ts'
+import { drainWith } from '../benchmarks/workers.ts'
+import { findRedis } from '../contenders/redis/redis-server.ts'
+import { definePart, type Part, shortened } from './part.ts'
+import type { RowDefinition } from './row.ts'
+
+const JOB_PEERS = ['graphile-worker', 'pg-boss']
+
+const QUEUE_CASES = [
+  { name: 'Embedded: enqueue, 1 in flight', work: 'add', inFlight: 1, isContended: false },
+  { name: 'Embedded: enqueue and start, 50 in flight', work: 'job', inFlight: 50, isContended: false },
+] as const
+
+const POSTGRES_CASES = [
+  { name: 'locks', work: 'lock', inFlight: 1, isContended: false },
+  { name: 'sagas', work: 'saga', inFlight: 64, isContended: false },
+] as const
+
+/** The parts that compare Dure with BullMQ, and with libraries on PostgreSQL. */
+export const JOB_PARTS = {
+  queue: definePart({
+    measure: async (settings) => {
+      await using cleanup = new AsyncDisposableStack()
+      const subjects = await startQueues(settings, cleanup, { hasCluster: false })
+      return await measureSubjects(subjects, QUEUE_CASES, shortened(settings))
+    },
+    rows: QUEUE_CASES.map(({ name: load }) => ({
+      load,
+      peer: 'BullMQ, 1 s sync',
+      unit: '/s' as const,
+      figures: (found: readonly MeasuredCase[]) => {
+        const of = (wanted: string) =>
+          found.find(({ name, store }) => name === load && store === wanted)?.result.perSecond
+        return { dure: of('dure, embedded')!, other: of('bullmq') }
+      },
+    })),
+  }),
+  workers: definePart({
+    measure: async (settings) => ({
+      dure: (await drainWith('Dure on a cluster', settings)).jobsPerSecond,
+      other: findRedis() === undefined ? undefined : (await drainWith('BullMQ', settings)).jobsPerSecond,
+    }),
+    rows: [
+      {
+        load: 'Drain a backlog, 4 processes',
+        peer: 'BullMQ, synced',
+        unit: '/s',
+        target: { ratio: 1.5 },
+        figures: (rates) => rates,
+      },
+    ],
+  }),
+  'postgres-jobs': definePart<readonly Figure[]>({
+    // Each round drains 30,000 jobs with each library, so there is time for only two.
+    measure: (settings) =>
+      measureJobLibraries(
+        { ...shortened(settings), ...(settings.mode === 'normal' && { rounds: 2 }) },
+        'summary',
+      ),
+    rows: [
+      ...onPostgres('enqueue, 50 in flight', 'add one job per call, 50 in flight', JOB_PEERS),
+      ...onPostgres('enqueue in bulk', 'add jobs in bulk', JOB_PEERS),
+      ...onPostgres('drain a backlog, 4 processes', 'drain a backlog, 4 worker processes', JOB_PEERS),
+      ...onPostgres(
+        'job start latency, median',
+        "from commit to the job's start, 20 ms transaction",
+        JOB_PEERS,
+        'ms',
+      ),
+    ],
+  }),
+  'postgres-locks-sagas': definePart<readonly Figure[]>({
+    measure: (settings) => measureLocksAndSagas(POSTGRES_CASES, shortened(settings)),
+    rows: [
+      ...onPostgres('locks, 1 in flight', 'locks, 1 in flight', ['advisory locks']),
+      ...onPostgres('sagas, 64 in flight', 'sagas, 64 in flight', ['DBOS']),
+    ],
+  }),
+}
+
+/** One row for each peer. `measured` is the name of the load in the `postgres` benchmark. */
+function onPostgres(
+  title: string,
+  measured: string,
+  peers: readonly string[],
+  unit: RowDefinition['unit'] = '/s',
+): Part<readonly Figure[]>['rows'] {
+  return peers.map((peer) => ({
+    load: `PostgreSQL: ${title}`,
+    peer,
+    unit,
+    figures: (figures) => {
+      const of = (name: string) =>
+        figures.find(({ load, library }) => load === measured && library === name)?.value
+      return { dure: of('Dure')!, other: of(peer) }
+    },
+  }))
+}
