@@ -88,6 +88,8 @@ marks a master seed that found nothing within its time limit.
 
 \`test/mutants/agreement\` has bugs in Paxos, ZAB, PBFT, two-phase commit and sagas. Each names the seeds or the test that detect it. Run them with \`DURE_MUTANTS=1 npm test -- test/mutants/agreement\`, with PostgreSQL and MariaDB installed.
 
+\`test/mutants/runtime\` has bugs in direct (\`O_DIRECT\`) appends and in the scheduling of single requests, which the standard scenario detects. Run them with \`DURE_MUTANTS=1 npm test -- test/mutants/runtime\`.
+
 ## Results
 
 | | Bug | Median seeds | Seeds per master seed | Virtual seconds | Violated invariant | Faults responsible | Without those faults |

@@ -163,7 +163,7 @@ const seeds = (range: string, logSeeds: number): Suite => ({
 
 const mutants: Suite = {
   name: 'mutants',
-  paths: ['test/mutants/blocks', 'test/mutants/keyspaces'],
+  paths: ['test/mutants/blocks', 'test/mutants/keyspaces', 'test/mutants/runtime'],
   env: { DURE_MUTANTS: '1' },
   isBackground: true,
 }

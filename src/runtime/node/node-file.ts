@@ -100,9 +100,9 @@ export class NodeFile implements DiskFile {
 
   #writeInOneTrip(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     const throughCache = () => this.#writeAll(this.#syncedDescriptor!, offsetBytes, bytes, 0, done)
-    if (this.#direct === undefined || bytes.length === 0) return throughCache()
-    const written = (error?: NodeJS.ErrnoException): void => {
-      if (error) return done(diskError('write to', this.#fullPath, error))
+    if (this.#direct === undefined) return throughCache()
+    const written: DiskCallback = (error) => {
+      if (error) return done(error)
       this.#sizeBytes = Math.max(this.#sizeBytes, offsetBytes + bytes.length)
       done(undefined)
     }

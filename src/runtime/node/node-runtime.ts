@@ -3,14 +3,12 @@ import type { Clock } from '../clock.ts'
 import type { Random } from '../random.ts'
 import type { Runtime, Timer } from '../runtime.ts'
 import { SeededRandom } from '../seeded-random.ts'
+import { SoonScheduler } from '../soon-scheduler.ts'
 import { nodeClock } from './node-clock.ts'
 import { NodeDisk } from './node-disk.ts'
 import { NodeNetwork, type NodeNetworkOptions } from './node-network.ts'
 import { NodeRandom } from './node-random.ts'
 import { NodeTimer } from './node-timer.ts'
-
-/** A tick costs less than an immediate, but a chain of ticks alone would never let sockets and timers run. */
-const TICKS_PER_IMMEDIATE = 16
 
 export interface NodeRuntimeOptions {
   /** The data directory; every path of the disk is relative to it. Created by `disk.lock`. */
@@ -53,8 +51,11 @@ export class NodeRuntime implements Runtime {
   readonly disk: NodeDisk
   readonly #timers = new IndexedSet<NodeTimer>()
   readonly #abort: (reason: Error) => void
+  readonly #scheduler = new SoonScheduler({
+    tick: (run) => process.nextTick(run),
+    immediate: (run) => void setImmediate(run),
+  })
   #closed = false
-  #ticks = 0
 
   constructor(options: NodeRuntimeOptions) {
     this.random = options.seed === undefined ? new NodeRandom() : new SeededRandom(options.seed)
@@ -73,8 +74,7 @@ export class NodeRuntime implements Runtime {
     const unlessClosed = (): void => {
       if (!this.#closed) run()
     }
-    if (isQuiet && ++this.#ticks % TICKS_PER_IMMEDIATE !== 0) process.nextTick(unlessClosed)
-    else setImmediate(unlessClosed)
+    this.#scheduler.soon(unlessClosed, isQuiet)
   }
 
   abort(reason: Error): never {

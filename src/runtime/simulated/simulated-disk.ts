@@ -6,6 +6,7 @@ import type { DiskFaults, Span } from './faults.ts'
 import type { Incarnation } from './incarnation.ts'
 import type { Scheduler } from './scheduler.ts'
 import { Sectors } from './sectors.ts'
+import { SimulatedDirectIo } from './simulated-direct-io.ts'
 import { failedSync, SimulatedFile } from './simulated-file.ts'
 import { normalPath, parentOf, SimulatedNames } from './simulated-names.ts'
 
@@ -29,6 +30,7 @@ export class SimulatedDisk {
   readonly #world: DiskHost
   readonly #process: DiskOwner
   readonly #random: SeededRandom
+  readonly #directIo: SimulatedDirectIo
   readonly #names = new SimulatedNames()
   /** Allocates the temporary copies that this disk's files keep. */
   readonly slab = new ByteSlab()
@@ -40,6 +42,7 @@ export class SimulatedDisk {
     this.#world = world
     this.#process = process
     this.#random = random
+    this.#directIo = new SimulatedDirectIo(random.fork('direct I/O'))
   }
 
   /** The plan's faults, unless this disk was given its own. */
@@ -87,6 +90,7 @@ export class SimulatedDisk {
     const { loseUnsynced, tear } = this.faults
     this.#holder = undefined
     this.#stalledUntilUs = 0
+    this.#directIo.crash()
     let isLost = this.#names.settle(this.#random, loseUnsynced)
     for (const file of this.#names.files()) {
       if (!loseUnsynced) file.forget()
@@ -143,8 +147,8 @@ export class SimulatedDisk {
   // The `Disk` for the runtime of one incarnation.
 
   openFor(incarnation: Incarnation): Disk {
-    const open = (path: string, sectors: Sectors): DiskFile =>
-      new SimulatedFile(path, sectors, incarnation, this)
+    const open = (path: string, sectors: Sectors, appends = false): DiskFile =>
+      new SimulatedFile(path, sectors, incarnation, this, appends ? this.#directIo : undefined)
     const names = this.#names
     const later = (work: () => void): void => this.later(incarnation, this.faults.writeLatencyMs, 0, work)
     const fail = <Value>(done: DiskCallback<Value>, error: DiskError): void =>
@@ -163,12 +167,12 @@ export class SimulatedDisk {
       open: (path, options, done) => {
         const name = normalPath(path)
         const found = names.get(name)
-        if (found !== undefined) return later(() => done(undefined, open(name, found)))
+        if (found !== undefined) return later(() => done(undefined, open(name, found, options.appends)))
         if (!options.create || !names.directories.has(parentOf(name)))
           return fail(done, missing('open', name))
         const created = new Sectors(this.slab)
         if (!incarnation.isDead) names.link(name, created)
-        later(() => done(undefined, open(name, created)))
+        later(() => done(undefined, open(name, created, options.appends)))
       },
       makeDirectory: (path, done) => {
         const name = normalPath(path)

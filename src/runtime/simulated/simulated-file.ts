@@ -1,4 +1,6 @@
 import { AssertionError } from '../../foundation/assert.ts'
+import { mark } from '../../foundation/marks.ts'
+import type { BlockAppender } from '../block-appender.ts'
 import type { DiskCallback, DiskFile } from '../disk.ts'
 import { DiskError } from '../disk.ts'
 import type { ByteSlab } from './byte-slab.ts'
@@ -6,6 +8,7 @@ import { type BytesFingerprint, fingerprintBytes, matchesFingerprint } from './b
 import type { DiskFaults, Span } from './faults.ts'
 import type { Incarnation } from './incarnation.ts'
 import { SECTOR_BYTES, type Sectors } from './sectors.ts'
+import type { SimulatedDirectIo } from './simulated-direct-io.ts'
 
 /** The part of `SimulatedDisk` that its files use. */
 interface FileDevice {
@@ -25,13 +28,20 @@ export class SimulatedFile implements DiskFile {
   readonly #sectors: Sectors
   readonly #incarnation: Incarnation
   readonly #disk: FileDevice
+  readonly #direct: BlockAppender | undefined
   #isClosed = false
 
-  constructor(path: string, sectors: Sectors, incarnation: Incarnation, disk: FileDevice) {
+  /** With `directIo`, synced writes are appends that may bypass the cache. */
+  constructor(path: string, sectors: Sectors, incarnation: Incarnation, disk: FileDevice, directIo?: SimulatedDirectIo) {
     this.path = path
     this.#sectors = sectors
     this.#incarnation = incarnation
     this.#disk = disk
+    this.#direct = directIo?.open({
+      // If the disk is full, the fallback that follows a short write reports it.
+      put: (offsetBytes, bytes) => void this.#put(offsetBytes, bytes),
+      writeSynced: (offsetBytes, bytes, done) => this.#writeAndSync(offsetBytes, bytes, done),
+    })
   }
 
   get sizeBytes(): number {
@@ -39,6 +49,7 @@ export class SimulatedFile implements DiskFile {
   }
 
   write(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
+    this.#direct?.forget()
     const error = this.#put(offsetBytes, bytes)
     const before = fingerprintBytes(bytes, this.#disk.slab)
     this.#later(this.#disk.faults.writeLatencyMs, bytes.length, () => {
@@ -52,6 +63,24 @@ export class SimulatedFile implements DiskFile {
   }
 
   writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
+    const direct = this.#direct
+    // A direct write syncs only its own bytes, so it is not used while other changes are unsynced, as in `NodeFile`.
+    if (direct === undefined || this.#incarnation.isDead || !this.#sectors.isClean) {
+      direct?.forget()
+      return this.#writeAndSync(offsetBytes, bytes, done)
+    }
+    const before = fingerprintBytes(bytes, this.#disk.slab)
+    const written: DiskCallback = (error) => {
+      this.#assertUntouched(bytes, before)
+      done(error)
+    }
+    direct.write(offsetBytes, bytes, this.sizeBytes, written, () => {
+      mark('runtime/direct-write-fallback')
+      this.#writeAndSync(offsetBytes, bytes, done)
+    })
+  }
+
+  #writeAndSync(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void {
     const error = this.#put(offsetBytes, bytes)
     if (error !== undefined) {
       this.#later(this.#disk.faults.writeLatencyMs, 0, () => done(error))
@@ -77,6 +106,7 @@ export class SimulatedFile implements DiskFile {
 
   truncate(sizeBytes: number, done: DiskCallback): void {
     this.#assertOpen()
+    this.#direct?.forget()
     if (!this.#incarnation.isDead) this.#sectors.truncate(sizeBytes)
     this.#later(this.#disk.faults.writeLatencyMs, 0, () => done(undefined))
   }

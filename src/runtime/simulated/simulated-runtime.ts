@@ -1,9 +1,11 @@
+import { mark } from '../../foundation/marks.ts'
 import type { Clock } from '../clock.ts'
 import type { Disk } from '../disk.ts'
 import type { Endpoint, Network, SendOutcome } from '../network.ts'
 import type { Random } from '../random.ts'
 import type { Runtime, Timer } from '../runtime.ts'
 import type { SeededRandom } from '../seeded-random.ts'
+import { SoonScheduler } from '../soon-scheduler.ts'
 import type { SimulationEvent } from './event-queue.ts'
 import type { Incarnation } from './incarnation.ts'
 import type { ProcessClock } from './process-clock.ts'
@@ -12,6 +14,8 @@ import type { SimulatedDisk } from './simulated-disk.ts'
 
 /** The maximum duration of an event-loop iteration. `soon` batches what arrives meanwhile. */
 const TURN_US_MAX = 40
+/** The share of incarnations that run a quiet `soon` at once, as Node does. The others ignore the hint, and batch more. */
+const QUIET_PATH_PROBABILITY = 0.75
 
 /** Thrown by `abort` to unwind the code of the aborted process. The simulation catches it. */
 export class ProcessEnded extends Error {
@@ -30,6 +34,8 @@ interface NetworkAccess {
 /** The part of `Simulation` that a runtime uses. */
 export interface RuntimeHost extends Scheduler {
   readonly network: NetworkAccess
+  /** Runs `run` right after the current event, before the other events that are due. */
+  scheduleTick(incarnation: Incarnation, run: () => void): void
 }
 
 /** The part of `SimulatedProcess` that its runtime uses. */
@@ -50,13 +56,22 @@ export class SimulatedRuntime implements Runtime {
   readonly #world: RuntimeHost
   readonly #incarnation: Incarnation
   readonly #process: RuntimeProcess
-  readonly #turns: SeededRandom
+  readonly #scheduler: SoonScheduler
+  readonly #hasQuietPath: boolean
 
   constructor(world: RuntimeHost, process: RuntimeProcess, incarnation: Incarnation, random: SeededRandom) {
     this.#process = process
     this.#world = world
     this.#incarnation = incarnation
-    this.#turns = random.fork('turns')
+    const turns = random.fork('turns')
+    this.#scheduler = new SoonScheduler({
+      tick: (run) => {
+        mark('runtime/quiet-tick')
+        world.scheduleTick(incarnation, run)
+      },
+      immediate: (run) => void world.schedule('soon', incarnation, turns.integer(1, TURN_US_MAX), run),
+    })
+    this.#hasQuietPath = random.fork('quiet path').chance(QUIET_PATH_PROBABILITY)
     this.clock = process.clock
     this.random = random.fork('random')
     this.network = new IncarnationNetwork(world, incarnation)
@@ -71,10 +86,8 @@ export class SimulatedRuntime implements Runtime {
     return new SimulatedTimer(world, event)
   }
 
-  soon(run: () => void): void {
-    const incarnation = this.#incarnation
-    if (incarnation.isDead) return
-    this.#world.schedule('soon', incarnation, this.#turns.integer(1, TURN_US_MAX), run)
+  soon(run: () => void, isQuiet = false): void {
+    if (!this.#incarnation.isDead) this.#scheduler.soon(run, isQuiet && this.#hasQuietPath)
   }
 
   abort(reason: Error): never {

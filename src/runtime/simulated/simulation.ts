@@ -15,6 +15,9 @@ import { SimulationError } from './simulation-error.ts'
 import { drawSpaceTimeDiagram } from './space-time-diagram.ts'
 import { type EventKind, Trace } from './trace.ts'
 
+/** Subtracted from the sequence number of a tick, so that it precedes all other events of the same time. */
+const TICK_PRIORITY = 2 ** 30
+
 export interface SimulationOptions {
   readonly seed: number
   /** No faults by default. */
@@ -235,6 +238,10 @@ export class Simulation {
     const event = new SimulationEvent(this.#nowUs + delayUs, this.#sequence++, kind, incarnation, run)
     this.#queue.push(event)
     return event
+  }
+
+  scheduleTick(incarnation: Incarnation, run: () => void): void {
+    this.#queue.push(new SimulationEvent(this.#nowUs, this.#sequence++ - TICK_PRIORITY, 'soon', incarnation, run))
   }
 
   /** Queues a deferred event for the current time. */

@@ -94,7 +94,7 @@ export class MessageTally {
       disk: runtime.disk,
       network: watched,
       timer: (delayMs, fire) => runtime.timer(delayMs, fire),
-      soon: (run) => runtime.soon(run),
+      soon: (run, isQuiet) => runtime.soon(run, isQuiet),
       abort: (reason) => runtime.abort(reason),
     }
   }

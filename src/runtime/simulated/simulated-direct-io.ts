@@ -1,0 +1,72 @@
+import { assert } from '../../foundation/assert.ts'
+import { mark } from '../../foundation/marks.ts'
+import { BLOCK_BYTES, BlockAppender } from '../block-appender.ts'
+import type { DiskCallback } from '../disk.ts'
+import type { SeededRandom } from '../seeded-random.ts'
+import { SECTOR_BYTES } from './sectors.ts'
+
+/** The share of disks whose file system supports `O_DIRECT`. */
+const SUPPORTED_PROBABILITY = 0.8
+/** Per opened file: the flag is accepted, but its writes are rejected. */
+const REFUSED_PROBABILITY = 0.1
+/** Per write. */
+const SHORT_PROBABILITY = 0.01
+/** Much smaller than the buffer on Node, so that the small batches of a simulation also exceed it. */
+const BUFFER_BLOCKS_MAX = 8
+
+/** The writes that a simulated file performs for its direct appends. */
+interface DirectTarget {
+  /** Writes without a sync or a callback. */
+  put(offsetBytes: number, bytes: Uint8Array): void
+  writeSynced(offsetBytes: number, bytes: Uint8Array, done: DiskCallback): void
+}
+
+/**
+ * `O_DIRECT` on one simulated disk. The seed decides whether the disk supports it, and when a write is refused or short.
+ * These are not faults of the plan, because `BlockAppender` must hide them from its caller.
+ */
+export class SimulatedDirectIo {
+  readonly #random: SeededRandom
+  readonly #isSupported: boolean
+  #writesInFlight = 0
+
+  constructor(random: SeededRandom) {
+    this.#random = random
+    this.#isSupported = random.chance(SUPPORTED_PROBABILITY)
+  }
+
+  /** Returns undefined if the file system does not support direct writes. */
+  open(target: DirectTarget): BlockAppender | undefined {
+    if (!this.#isSupported) return undefined
+    const random = this.#random
+    const isRefused = random.chance(REFUSED_PROBABILITY)
+    return new BlockAppender({
+      allocate: () => new Uint8Array(BLOCK_BYTES * random.integer(1, BUFFER_BLOCKS_MAX)),
+      write: (blocks, lengthBytes, offsetBytes, done) => {
+        assert(offsetBytes % BLOCK_BYTES === 0, 'a direct write starts on a block boundary')
+        assert(lengthBytes % BLOCK_BYTES === 0, 'a direct write covers whole blocks')
+        if (isRefused) {
+          mark('runtime/direct-write-refused')
+          return done('refused')
+        }
+        if (random.chance(SHORT_PROBABILITY)) {
+          mark('runtime/direct-write-short')
+          const sectors = random.integer(0, lengthBytes / SECTOR_BYTES - 1)
+          target.put(offsetBytes, blocks.subarray(0, sectors * SECTOR_BYTES))
+          return done('short')
+        }
+        mark('runtime/direct-write')
+        this.#writesInFlight++
+        target.writeSynced(offsetBytes, blocks.subarray(0, lengthBytes), (error) => {
+          this.#writesInFlight--
+          done(error ?? 'written')
+        })
+      },
+    })
+  }
+
+  crash(): void {
+    if (this.#writesInFlight > 0) mark('runtime/direct-write-interrupted')
+    this.#writesInFlight = 0
+  }
+}
