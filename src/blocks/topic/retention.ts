@@ -51,6 +51,15 @@ export class Retention {
     statesByStore.set(context.store, all.set(name, this.#state))
   }
 
+  /** How often an idle subscriber calls `trimIfDue`, so that a trim is late by only a fraction of its interval. */
+  get checkIntervalMs(): number {
+    return this.#intervalMs * INTERVAL_FRACTION
+  }
+
+  get #intervalMs(): number {
+    return Math.min(Math.max(this.#keepMs * INTERVAL_FRACTION, INTERVAL_MS_MIN), INTERVAL_MS_MAX)
+  }
+
   /** Cheap enough to call for each event. When a trim is due, it starts one in the background. */
   trimIfDue(): void {
     if (this.#context.runtime.clock.monotonicMs() >= this.#state.nextAtMs) void this.#run()
@@ -59,7 +68,7 @@ export class Retention {
   async #run(): Promise<void> {
     const state = this.#state
     const startMs = this.#context.runtime.clock.monotonicMs()
-    let delayMs = Math.min(Math.max(this.#keepMs * INTERVAL_FRACTION, INTERVAL_MS_MIN), INTERVAL_MS_MAX)
+    let delayMs = this.#intervalMs
     state.nextAtMs = Number.POSITIVE_INFINITY
     try {
       await this.#trim()

@@ -292,6 +292,7 @@ export class Topic<Data> {
       ...{ topic: this.name, group, decode, handler, onError, onTrouble, attempts, outageMs, concurrency },
       ...{ timeoutMs, backoffMs },
       onPoll: () => this.#applyRetention(),
+      stablePollMsMax: this.#retention?.checkIntervalMs,
     })
   }
 

@@ -34,8 +34,10 @@ export interface GroupMemberOptions<Data> extends HandlerOptions<Data> {
   readonly topic: string
   readonly group: string
   readonly concurrency: number
-  /** Called after each membership poll, which happens every few seconds. */
+  /** Called after each membership poll. */
   readonly onPoll: () => void
+  /** Limits the polling interval of a stable group, if `onPoll` has periodic work. */
+  readonly stablePollMsMax: number | undefined
 }
 
 /** A member of a consumer group. It reads the events of its assigned slots, and delivers each until it is done. */
@@ -115,7 +117,7 @@ export class GroupMember<Data> implements Closable {
           options.onPoll()
         },
       },
-      { health, sessions: this.#sessions },
+      { health, sessions: this.#sessions, stablePollMsMax: options.stablePollMsMax },
     )
     this.#closable = closable(context, rows.where, {
       stop: () => this.#leave(),

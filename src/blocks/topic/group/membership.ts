@@ -21,6 +21,8 @@ import { GroupSessions } from './group-sessions.ts'
 const POLL_MS = 5_000
 /** A client with many members polls less often, so that it makes about 30 polls per second at most. */
 const POLL_MS_PER_MEMBER = 30
+/** The same for stable groups, where only a watched change or the end of the lease can require a step. */
+const STABLE_POLL_MS_PER_MEMBER = 300
 /**
  * How long to retry releasing slots while the store fails. Remaining rows are deleted later, or expire with the lease.
  */
@@ -55,6 +57,17 @@ export interface MembershipEvents {
 interface MembershipOptions {
   readonly health?: GroupHealth
   readonly sessions?: GroupSessions
+  /** Limits the longer polling interval of a stable group. */
+  readonly stablePollMsMax?: number | undefined
+}
+
+/** The result of a poll that found no step to take. */
+interface PollResult {
+  /** The cursor from which to watch for changes. */
+  readonly cursor: Cursor
+  readonly lease: Lease
+  /** Whether every slot is owned by its assigned member, and no replay is pending. */
+  readonly isStable: boolean
 }
 
 /**
@@ -75,6 +88,7 @@ export class Membership {
   readonly #revoking = new Map<OwnedSlot, Promise<void>>()
   readonly #health: GroupHealth
   readonly #sessions: GroupSessions
+  readonly #stablePollMsMax: number
   /** Ends the wait for a change. */
   #waking = new AbortController()
   /** The last session in which a commit that joins the group or acquires slots had an unknown outcome. */
@@ -88,6 +102,7 @@ export class Membership {
     {
       health = new GroupHealth(context, rows),
       sessions = GroupSessions.of(context, session),
+      stablePollMsMax = Number.POSITIVE_INFINITY,
     }: MembershipOptions = {},
   ) {
     this.#context = context
@@ -97,6 +112,7 @@ export class Membership {
     this.#id = context.runtime.random.id().toString(36)
     this.#health = health
     this.#sessions = sessions
+    this.#stablePollMsMax = stablePollMsMax
     const { signal } = this.#closing
     this.ended = health.membership.loop(signal, async () => {
       // Only a poll that finds nothing to change counts as a success.
@@ -145,24 +161,25 @@ export class Membership {
   async #pollAndWait(): Promise<void> {
     const waking = new AbortController()
     this.#waking = waking
-    const cursor = await this.#sessions.bookkeeping.run(() => this.#poll())
-    if (cursor === undefined) return
+    const polled = await this.#sessions.bookkeeping.run(() => this.#poll())
+    if (polled === undefined) return
     this.#health.membership.succeeded()
-    const spreadMs = this.#sessions.members * POLL_MS_PER_MEMBER
+    const { members } = this.#sessions
+    const stableMs = polled.isStable ? Math.min(members * STABLE_POLL_MS_PER_MEMBER, this.#stablePollMsMax) : 0
+    const spreadMs = Math.max(members * POLL_MS_PER_MEMBER, stableMs)
     const waitMs = spreadMs > POLL_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : POLL_MS
     await waitForChange(this.#context, this.#rows.membership, {
-      from: cursor,
+      from: polled.cursor,
       waitMs,
       dueInMs: Number.POSITIVE_INFINITY,
       signal: waking.signal,
+      // A member without slots has no other way to notice an outage or the end of its lease before a distant poll.
+      leaseSignal: spreadMs > POLL_MS ? polled.lease.signal : undefined,
     })
   }
 
-  /**
-   * Takes one step toward this member's assignment. If none is needed, returns the cursor from which to watch for
-   * changes.
-   */
-  async #poll(): Promise<Cursor | undefined> {
+  /** Takes one step toward this member's assignment. Returns a result only if none is needed. */
+  async #poll(): Promise<PollResult | undefined> {
     if (this.#closing.signal.aborted) return undefined
     const { store } = this.#context
     const session = await this.#session.open()
@@ -192,7 +209,8 @@ export class Membership {
     const free = assignedSlots.filter((slot) => !owners.has(slot))
     if (free.length > 0) return void (await this.#acquire(free, session))
     this.#events.replay(replays.filter(({ key }) => this.#owned.has(Number(partsOf(key)[2]))))
-    return cursor
+    const isBalanced = [...assignment].every(([slot, member]) => owners.get(slot) === member)
+    return { cursor, lease: session.lease, isStable: isBalanced && replays.length === 0 }
   }
 
   async #join(session: Session): Promise<void> {
