@@ -32,7 +32,13 @@ export class SimulatedFile implements DiskFile {
   #isClosed = false
 
   /** With `directIo`, synced writes are appends that may bypass the cache. */
-  constructor(path: string, sectors: Sectors, incarnation: Incarnation, disk: FileDevice, directIo?: SimulatedDirectIo) {
+  constructor(
+    path: string,
+    sectors: Sectors,
+    incarnation: Incarnation,
+    disk: FileDevice,
+    directIo?: SimulatedDirectIo,
+  ) {
     this.path = path
     this.#sectors = sectors
     this.#incarnation = incarnation

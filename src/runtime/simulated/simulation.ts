@@ -241,7 +241,9 @@ export class Simulation {
   }
 
   scheduleTick(incarnation: Incarnation, run: () => void): void {
-    this.#queue.push(new SimulationEvent(this.#nowUs, this.#sequence++ - TICK_PRIORITY, 'soon', incarnation, run))
+    this.#queue.push(
+      new SimulationEvent(this.#nowUs, this.#sequence++ - TICK_PRIORITY, 'soon', incarnation, run),
+    )
   }
 
   /** Queues a deferred event for the current time. */

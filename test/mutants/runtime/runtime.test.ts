@@ -32,7 +32,13 @@ describe('known bugs in the fast paths that the Node runtime shares with the sim
       const copy = makeCopy(patch)
       try {
         const seeds = seedsFrom(1, SEEDS)
-        const { found, tried } = await hunt({ root: copy.root, scenario: 'standing', seeds, without: [], withinMs: WITHIN_MS })
+        const { found, tried } = await hunt({
+          root: copy.root,
+          scenario: 'standing',
+          seeds,
+          without: [],
+          withinMs: WITHIN_MS,
+        })
         console.log(`${title}: ${found?.broken ?? 'not detected'}, after ${tried} seeds`)
         expect(found).toBeDefined()
         // A patch that does not load would also fail every seed.

@@ -54,7 +54,8 @@ test('idle members take over when the lease of a crashed process expires, withou
 test('idle groups apply a short keepMs on time', () =>
   inVirtualTime(async ({ start, sleep }) => {
     const { dure } = start()
-    for (let group = 0; group < GROUPS; group++) await dure.topic('other').subscribe(`group-${group}`, () => {})
+    for (let group = 0; group < GROUPS; group++)
+      await dure.topic('other').subscribe(`group-${group}`, () => {})
     const topic = dure.topic<string>('orders', { keepMs: 10_000 })
     await topic.subscribe('payment', () => {})
     for (const event of ['old', 'last']) await topic.publish(event)

@@ -165,7 +165,9 @@ export class Membership {
     if (polled === undefined) return
     this.#health.membership.succeeded()
     const { members } = this.#sessions
-    const stableMs = polled.isStable ? Math.min(members * STABLE_POLL_MS_PER_MEMBER, this.#stablePollMsMax) : 0
+    const stableMs = polled.isStable
+      ? Math.min(members * STABLE_POLL_MS_PER_MEMBER, this.#stablePollMsMax)
+      : 0
     const spreadMs = Math.max(members * POLL_MS_PER_MEMBER, stableMs)
     const waitMs = spreadMs > POLL_MS ? spreadMs * (0.5 + this.#context.runtime.random.next()) : POLL_MS
     await waitForChange(this.#context, this.#rows.membership, {
