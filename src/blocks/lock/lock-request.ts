@@ -39,13 +39,13 @@ export interface WaitState {
   cycle: string | undefined
   /** Whether a predecessor has just left the queue. */
   hasPredecessorLeft: boolean
-  /** Whether a holder or another waiter has been ahead. */
-  wasBlocked: boolean
+  /** Whether the queue has had other rows. The release then hands the lock over. */
+  isContended: boolean
   /** Whether the waiter has waited for a grant without watching its predecessor. It does so at most once. */
   hasExpectedGrant: boolean
 }
 
 export function markBlocked(request: LockRequest, progress: WaitState): void {
-  progress.wasBlocked = true
+  progress.isContended = true
   request.onBlocked?.()
 }

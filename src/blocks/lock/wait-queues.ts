@@ -117,7 +117,7 @@ export class WaitQueues {
       isOutcomeKnown: false,
       cycle: undefined,
       hasPredecessorLeft: false,
-      wasBlocked: false,
+      isContended: false,
       hasExpectedGrant: false,
     }
     const { signal, task = this.#waits } = request
@@ -137,7 +137,7 @@ export class WaitQueues {
         const held = await retry(this.#context.runtime, attempt, { signal, onFailure })
         if (held === undefined) continue
         this.#grants.find(key)?.recordOutcome(held.queue !== undefined, progress.hasExpectedGrant)
-        const handsOver = progress.wasBlocked && this.#usesGrants(request)
+        const handsOver = progress.isContended && this.#usesGrants(request)
         return handsOver ? { queue: { name, successors: [] }, ...held } : held
       }
     } catch (error) {
@@ -250,6 +250,8 @@ export class WaitQueues {
     const task = request.task ?? this.#waits
     task.succeeded()
     checkPermits(queue, waiter)
+    // A waiter further back may rely on a grant from this one, even if this one has not had to wait.
+    if (queue.length > 1) progress.isContended = true
     const granted = asGrant(waiter, request, lease)
     if (granted !== undefined) return granted
     // After an abort, another wait may be reusing the key.

@@ -28,6 +28,9 @@ const DELAY_MS_MAX = 10
 /** The share of calls that get no response. Half of them are applied, some of those after their timeout. */
 const LOST_RATE = 0.02
 
+/** The leases of all clients by id, each with the store that it was granted to. */
+export type SharedLeases = Map<string, { readonly lease: Lease; readonly owner: KeyValueStore }>
+
 /**
  * A store behind a simulated network: every call takes time, and some get no response. Even with the reference model
  * behind it, clients see the delays and unknown outcomes of a cluster.
@@ -35,8 +38,13 @@ const LOST_RATE = 0.02
 export class DistantStore implements KeyValueStore {
   readonly #store: KeyValueStore
   readonly #runtime: Runtime
+  readonly #leases: SharedLeases
+  /** As on a cluster, a commit may use the lease of another client. Lock handovers need that. */
+  readonly manualLeases: { named(id: string): Lease } | undefined
 
-  constructor(store: KeyValueStore, runtime: Runtime) {
+  constructor(store: KeyValueStore, runtime: Runtime, leases?: SharedLeases) {
+    this.#leases = leases ?? new Map()
+    this.manualLeases = leases && { named: (id) => leases.get(id)!.lease }
     this.#store = store
     this.#runtime = runtime
   }
@@ -62,7 +70,11 @@ export class DistantStore implements KeyValueStore {
   }
 
   commit(transaction: Transaction, options: { readonly timeoutMs?: number } = {}): Promise<CommitResult> {
-    return this.#call(options.timeoutMs, () => this.#store.commit(transaction, options))
+    // The reference store accepts only its own leases.
+    const [first] = transaction.operations
+    const lease = first?.kind === 'put' ? first.lease : undefined
+    const store = (lease && this.#leases.get(lease.id)?.owner) ?? this.#store
+    return this.#call(options.timeoutMs, () => store.commit(transaction, options))
   }
 
   claim(request: ClaimRequest, options: { readonly timeoutMs?: number } = {}): Promise<ClaimResult> {
@@ -82,7 +94,11 @@ export class DistantStore implements KeyValueStore {
   }
 
   lease(options: LeaseOptions): Promise<Lease> {
-    return this.#call(options.timeoutMs, () => this.#store.lease(options))
+    return this.#call(options.timeoutMs, async () => {
+      const lease = await this.#store.lease(options)
+      this.#leases.set(lease.id, { lease, owner: this.#store })
+      return lease
+    })
   }
 
   close(): Promise<void> {

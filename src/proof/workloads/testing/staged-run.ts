@@ -9,7 +9,7 @@ import { EventLog } from '../run/event-log.ts'
 import { Load } from '../run/load.ts'
 import type { Workload } from '../workload.ts'
 import { type Defect, DefectiveStore } from './defective-store.ts'
-import { DistantStore } from './distant-store.ts'
+import { DistantStore, type SharedLeases } from './distant-store.ts'
 
 export interface StagedRun {
   readonly history: RecordedHistory
@@ -63,11 +63,13 @@ async function run(
     nowMs: () => runtime.clock.monotonicMs(),
     timer: (delayMs, fire) => runtime.timer(delayMs, fire),
   })
+  const leases: SharedLeases = new Map()
   const store = () => {
     const perfect = new ReferenceStore(model)
     return new DistantStore(
       defect === undefined ? perfect : new DefectiveStore(perfect, runtime, defect),
       runtime,
+      leases,
     )
   }
   const stores = Array.from({ length: WORKERS }, store)
