@@ -52,7 +52,7 @@ export async function runPart(
 
 const LENGTHS = {
   quick: { rounds: 1, seconds: 1, warmUpSeconds: 1 },
-  normal: { rounds: 3, seconds: 2, warmUpSeconds: 4 },
+  normal: { rounds: 3, seconds: 1.5, warmUpSeconds: 3 },
   full: { rounds: 7, seconds: 3, warmUpSeconds: 15 },
 } as const
 
