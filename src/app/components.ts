@@ -99,7 +99,7 @@ export class Components {
     const startMs = clock.monotonicMs()
     if (timeoutMs > 0)
       await Promise.all([...monitorOf(this.context).closables].map((worker) => worker.close({ timeoutMs })))
-    // The store gets time to release the lease, even if the workers have used all of it.
+    // The store always gets some time to release the lease, even if closing the workers has used up the whole timeout.
     const leftMs = Math.max(
       Math.ceil(timeoutMs - (clock.monotonicMs() - startMs)),
       Math.min(timeoutMs, CLOSE_TIMEOUT_MS),

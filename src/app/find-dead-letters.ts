@@ -21,7 +21,7 @@ export async function* findDeadLetters(
   { timeoutMs, after }: { readonly timeoutMs: number; readonly after?: string | undefined },
 ): AsyncIterable<AnyDeadLetter> {
   if (after !== undefined) {
-    // The dead letters of a consumer group are not sorted by id, so the id has to be searched.
+    // The dead letters of a consumer group are not sorted by id, so this scans them until it finds `after`.
     let isFound = false
     for await (const letter of findDeadEvents(store, name, { timeoutMs })) {
       if (isFound) yield letter

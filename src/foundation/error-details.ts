@@ -68,7 +68,7 @@ function messageOf(thrown: unknown, isNested = false): string {
   const message = fieldOf(thrown, 'message')
   if (typeof message === 'string' && message !== '') return message
   try {
-    // HTTP clients put the body of a response there.
+    // Some HTTP clients put the parsed body of a response into `message`, so it may not be a string.
     if (message !== undefined && message !== '') return JSON.stringify(message) ?? described(message)
     // Node throws an AggregateError without a message when no address of a host can be reached.
     const errors = fieldOf(thrown, 'errors')

@@ -51,7 +51,10 @@ function isTooDeep(json: string): boolean {
   return false
 }
 
-/** Stops above the limit. Much faster than the scan, which most values therefore never need. */
+/**
+ * Counts a bracket, and stops once the count exceeds the depth limit. This is much faster than measuring the depth, and
+ * rules out most values.
+ */
 function count(json: string, bracket: string): number {
   let found = 0
   for (let i = json.indexOf(bracket); i !== -1 && found <= JSON_DEPTH_MAX; i = json.indexOf(bracket, i + 1))

@@ -17,7 +17,7 @@ export function redactCause(cause: unknown, depth = 0): unknown {
     const items = cause.map((item) => redactCause(item, depth + 1))
     return items.every((item, i) => Object.is(item, cause[i])) ? cause : items
   } catch {
-    // A getter that throws, or a revoked proxy. The error that is being created matters more.
+    // A getter has thrown, or the cause is a revoked proxy. That must not replace the error that is being created.
     return cause
   }
 }

@@ -16,7 +16,7 @@ const CUT_PASSWORD = /(?<!https?)(:\/\/[^\s:/?#[@]{0,256}:)(?!\d{1,5}\b|port\b)(
 
 /** `http://host:8080/@alice` has a port and a path, and no password. */
 const USER_AFTER_SCHEME = /:\/\/[^\s:/?#[]{0,256}:(?<!https?:\/\/[^\s:/]{0,256}:(?=\d{1,5}[/?]))(?=\S)/
-/** Not the colon of a scheme, or of a drive letter. */
+/** Matches `user:` in an address without a scheme. It excludes the colon of a scheme or of a drive letter. */
 const USER_WITHOUT_SCHEME = /[\p{L}\p{N}_]:(?![/\\]|\d{1,5}\/)(?=\S)/u
 /** Distinguishes `app:secret@db/shop` from a key such as `user:alice@example.com`. */
 const SERVER = /^@(?:[\w.-]{1,256}(?::\d|[/(])|\[|localhost\b|\d{1,3}\.\d{1,3}\.\d)/

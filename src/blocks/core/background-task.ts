@@ -15,7 +15,7 @@ export interface TaskOptions {
   readonly action: string
   /** Lists the task in `dure.health()` until `close`. */
   readonly worker?: Pick<WorkerHealth, 'kind' | 'name'> | undefined
-  /** Another task of the same worker, which shows the failures of this one in `dure.health()`. */
+  /** Another task of the same worker. `dure.health()` reports the failures of this task under that parent. */
   readonly parent?: BackgroundTask | undefined
   readonly onTrouble?: OnTrouble | undefined
   /** Called together with `onTrouble`, with the error itself. Must not throw. */

@@ -14,7 +14,10 @@ export interface BlockRuntime extends Pick<Runtime, 'clock' | 'random' | 'timer'
    * as late as `dueInMs`, the first time at which the poll could find something new.
    */
   readonly pollTimer?: (delayMs: number, fire: () => void, dueInMs: number) => Timer
-  /** Replaces `timer` for a wait that only saves work, such as a backoff after a conflict. A clock that stands still fires it at once. */
+  /**
+   * Replaces `timer` for a wait that is only an optimization, such as a backoff after a conflict. A virtual clock that
+   * is not advancing fires it at once.
+   */
   readonly backoffTimer?: Runtime['timer']
   /**
    * The timer for writing statistics, which does not keep the process alive. Without it no statistics are recorded, so
@@ -43,7 +46,9 @@ export interface BlockContext {
   readonly runtime: BlockRuntime
   /** Whether to create spans even if the caller has no active trace. */
   readonly isTraced?: boolean
-  /** Use `logOf` and `monitorOf`, which also work without it. */
+  /**
+   * The logger and the worker list of the client. Access it through `logOf` and `monitorOf`, which handle its absence.
+   */
   readonly monitor?: Monitor
   /** How long the claims of this process outlive its last keep-alive; see `open`. */
   readonly livenessTimeoutMs?: number | undefined
@@ -57,7 +62,7 @@ export const pollTimers = (runtime: BlockRuntime, dueInMs = Number.POSITIVE_INFI
     ? runtime
     : { timer: (delayMs, fire) => runtime.pollTimer!(delayMs, fire, dueInMs) }
 
-/** The timers for a wait that only saves work. See `BlockRuntime.backoffTimer`. */
+/** The timers for a wait that is only an optimization. See `BlockRuntime.backoffTimer`. */
 export const backoffTimers = (runtime: BlockRuntime): Timers =>
   runtime.backoffTimer === undefined ? runtime : { timer: runtime.backoffTimer }
 

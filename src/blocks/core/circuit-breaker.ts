@@ -9,9 +9,10 @@ import { DEFAULT_OUTAGE_MS } from './failure-policy.ts'
  */
 const DISTINCT_FAILURES = 5
 /**
- * The number of latest failures that are considered, so that a few jobs that fail again and again use up their
- * attempts. Jitter changes the order from one round of retries to the next, and only a window of this size always
- * includes `DISTINCT_FAILURES` of the same round.
+ * The number of recent failures that the breaker considers. The window is limited so that, when only a few jobs keep
+ * failing, the breaker does not stay open and those jobs use up their attempts. Jitter reorders the jobs from one round
+ * of retries to the next, so this is the smallest window that always includes `DISTINCT_FAILURES` failures of one
+ * round.
  */
 const WINDOW = 2 * DISTINCT_FAILURES - 1
 const PROBE_BACKOFF: Backoff = { firstMs: 1_000, maxMs: 5_000 }
@@ -80,9 +81,9 @@ export class CircuitBreaker {
   }
 
   /**
-   * Orders the candidates for a probe, the lowest first. Few attempts come first, so that a job with one transient
-   * failure does not wait for those that never succeed. The latest failures come last, so that one new job does not get
-   * every probe.
+   * Ranks a job as a candidate for the next probe; the lowest rank is chosen. Jobs with few attempts come first, so
+   * that a job with one transient failure does not wait for those that never succeed. The jobs that failed most
+   * recently come last, so that one new job does not get every probe.
    */
   probeRank(id: string, attempts: number): number {
     const recency = this.#failed.slice(1 - DISTINCT_FAILURES).lastIndexOf(id)

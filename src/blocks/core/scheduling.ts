@@ -11,7 +11,8 @@ export const collectCurrentTick = (): Promise<void> => Promise.resolve()
  * end, however long it is. The event loop may or may not have advanced.
  */
 export async function afterMicrotasks(runtime: BlockRuntime): Promise<void> {
-  // A quiet `soon` is `process.nextTick`, which follows the microtasks only if a microtask has requested it.
+  // `soon(run, true)` uses `process.nextTick`. That callback runs after the pending microtasks only if it was scheduled
+  // from a microtask, so this enters one first.
   await collectCurrentTick()
   await new Promise<void>((resolve) =>
     runtime.soon === undefined ? runtime.timer(0, resolve) : runtime.soon(resolve, true),

@@ -265,7 +265,8 @@ export class EventStore<State, Event> {
       const cached = reader.cached(rows)
       const before = cached !== undefined && attempt === 0 ? cached : await reader.load(rows, call())
       if (idempotencyRow !== undefined && (await store.get(idempotencyRow, call())).exists) {
-        // The state that was loaded above may be older than that decision.
+        // A decision with this idempotency key has committed, possibly after `before` was loaded, so load the state
+        // again.
         return reader.stateOf(rows, await reader.load(rows, call()), call)
       }
       const isFresh = before !== cached

@@ -24,8 +24,8 @@ export class StateIsolator<State> {
   readonly #where: string
   readonly #initial: IsolatedState<State>
   /**
-   * Instances in `initial` that can be neither copied nor constructed. Folding again would not help, so they are
-   * shared.
+   * Instances in `initial` that can be neither copied nor constructed. Rebuilding a state from its events would not
+   * produce new ones, so all states share them.
    */
   readonly #sharedByAll = new Set<object>()
 

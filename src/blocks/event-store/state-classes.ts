@@ -28,7 +28,7 @@ const facts = new WeakMap<object, ClassFacts>()
 
 export function kindOf(instance: object): ClassKind {
   const { hasHiddenState, writes } = factsOf(instance)
-  // An arrow function in a field stays bound to the original.
+  // An arrow function in a field stays bound to the original instance, so such an instance cannot be copied.
   const isCopyable = !hasHiddenState && !ownValues(instance).some((value) => typeof value === 'function')
   if (isCopyable) return 'public'
   return writes ? 'mutable' : 'immutable'

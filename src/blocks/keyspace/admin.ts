@@ -149,7 +149,7 @@ async function* batchesOf(
       keys.push(key)
     for (let i = 0; i < keys.length; i += BATCH_KEYS) yield keys.slice(i, i + BATCH_KEYS)
     if (keys.length < PAGE_KEYS) return
-    // The last key is gone, so the next page can start at it.
+    // The caller has deleted the last key of this page, so it can serve as the inclusive start of the next page.
     from = keys.at(-1)!
   }
 }
@@ -170,10 +170,11 @@ async function deleteRows(
 }
 
 /**
- * Deletes the index rows of an empty keyspace. Returns false if it has keys again, whose entries must stay; the change
- * marks of the deleted rows then remove their entries at the next use of an index.
+ * Deletes the index rows of an empty keyspace. Returns false if keys were written meanwhile, because their entries must
+ * stay. The entries of the deleted rows are then removed through their change marks, when an index is next used.
  *
- * Until the last commit, the mark for every row is set, so an interrupted sweep leaves no index wrong.
+ * The change mark that covers all rows stays set until the last commit, so the indexes remain correct if this is
+ * interrupted.
  */
 async function sweepIndexRows(
   store: KeyValueStore,
@@ -196,7 +197,10 @@ async function sweepIndexRows(
   return commitIfEmpty(deletions(dropsDefinitions ? last : [markPrefix]))
 }
 
-/** A removed link leaves the write time of each key, and its positions. A later link would replicate them as deletions. */
+/**
+ * Deletes what a removed link has left behind: the write time of each key, and the replication positions. A later link
+ * would otherwise replicate those keys as deletions.
+ */
 async function deleteLinkMetadata(store: KeyValueStore, name: string, call: CallOptions): Promise<void> {
   try {
     for (const space of ['+tag', '+linked'])

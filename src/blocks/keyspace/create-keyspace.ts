@@ -207,7 +207,7 @@ export async function createKeyspace(
     await writeSettings(store, name, value, options)
   const explain = (cause: unknown): never => {
     if (!(cause instanceof DureError)) throw cause
-    // The failed request changed nothing, but the call has.
+    // Drop "Nothing was changed": that is true of the failed request, but this call has already stored the settings.
     const reason = cause.message.replace('. Nothing was changed', '')
     const { code, retryable, retryAfterMs } = cause
     throw new DureError(

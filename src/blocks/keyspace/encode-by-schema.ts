@@ -69,7 +69,8 @@ async function chooseStored<Value>(
       const read = await readBySchema(schema, JSON.parse(json))
       if (isDeepStrictEqual(JSON.parse(toJson(read)), expected)) return utf8(json)
     } catch (error) {
-      // Another candidate may be readable. Only the output is stored as a last resort, so only its error matters.
+      // Another candidate may be readable. The fallback below stores the schema's output (the first candidate), so only
+      // the error of that one matters.
       if (candidate === candidates[0]) unreadable = error
     }
   }

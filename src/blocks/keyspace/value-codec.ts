@@ -36,7 +36,8 @@ export function jsonCodec<Value = unknown>(schema?: StandardSchema<Value>): Valu
       try {
         return schema === undefined ? encodeJson(value) : encodeBySchema(schema, value)
       } catch (error) {
-        // A recursive schema, or the copy for an asynchronous one, sees the value before its depth is checked.
+        // A recursive schema, or the copy that is made for an asynchronous schema, traverses the value before its depth
+        // is checked, and may overflow the stack.
         throw error instanceof RangeError && error.message.includes('call stack')
           ? nestedTooDeeply(error)
           : error

@@ -2,7 +2,7 @@ import { checkResourceName } from '../../foundation/resource-name.ts'
 import type { CallOptions, KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import { checkLimiterKey, usageKey } from './limiter-rows.ts'
 
-/** Deletes what a key has taken. Returns false if nothing was recorded for it. */
+/** Deletes the recorded usage of a key. Returns false if it had none. */
 export async function resetLimiterKey(
   store: KeyValueStore,
   limiter: string,

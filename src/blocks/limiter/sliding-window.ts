@@ -44,13 +44,16 @@ export function decide(
     return { usage: withEntry(recent, rate, cost, nowMs), allowance }
   }
   let missing = cost - left
-  // `cost` is at most `count`, so the entries add up to what is missing.
+  // `cost` is at most `count`, so the entries hold at least `missing` units, and this always finds one.
   const [atMs] = recent.find(([, units]) => (missing -= units) <= 0)!
   const retryAfterMs = Math.ceil(atMs + rate.perMs - nowMs)
   return { usage, allowance: { isAllowed: false, remaining, retryAfterMs } }
 }
 
-/** A shared entry takes the later time, so merging can delay a call but never admits one too many. */
+/**
+ * Records a call. When calls are merged into one entry, it gets the later time, so merging can delay a later call but
+ * never lets the key exceed its limit.
+ */
 function withEntry(usage: Usage, { count, perMs }: Rate, cost: number, nowMs: number): Usage {
   const [lastMs = 0, units] = usage.at(-1) ?? []
   const atMs = Math.max(Math.ceil(nowMs), lastMs)

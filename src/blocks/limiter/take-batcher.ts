@@ -14,7 +14,7 @@ interface Take {
   readonly rate: Rate
   readonly cost: number
   readonly deadlineMs: number
-  /** Whether a commit in flight includes its units. */
+  /** Whether the units of this call are part of a commit that is in flight. */
   isSent: boolean
   readonly resolve: (allowance: Allowance) => void
   readonly reject: (error: unknown) => void

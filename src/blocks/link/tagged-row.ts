@@ -103,7 +103,8 @@ export class TaggedRows {
       : !isReported && row.tagVersion < restoredVersion
     // The timestamp always exceeds that of the previous tag, even if the clocks are skewed.
     const stampMs = Math.max(isRestored ? 0 : Math.floor(this.#nowMs()), (row.tag?.stampMs ?? 0) + 1)
-    // A new write also outranks the original cluster's writes after the backup, which are fewer than `restoredVersion`.
+    // After a restore, a new write must also outrank the writes that the original cluster made after the backup. There
+    // are fewer than `restoredVersion` of those, so the rank starts there.
     const previousRank = row.tag?.rank ?? 0
     const rank = isPreferred ? Math.max(previousRank, isRestored ? 0 : restoredVersion) + 1 : previousRank
     const tag: Tag = {

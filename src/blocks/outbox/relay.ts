@@ -55,7 +55,7 @@ export function relay(
   let resignedAtMs = Number.NEGATIVE_INFINITY
   const worker = {
     get health(): WorkerHealth {
-      // The failures of a past term no longer count once another process has taken over.
+      // Failures from this process's time as the leader are no longer reported once another process has taken over.
       const isOurs = candidate.isLeading || clock.monotonicMs() - resignedAtMs < RESIGNED_MS
       const { health } = isOurs && campaign.health.state === 'running' ? task : campaign
       return { ...health, kind: 'outbox', name: 'relay' }

@@ -173,7 +173,7 @@ export class Projector<Data, Access> {
     try {
       await task.retry(signal, () => target.removeOlder())
     } catch (error) {
-      // If the leadership has ended, the next leader removes them.
+      // If the leadership has ended, the next leader removes the older versions.
       if (!signal.aborted) task.failed(error)
     }
   }

@@ -96,7 +96,8 @@ export async function addDebounced(
   const { key } = job.unused
   for (;;) {
     const { value, version } = await store.get(key, options)
-    // A worker of an earlier release ends a job without deleting this row, which would then swallow every add.
+    // Check that the job still exists. A worker of an earlier release ends a job without deleting the `next` row, and
+    // every later add would then be merged into a job that never runs.
     const merges =
       value !== undefined && (await findJob(context, queue, text(value), options)).live !== undefined
     const operations = merges ? [job.always] : [job.always, ...job.operations]

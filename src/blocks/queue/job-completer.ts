@@ -70,7 +70,9 @@ export class JobCompleter {
     this.#isWriting = false
   }
 
-  /** `written` has the keys of the batches that are sent at the same time. */
+  /**
+   * Takes the next batch of completions. `written` holds the keys of the other batches that are sent at the same time.
+   */
   #nextBatch(written: Set<string>): Completion[] {
     const fitting = this.#pending.slice(0, countThatFits(this.#pending))
     // A commit may write each key only once. A job can be pending twice: its claim was lost and it was claimed again,

@@ -72,7 +72,7 @@ async function tallyUnfinished(
     else if (kind === 'group' || kind === 'job') await tally.add(row)
   }
   if (claims.size === 0) return
-  // The labels show which claims belong to dead workers. A claim that has ended since the snapshot was running.
+  // The labels show which claims belong to dead workers. A claim that has ended since the snapshot counts as running.
   for await (const row of store.range(running, { ...options, valueBytesMax: LABEL_BYTES_MAX }))
     if (claims.delete(text(row.key))) await tally.add(row)
   tally.counts.running += claims.size

@@ -183,7 +183,7 @@ export class JobExecutor<Data, Result> {
       },
       confirmed: () => (attempt.isConfirmed = true),
     })
-    // A saga outlives its handler, and keeps the signal of the lease.
+    // A saga may keep running after its job handler has returned, so its claim keeps the signal of the lease.
     if (keepsResults)
       Object.defineProperty(claim, 'signal', { enumerable: true, get: () => attempt.run.signal })
     const report = (progress: unknown): Promise<void> => {
@@ -203,7 +203,10 @@ export class JobExecutor<Data, Result> {
     return Object.assign(claim, fields, { report, snooze })
   }
 
-  /** False if the job is confirmed, and undefined if it was cancelled. */
+  /**
+   * Returns the writes that end a failed attempt, false if the job is already confirmed, or undefined if it was
+   * cancelled.
+   */
   async #afterError(
     attempt: Attempt,
     job: Job<Data>,
@@ -249,8 +252,8 @@ export class JobExecutor<Data, Result> {
   }
 
   /**
-   * False if a transaction of the handler has confirmed the job, unknown to this worker: inside an SQL transaction, or
-   * without a response.
+   * Stores the outcome. Returns false if the handler turns out to have confirmed the job without this worker knowing:
+   * inside an SQL transaction, or in a commit whose response was lost.
    */
   async #store(claimed: ClaimedJob, { operations, report }: Completion): Promise<boolean> {
     const { task, where, onKeyReleased } = this.#dependencies

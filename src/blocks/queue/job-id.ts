@@ -2,7 +2,7 @@ import type { BlockRuntime } from '../core/block-context.ts'
 import { type Position, PRIORITY_MAX } from './job-rows.ts'
 
 const ORDER_MAX = 36 ** 3 - 1
-/** A smaller step back of the clock does not reorder jobs. */
+/** If the wall clock jumps back by no more than this, timestamps keep increasing, so that jobs keep their order. */
 const CLOCK_STEP_MS_MAX = 1_000
 
 /** A time in whole milliseconds, and a sequence number within it. */

@@ -95,7 +95,10 @@ export interface JobMetadata {
   readonly isMoved?: boolean | undefined
   /** Whether an earlier attempt has reported progress. One whose claim was lost may have done so without setting this. */
   readonly hasProgress?: boolean | undefined
-  /** Only `key` and `latestAt`, the limit of its due time, are stored. `debounce.ts` reads the other fields from its rows. */
+  /**
+   * Only `key` and `latestAt` (the latest allowed due time) are stored here. `debounce.ts` reads the other fields from
+   * the rows of the debounce key.
+   */
   readonly debounce?:
     | {
         readonly key: string

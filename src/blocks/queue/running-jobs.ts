@@ -5,9 +5,12 @@ import type { BlockContext } from '../core/block-context.ts'
 import type { HandlerRun } from '../core/handler-run.ts'
 import { partRange, rowKey } from './job-rows.ts'
 
-/** A worker whose jobs all end sooner needs no watch. */
+/** The watch for cancellations starts only once a job has run this long, so a worker with short jobs needs none. */
 const WATCH_AFTER_MS = 100
-/** Cancellations that may have overtaken the response to their claim. */
+/**
+ * Maximum number of cancellations that are remembered for unknown attempts. A cancellation may arrive before the
+ * response to the claim of its job.
+ */
 const EARLY_CANCELLATIONS_MAX = 1_000
 
 /** One attempt of a job in this worker. */

@@ -169,7 +169,8 @@ export class Worker<Data, Result> implements AsyncDisposable {
 
   async #claim(): Promise<void> {
     if (this.#slots.free === 0 && !this.#claimer.hasKeysToQueue) return this.#slots.changed()
-    // Handlers that end in the same tick free their slots for one claim, which follows their outcomes.
+    // Wait for the other handlers that end in this tick, so that one claim fills all their slots and is sent after
+    // their outcomes.
     await afterMicrotasks(this.#context.runtime)
     if (this.isClosed) return
     if (this.#waiting.signal.aborted) this.#waiting = new AbortController()

@@ -177,8 +177,9 @@ export class Reservations {
   }
 
   /**
-   * The message has no timestamp, so the saga receives it unless it has stopped waiting, which `#isLate` can see. A
-   * branch that missed the deadline by its timestamp would place a hold that is never cancelled.
+   * Sends a message without a timestamp, so that the saga receives it unless it has stopped waiting, which `#isLate`
+   * detects. With a timestamp, the saga could ignore a branch as late without this process noticing, and the hold of
+   * that branch would never be cancelled.
    */
   async #send(id: string, message: CoordinatorMessage, key: string, untilMs: number): Promise<void> {
     const timeoutMs = Math.max(1, untilMs - this.#nowMs())

@@ -78,7 +78,7 @@ export class ScheduleLeader {
     this.#options = options
     this.#knownRemoval = readTombstone(context.store, name).then(
       ({ version }) => version,
-      // The leader reads it again, and reports the error.
+      // The error can be ignored: the leader reads the tombstone again, and reports any failure then.
       () => undefined,
     )
   }
@@ -121,7 +121,7 @@ export class ScheduleLeader {
     if (tombstone.version !== absent && tombstone.version !== known) return this.#stop()
     const next = this.#next(record)
     const waitMs = next.dueAt - runtime.clock.wallMs()
-    // After a removal the row is absent again, so the write that creates it compares the tombstone.
+    // A removal deletes the schedule's row, so the write also compares the tombstone to avoid recreating that row.
     if (next !== record) await this.#write(lead, [row, tombstone], [scheduleRow(this.#name, next)])
     else if (waitMs > 0) await this.#wait(waitMs, tombstone, lead.signal)
     else if (!this.#isDraining) await (this.#inFlight = this.#run(next, row, lead))
@@ -263,7 +263,7 @@ export class ScheduleLeader {
       store.commit({ comparisons, operations }),
     )
     if (result.committed) return { key: rows[0]!.key, version: result.version }
-    // The leadership is lost, but the signal has not aborted yet.
+    // All of `rows` matched, so the leadership was lost although its signal has not aborted yet. Pause before retrying.
     if (rows.every(({ version }, at) => result.found[at] === version))
       await pause(runtime, RETRY_DELAY_MS, lead.signal)
     return undefined

@@ -112,7 +112,7 @@ export class ServiceClient {
     const tried = new Set<string>()
     this.#budget.countCall()
     let isUnknown = false
-    // If the last instance is deregistered between attempts, its error is more useful than "no instance".
+    // If the last instance is deregistered between attempts, the previous error is more useful than "no instance".
     let lastError: unknown
     for (let attempt = 1; ; attempt++) {
       if (attempt > 1) span?.setAttribute('http.request.resend_count', attempt - 1)

@@ -107,7 +107,7 @@ async function plan(firing: Firing, rows: ScheduleRows): Promise<Plan> {
   }
 }
 
-/** Passes the next occurrence, if it is due. */
+/** If the next occurrence is due, plans its job and advances the schedule past it. */
 function advance(
   { context: { runtime }, queue, occurrences }: Firing,
   rows: ScheduleRows,

@@ -6,7 +6,7 @@ const EXPRESSIONS_MAX = 1_000
 
 interface Expression {
   readonly times: DueTimes
-  /** `nextMs` is the first occurrence after every time from `fromMs` up to itself. */
+  /** A cached result: for every time from `fromMs` until just before `nextMs`, the next occurrence is `nextMs`. */
   fromMs: number
   nextMs: number
 }

@@ -73,7 +73,8 @@ export function parsePutOptions(
   )
   if ('cron' in when && 'everyMs' in when)
     refuseArgument('the schedule has both cron and everyMs', 'use one of them')
-  // A nullable column would otherwise select the time zone of whichever machine computes the time.
+  // Reject a null or empty time zone, such as one from a nullable database column. It would select the local time zone
+  // of whichever machine computes the next occurrence.
   const { timeZone = 'UTC' } = when as { readonly timeZone?: unknown }
   if (typeof timeZone !== 'string' || timeZone === '')
     refuseArgument(

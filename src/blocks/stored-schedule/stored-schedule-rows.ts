@@ -46,7 +46,7 @@ export interface State {
   /** The next occurrence, or `NEVER`. */
   readonly dueAt: number
   readonly isPaused?: boolean | undefined
-  /** The latest occurrence that was fired or skipped. No later `dueAt` is at or before it. */
+  /** The latest occurrence that was fired or skipped. Every future `dueAt` is after it. */
   readonly passedAt?: number | undefined
   readonly lastJobId?: string | undefined
   /** The number of occurrences that were fired, and that `overlap` skipped. */
@@ -65,7 +65,7 @@ export interface ScheduleRows {
   readonly comparisons: readonly Comparison[]
 }
 
-/** Asks a worker to look at a schedule at a time. */
+/** A row that tells the workers to check a schedule at a given time. */
 export interface Timer {
   readonly id: string
   readonly atMs: number

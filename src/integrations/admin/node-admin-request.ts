@@ -38,7 +38,10 @@ export async function* expressBody(
   }
 }
 
-/** From this magnitude on, JavaScript writes numbers with an exponent, and no client sends one as an identifier. */
+/**
+ * From this magnitude on, JavaScript writes numbers with an exponent. They are accepted although they may be rounded,
+ * because no client sends such a number as an identifier.
+ */
 const INTEGER_NOTATION_MAX = 1e21
 
 function serializeAgain(body: unknown): string {

@@ -63,6 +63,6 @@ function versionsOf(name: string, access: Access): Permission {
   const isPrefix = name.endsWith('*')
   const prefix = isPrefix ? name.slice(0, -1) : name
   const range = prefix === '' ? { from: utf8('a'), to: utf8('{'), access } : keysWithPrefix(prefix, access)
-  // The range has matched the prefix, so the pattern only skips its length.
+  // The key range already checks the prefix, so the pattern only skips that many characters.
   return { ...range, keyspaces: new RegExp(`^.{${prefix.length}${isPrefix ? ',' : ''}}-v\\d+$`) }
 }

@@ -98,8 +98,8 @@ export interface ReadLogOptions {
   readonly signal?: AbortSignal | undefined
   /**
    * Called, and awaited, when the reader has passed offsets that hold no events and that no event's `nextOffset`
-   * covers. It receives the last of them. A reader that stores its position must advance it, because a position before
-   * deleted offsets is `compacted`, whatever they held.
+   * covers. It receives the last of them. A reader that stores its position must advance it past them. Otherwise it
+   * gets `compacted` once the log deletes those offsets, although they held no events.
    */
   readonly onGap?: ((last: EventPlace) => unknown) | undefined
 }

@@ -37,7 +37,10 @@ export interface RecordSource {
   close(): Promise<void>
 }
 
-/** For `leftBehind`. Each engine fingerprints requests in its own way, so no other could match these records. */
+/**
+ * The `leftBehind` entry for idempotency records. They are not copied because each engine fingerprints requests in its
+ * own way, so no other engine could match them.
+ */
 export const idempotencyRecordsLeft = (count: number): string[] =>
   count === 0
     ? []

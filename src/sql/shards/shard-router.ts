@@ -94,7 +94,7 @@ export class ShardRouter {
       },
       refresh: async () => {
         const nowMs = performance.now()
-        // A long gap means that the previous wait succeeded, so this one gets a new deadline.
+        // A long time since the last refresh means that the previous wait succeeded, so this wait gets a new deadline.
         if (nowMs - sentAtMs > FOUND_MS) untilMs = nowMs + MOVING_MS_MAX
         sentAtMs = nowMs
         map = await this.#refresh(map, untilMs)
@@ -184,7 +184,7 @@ export class ShardRouter {
       if (stored !== undefined && !isExclusive && newestVersion(states) <= stored.map.version) return stored
       const found = stored || states.size > 0 ? discoverMap(stored?.map, shards, states) : firstMap(shards)
       if (typeof found === 'string') {
-        // The shards reject any statement that the stored map routes wrongly.
+        // Using the stored map is safe even if it is wrong, because the shards reject any misrouted statement.
         if (stored !== undefined && !isExclusive) return stored
         // Another process is preparing new shards.
         if (stored === undefined && (await this.#maps.read()) !== undefined) continue
@@ -206,8 +206,8 @@ export class ShardRouter {
   async #resolve(tables: ShardTables): Promise<StoredMap> {
     const { map } = await this.#use(await this.#discover({ isExclusive: false }))
     const version = map.version + 1
-    // A target that owns no slots may have been removed from the options. If the shards are past this move, their
-    // staged rows belong to a later one.
+    // Recovery is skipped in two cases. The target may have been removed from the options, if it owns no slots. Or the
+    // shards are already past this move, and their staged rows belong to a later one.
     if (
       map.move !== undefined &&
       this.#dialect.shards.includes(map.move.to) &&

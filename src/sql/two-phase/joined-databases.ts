@@ -234,7 +234,8 @@ export class JoinedDatabases<Name extends string = string> implements AsyncDispo
       cause = new Error('this process could not reach the store for too long')
     } catch (error) {
       cause = error
-      // A store that has rejected the decision may reject the abort too, and the rows would stay locked meanwhile.
+      // If the store has definitely rejected the decision, roll back without writing an abort. The store might reject
+      // that too, and the rows would stay locked meanwhile.
       const isRefused = error instanceof DureError && error.outcome === 'failed'
       if (!isRefused) outcome = await this.#resolveDecision(handle, sentAtMs)
     }

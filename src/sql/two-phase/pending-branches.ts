@@ -16,7 +16,10 @@ import {
   tryDecodeDecision,
 } from './decision-rows.ts'
 
-/** Longer than a coordinator trusts its own attempt to resolve a decision with an unknown outcome. */
+/**
+ * How long the row of a finished transaction is kept. A coordinator that is resolving an unknown outcome treats a
+ * missing row as an abort for only half this time, so it never mistakes an expired row for one.
+ */
 export const DONE_TTL_MS = 60 * 60_000
 const CONCURRENCY = 16
 

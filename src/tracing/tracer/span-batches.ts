@@ -6,7 +6,10 @@ const BATCH_SPANS = 512
 /** A node accepts 8 MiB, and a character needs up to three bytes. */
 const BATCH_CHARACTERS = 1 << 20
 const WAITING_MAX = 10_000
-/** A request keeps the process alive. Without a pause after one that timed out, the process might never end. */
+/**
+ * The pause after a request has failed. A request in flight keeps the process alive, so without a pause the process
+ * might never exit.
+ */
 const PAUSE_MS = 500
 /** OTLP allows a retry after these statuses. */
 const RETRYABLE = [429, 502, 503, 504]

@@ -64,8 +64,8 @@ export class CommitBatcher<Changed extends Change = Change> {
     return changes.map((change) => {
       const found = allFound.splice(0, change.comparisons.length)
       const held = change.comparisons.every(({ version }, i) => version === found[i])
-      // This commit's comparisons held, so it is retried alone, where a contended neighbor cannot starve it. The retry also
-      // shows whether its range comparisons hold.
+      // The batch failed because of another change. This one is retried alone, so that a contended change in the same
+      // batch cannot starve it. The retry also shows whether its range comparisons hold.
       if (held) return undefined
       return { committed: false, found }
     })

@@ -138,7 +138,10 @@ export class ClaimSession {
     }
   }
 
-  /** A lease also ends when the store is closed. Only the next session shows that it was a loss. */
+  /**
+   * Logs the loss of the previous lease. A lease also ends when the store is closed, so its end is known to be a loss
+   * only when the next session opens.
+   */
   #logLoss(): void {
     if (this.#current === undefined) return
     const err: unknown = this.#current.lease.signal.reason

@@ -36,7 +36,7 @@ export function watchEventLoop(context: BlockContext, livenessTimeoutMs: number,
   let timer = runtime.timer(intervalMs, tick)
   const stop = (): void => {
     timer.cancel()
-    // After a long block the lease's own timer may fire first.
+    // After the event loop was blocked for long, the lease may expire before our timer fires, so check once more.
     check()
   }
   if (signal.aborted) stop()

@@ -21,9 +21,15 @@ export async function waitForChange(
   }: {
     readonly from: Cursor
     readonly waitMs: number
-    /** Replaces `waitMs` for as long as the range has no change at all. `waitMs` then starts at the first ignored change. */
+    /**
+     * The time limit while the range has no change at all. After the first ignored change, `waitMs` applies from then
+     * on.
+     */
     readonly quietMs?: number
-    /** If `waitMs` is only a polling interval: when time alone could change the caller's result. See `pollTimers`. */
+    /**
+     * Set this if `waitMs` is only a polling interval. It is the delay after which the caller's result could change
+     * without any write. See `pollTimers`.
+     */
     readonly dueInMs?: number
     readonly signal: AbortSignal
     /** Ends the wait, like `signal`. */

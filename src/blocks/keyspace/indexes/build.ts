@@ -36,7 +36,8 @@ export async function continueBuild(
     for (let left = await repair.rows(keys, 'build'), attempt = 1; left.length > 0; attempt++) {
       if ((await readCatalog(space, call)).comparison.version !== catalog.comparison.version) return
       await call.backOff(attempt)
-      // A marked row is repaired before every read, so a row that a foreign writer keeps changing cannot stall the build.
+      // Rows with a change mark can be skipped, because every read repairs them first. So a program that keeps changing
+      // a row without maintaining the index cannot stall the build.
       const marks = await call.get(left.map((one) => layout.mark(one)))
       left = await repair.rows(
         left.filter((_, i) => !marks[i]!.exists),
@@ -114,7 +115,7 @@ export async function finishDrop(space: IndexedKeyspace, name: string, call: Ind
   }
 }
 
-/** Returns false if the definitions have changed. */
+/** Deletes all rows under the prefixes. Returns false if the index definitions have changed meanwhile. */
 async function deleteUnder(
   space: IndexedKeyspace,
   catalog: Catalog,

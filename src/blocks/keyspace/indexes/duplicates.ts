@@ -36,7 +36,7 @@ export class Duplicates {
     const keys = await this.#holders(value)
     if (keys.length < 2) return
     logOf(context).error({ event: 'not-unique', where, index: this.#index.name, keys }, this.#describe(keys))
-    // It fits, because it is no longer than the entry of a row with a key of one byte.
+    // This key is within the size limit, because it is no longer than the index entry of a row with a one-byte key.
     const key = this.#entry(DUPLICATE + value)
     const operations = [{ kind: 'put' as const, key, value: new Uint8Array() }]
     await context.store.commit({ operations }, this.#call.options())
@@ -88,7 +88,10 @@ export class Duplicates {
     }
   }
 
-  /** The comparisons keep a value that another process has just found again. */
+  /**
+   * Deletes the records of resolved duplicates. It compares their versions, so that a duplicate that another process
+   * has just recorded again is kept.
+   */
   async #forget(resolved: readonly StoredRow[]): Promise<void> {
     if (resolved.length === 0) return
     const comparisons = resolved.map(({ key, version }) => ({ key, version }))

@@ -46,7 +46,10 @@ export class IndexCall {
     })
   }
 
-  /** Runs reads. The store's timeout names only the time that was left for one request, so this adds that of the call. */
+  /**
+   * Runs reads, and adds the timeout of the whole call to a `timeout` error. The store's own message mentions only the
+   * time that was left for the last request.
+   */
   async reading<Result>(read: () => Promise<Result>): Promise<Result> {
     try {
       return await read()

@@ -89,7 +89,10 @@ export class IndexSet {
     return catalog.building.length > 0 || this.#dropping(catalog) !== undefined
   }
 
-  /** A declared index that is being dropped. It can be created again only after that. */
+  /**
+   * The name of a declared index that is being dropped, if any. It can be created again only when the drop has
+   * finished.
+   */
   #dropping(catalog: Catalog): string | undefined {
     return catalog.stored.find(({ name, state }) => state === 'dropping' && this.space.declared.has(name))
       ?.name

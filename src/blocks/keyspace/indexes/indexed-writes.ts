@@ -79,7 +79,8 @@ export class IndexedWrites {
     try {
       return await this.#commitWithEntries(transaction, options, call)
     } catch (error) {
-      // The name may have been created again as another kind, whose refusal would not mention the indexes.
+      // The keyspace may have been recreated as a kind that does not support indexes. The store's error would not
+      // mention the indexes, so check for that case.
       if (hasCode(error, 'unsupported')) await requirePlainKeyspace(this.#set.space, call)
       throw error
     }
@@ -105,7 +106,8 @@ export class IndexedWrites {
           : planner.afterReading(attempt > 0))
       } catch (error) {
         if (!hasCode(error, 'not-unique')) throw error
-        // A write whose own comparison fails would not have taken the value.
+        // If the write's own comparisons fail, it would not have stored the duplicate value, so report that failure
+        // instead.
         const found = (await call.get(comparisons.map(({ key }) => key))).map(({ version }) => version)
         if (comparisons.every(({ version }, i) => found[i] === version)) throw error
         return (await receipt?.read(call)) ?? { committed: false, found }

@@ -219,7 +219,7 @@ export class KeyspaceIndex<Value, By = IndexValue> {
     const { where } = this.#set.space
     const { name, version } = this.#index
     call.obstacle = `the index ${name} may still be building; wait for it with index('${name}').ready()`
-    // The rest of the time is left for the read itself.
+    // Wait at most 80% of the remaining time for the build, and leave the rest for the read itself.
     const catalog = await this.#set.loadBuilt([this.#index], call.leftMs * 0.8, call)
     if (catalog.isReady(this.#index)) return catalog
     if (catalog.unknown.includes(name)) {

@@ -134,7 +134,7 @@ export class WritePlanner {
     for (let catalog = await this.#catalog(); ; ) {
       const dropping = this.#droppingUnique(catalog)
       if (dropping !== undefined && (await this.#isSmall(catalog))) {
-        // The index has no entries to compare until it is created again.
+        // A unique index cannot be checked while it is being dropped, so finish the drop and create the index again.
         await finishDrop(this.#space, dropping, this.#call)
         catalog = await this.#set.load(this.#call)
         continue
@@ -183,7 +183,10 @@ export class WritePlanner {
     return { comparisons, ranges: [...this.#noForeignWrites(claims), ...holders], operations }
   }
 
-  /** Assumes that at most one of the written rows has the value. Its entry usually has the version of its record. */
+  /**
+   * Builds the comparison of a unique value's entries without reading them. It assumes that at most one of the written
+   * rows has the value, and that its entry has the same version as the row's record, as it usually does.
+   */
   #assumedHolders(slot: Slot, rows: readonly RowState[]): RangeComparison {
     const { layout } = this.#space
     const i = rows.findIndex(({ record }) => record.slots.includes(slot))
@@ -221,7 +224,7 @@ export class WritePlanner {
     return { slots, claims: [...claims.values()] }
   }
 
-  /** A foreign write that is not repaired yet may hold any value. */
+  /** Requires that no foreign write (one that did not maintain the indexes) awaits repair: it may hold any value. */
   #noForeignWrites(claims: readonly UniqueClaim[]): RangeComparison[] {
     if (claims.length === 0) return []
     const { layout } = this.#space
@@ -245,7 +248,8 @@ export class WritePlanner {
     const stale: { slot: Slot; key: Binary }[] = []
     for (const [i, claim] of claims.entries()) {
       const holders = ranges[i]!.rows.map(({ key }) => restOf(key, ranges[i]!.from))
-      // A row that has the value already adds no duplicate, so it stays writable after a foreign write has added one.
+      // A row that already has the value adds no new duplicate. It therefore stays writable even after a program that
+      // does not maintain the index has given another row the same value.
       if (
         holders.includes(claim.write.key) &&
         (holders.length === 1 || (await this.#holds(claim.write.key, claim)))

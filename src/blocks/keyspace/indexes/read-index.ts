@@ -49,7 +49,10 @@ const SCAN_ROWS_MAX = 1_000
 export const sortHits = (hits: Hit[], { reverse }: Bounds): Hit[] =>
   hits.sort((left, right) => (left.position < right.position !== reverse ? -1 : 1))
 
-/** One read of a complete index. The entries only propose rows: each row is placed by its current value. */
+/**
+ * One read of a complete index. Entries may be stale, so they only supply candidate rows; the position of each row is
+ * computed from its current value.
+ */
 export class IndexRead {
   readonly #space: IndexedKeyspace
   readonly #index: DeclaredIndex
@@ -98,7 +101,7 @@ export class IndexRead {
       hits = sortHits([...hits, ...found.filter(isWanted)], bounds).slice(0, count)
       if (positions.length < limit) break
       rest = boundsAfter(rest, positions.at(-1)!)
-      // A row that was placed beyond the entries read so far may still be preceded by others.
+      // If the last hit sorts after the entries read so far, unread entries may still come before it, so keep reading.
       if (hits.length === count && !isWithin(rest, hits.at(-1)!.position)) break
     }
     return hits

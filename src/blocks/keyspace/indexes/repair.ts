@@ -54,7 +54,7 @@ export class Repair {
     const { context, layout, name } = this.#space
     const left = new Set<Binary>()
     await context.store.syncChangeMarks?.(name, this.#call.options())
-    // Marks come first, because another process may turn a mark into a pending entry.
+    // Change marks are scanned before pending entries, because another process may turn a mark into a pending entry.
     const prefixes = [layout.mark(''), ...indexes.map((index) => layout.entry(slotOf(index.name, PENDING)))]
     for (const prefix of prefixes) {
       for await (const keys of this.keysUnder(prefix)) {
@@ -111,7 +111,9 @@ export class Repair {
     }
   }
 
-  /** Handles the mark without a key, which means that any row may have been written. */
+  /**
+   * Verifies every row. This handles the change mark with an empty key, which means that any row may have been written.
+   */
   async #verifyAll(left: Set<Binary>): Promise<void> {
     const { context, layout } = this.#space
     const key = layout.mark('')

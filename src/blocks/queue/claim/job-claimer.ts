@@ -31,8 +31,8 @@ import { WorkFinder } from './work-finder.ts'
 const NOTICES_PER_CLAIM = 64
 const ROWS_PER_CLAIM = limits.claimRowsMax - NOTICES_PER_CLAIM
 /**
- * A turn (a key's position in the round-robin order) that starts no job uses no slot, so the claim after such turns
- * requests up to this many rows.
+ * A claimed turn (a key's position in the round-robin order) may start no job, and then uses no concurrency slot. After
+ * such claims, the next one requests more rows than there are free slots, up to this many.
  */
 const SURPLUS_TURNS_MAX = 64
 
@@ -82,7 +82,7 @@ export class JobClaimer {
   readonly #returning: BackgroundTask
   /** Whether jobs with a key are claimed before those without one. It alternates, so that neither kind starves. */
   #turnsFirst = false
-  /** Whether the last claim has left notices. */
+  /** Whether the last claim left notices unclaimed. A notice is a row that says that a key has a new job. */
   #hasNotices = false
   /** Consecutive claims whose turns started no job. */
   #wastedClaims = 0
@@ -107,12 +107,14 @@ export class JobClaimer {
     return this.#finder.isEmpty && !this.#keys.hasTurns
   }
 
-  /** Whether `claim` has something to do even without a free slot: keys are waiting for their place in the order. */
+  /**
+   * Whether `claim` has work even without a free slot: some job keys still have to be put into the round-robin order.
+   */
   get hasKeysToQueue(): boolean {
     return this.#keys.hasTurns || (this.#hasNotices && !this.#writer.isPaused)
   }
 
-  /** Call this for a row that this worker puts, so that it need not wait for its watch. */
+  /** Call this for each row that this worker writes, so that the worker need not wait for its watch to report it. */
   noticeWritten(key: Uint8Array): void {
     this.#finder.noticeWritten(key)
     if (kindOf(key) === 'next') this.#finder.expectWork()
@@ -132,7 +134,7 @@ export class JobClaimer {
         options,
       )
       if (result.committed) return { isAdded: true, claimed: writer.claimed(attempt, stored, result.version) }
-      // The next claim finds the same mismatch, and reports an error in repairing it.
+      // An error can be ignored here: the next claim finds the same mismatch, handles it again, and reports any error.
       void writer.refused(attempt, result.found).catch(() => undefined)
       return {}
     } catch (error) {
@@ -251,7 +253,10 @@ export class JobClaimer {
     return concatBytes([this.#into(attempt, kind), key.subarray(rowKey(this.#options.queue, kind).length)])
   }
 
-  /** Tells the finder what was claimed. If more is waiting, returns the position up to which the claim has taken all. */
+  /**
+   * Tells the finder what was claimed. If more rows are waiting, returns the queue position up to which all are
+   * claimed.
+   */
   #record({ selections }: ClaimRequest, selected: readonly Selected[]): ReturnType<typeof positionOf> {
     const hasKeys = kindOf(selections[0]!.sources[0]!.prefix) === 'new'
     const [notices, work] = hasKeys ? selected : [undefined, selected[0]]
@@ -264,11 +269,11 @@ export class JobClaimer {
     )
     const last = work.rows.at(-1)?.key
     const position = work.mayHaveMore && last !== undefined ? positionOf(last) : undefined
-    // The turns of the same priority as a claimed job are not ordered against it.
+    // A job without a key has no order relative to the turns of its priority, so it sets no limit on their due time.
     return position && kindOf(last!) === 'job' ? { ...position, dueAt: Number.POSITIVE_INFINITY } : position
   }
 
-  /** Starts the claimed jobs, and returns those that are not due or have no slot. */
+  /** Starts the claimed jobs, and requeues those that are not due or have no free slot. */
   async #startJobs(attempt: ClaimAttempt, rows: readonly StoredRow[], budget: Budget): Promise<void> {
     const nowMs = this.#context.runtime.clock.wallMs()
     const [returned, malformed]: [StoredRow[], MalformedRow[]] = [[], []]

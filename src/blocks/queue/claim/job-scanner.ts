@@ -64,7 +64,10 @@ export class JobScanner {
   readonly #heads = new Map<number, Uint8Array>()
   #fullScanAtMs = Number.NEGATIVE_INFINITY
 
-  /** With a breaker it skips the retries that are held back, and later scans begin after them. */
+  /**
+   * With `breaker`, the scanner skips the retries that the circuit breaker holds back, and later scans begin after
+   * them.
+   */
   constructor(context: BlockContext, queue: string, kind: 'job' | 'next', breaker?: CircuitBreaker) {
     this.#context = context
     this.#queue = queue

@@ -46,7 +46,7 @@ interface Dependencies {
   readonly beginCheck?: () => (() => void) | undefined
 }
 
-/** A source of a claim, whose `into` the claim supplies. */
+/** A range of rows to claim from. The claimer adds the destination prefix, `into`. */
 export type Source = Omit<ClaimSource, 'into'> & { readonly kind: 'job' | 'next' }
 
 /** The rows that a scan has found and that have not been claimed yet. */
@@ -107,8 +107,9 @@ export class WorkFinder {
     if (this.#hasBacklog && !writer.isPaused && !breaker.isOpen && !this.#jobs.isFullScanDue) return true
     const onEmpty = this.#dependencies.beginCheck?.()
     if (onEmpty !== undefined) this.#requestFullCheck()
-    // The watch would miss a change between the scan and the cursor, so the cursor is read first if the scan is likely
-    // to be empty. After a wake-up the scan usually finds a job, so the cursor is left to the next scan.
+    // A watch starts at a cursor, and would miss a change made between the scan and a later cursor. So the cursor is
+    // read before a scan that is likely to be empty. After a wake-up the scan usually finds a job, and that read is
+    // skipped.
     const wasWoken = this.#isWoken
     this.#isWoken = false
     const expectsWork = wasWoken ? this.#emptyScans <= EMPTY_SCANS_MAX : this.#emptyScans === 0
@@ -150,7 +151,7 @@ export class WorkFinder {
     const sources: Source[] = []
     const add = (kind: Source['kind'], from: Uint8Array, to: string): void =>
       void sources.push({ kind, prefix: rowKey(queue, kind), from, to: utf8(to) })
-    // A priority that was never seen is claimed without regard to the due time. The claimer returns what is not due.
+    // Jobs of a priority that no scan has seen are claimed whatever their due time. The claimer requeues those not due.
     const addUnknown = (highest: number, above: number): void => {
       if (highest <= above || !this.#hasBacklog) return
       for (const kind of kinds)
@@ -165,7 +166,8 @@ export class WorkFinder {
         const head = (kind === 'job' ? this.#jobs : this.#turns).headOf(priority)
         const end = encodePosition({ id: '', priority, dueAt: nowMs + 1 })
         if (!isNamed) add(kind, head.subarray(rowKey(queue, kind).length), end)
-        // These rows are due although their time is ahead of this clock.
+        // Name rows individually if the range above does not cover them. A job without a delay is due even if its
+        // timestamp is ahead of this process's clock.
         for (const row of found[kind]) {
           if (row.priority !== priority || !(isNamed || row.dueAt > nowMs)) continue
           const suffix = row.key.subarray(rowKey(queue, kind).length)
@@ -194,7 +196,7 @@ export class WorkFinder {
     }
   }
 
-  /** Ends the backoff of a worker that others kept beating to the work. */
+  /** Resets the backoff that grew while other workers kept claiming the jobs first. */
   foundWork(): void {
     this.#emptyScans = 0
     this.#emptyWakeUps = 0

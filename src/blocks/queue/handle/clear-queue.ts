@@ -85,7 +85,10 @@ async function cancelAll(target: Target, all: readonly Uint8Array[], options?: C
   return count
 }
 
-/** Two jobs of one debounce key need separate commits, because each decides by the other which rows to delete. */
+/**
+ * Returns the leading endings that can share a commit. Two jobs of one debounce key cannot, because the rows that each
+ * one deletes depend on whether the other still exists.
+ */
 function firstBatchOf(endings: readonly Ending[]): readonly Ending[] {
   const fitting = endings.slice(0, countThatFits(endings))
   const compared = new Set<string>()
@@ -109,7 +112,8 @@ export async function removeQueue({ context, queue }: Target, options?: CallOpti
       'stop its producers, call clear(), and wait for the running jobs',
     )
   }
-  // Keys may have left state rows, which have to go before their range can be compared as empty. A slot belongs to a job.
+  // Job keys may have left state rows, which must be deleted before the commit can require an empty range. Any other
+  // row here, including a concurrency slot, means that a job exists.
   const leftovers: Uint8Array[] = []
   for await (const page of pagesOfKeys(context, partRange(queue, 'group'), options)) {
     if (page.some((key) => !text(key).endsWith(`\0${Section.state}`) || positionOf(key) !== undefined))

@@ -21,7 +21,9 @@ const JOBS_PER_READ = 32
 const PAGE_COST_MAX = 20_000
 const COST_PER_JOB_READ = 20
 const BYTES_PER_COST = 500
-/** Allows for clocks that differ. The state of the job decides. */
+/**
+ * A margin for clock skew when rows are filtered by the due time in their key. The job's state is checked afterwards.
+ */
 const CLOCK_MARGIN_MS = 1_000
 
 export interface ListJobsOptions extends CallOptions {

@@ -40,7 +40,7 @@ export const groupJobKey = (
 export const slotKey = (queue: string, hash: string, slot: number): Uint8Array =>
   groupKey(queue, hash, `${Section.slots}\0${slot}`)
 
-/** Asks a worker to look at a key that has a new job. All adds of a key write the same row. */
+/** Writes a notice: a row that tells the workers that a key has a new job. All adds for one key write the same row. */
 export const putNotice = (queue: string, hash: string): Operation => ({
   kind: 'put',
   key: rowKey(queue, 'new', hash),

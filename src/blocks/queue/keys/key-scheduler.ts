@@ -107,7 +107,8 @@ export class KeyScheduler {
       free: writer.isPaused ? 0 : free,
       nextMoment: () => nextMoment(this.#context.runtime),
     })
-    // One claimed row of a key is deleted with its plan. That row covers the others, so they can go in any commit.
+    // A key may have several `taken` rows. The first is deleted in the commit of the key's plan. Until then it keeps
+    // the key from being lost, so the other rows can be deleted in any commit.
     const units = plans.flatMap(({ hash, ...plan }): Unit[] =>
       [...this.#taken.get(hash)!].map((key, at) => {
         const { started, comparisons, operations } =
@@ -181,7 +182,8 @@ export class KeyScheduler {
     } catch (error) {
       if (hasFailed(error)) throw error
       const [written] = await writer.findWritten(attempt)
-      // A commit that starts no job leaves no label. Planning its turns again is harmless.
+      // A commit that starts no job writes no labelled row, so its outcome stays unknown. Planning its turns again is
+      // harmless.
       if (written === undefined) throw error
       for (const job of jobs) start(writer.claimed(attempt, job, written.version))
     }
@@ -215,8 +217,8 @@ export class KeyScheduler {
 }
 
 /**
- * Writes the turn of a delayed job again if it was claimed before its time. Only these turns have the order 0. The plan
- * cannot replace them, because it reads just the head of the key.
+ * Writes the turn of a delayed job again if it was claimed before its due time. Such turns are the only ones with
+ * `order` 0. The plan cannot recreate them, because it reads only the first jobs of the key.
  */
 function restoreIfEarly(queue: string, taken: Uint8Array, nowMs: number): Operation[] {
   const turn = positionOf(taken)

@@ -13,7 +13,10 @@ import type { Group, GroupState } from './read-group.ts'
  * head start is bounded, so that a stream of new keys cannot starve the others.
  */
 const HEAD_START_MS = 60_000
-/** How often a key is checked whose next job has a higher priority than the turns that its running jobs will write. */
+/**
+ * The polling interval for a key whose next job has a higher priority than its running jobs. The turns that those jobs
+ * write when they end have their own, lower priority, and would delay the next job.
+ */
 const PRIORITY_POLL_MS = 1_000
 const HELD_BACK_POLL_MS = { min: 1_000, max: 60_000 } as const
 
@@ -73,7 +76,8 @@ export function planTurns(input: PlanInput): GroupPlan[] {
       contenders.set(visit, { place: placeOf(visit, priority, input.nextMoment), jobs, count: 0 })
       return true
     }
-    // The key is queued already. Its turn is written again, because another worker may have claimed it and missed this job.
+    // The key already has a turn in the queue. That turn is written again, because another worker may have claimed it
+    // without seeing the new job.
     plans.push({
       hash: visit.group.hash,
       started: [],

@@ -10,12 +10,15 @@ import { CONCURRENCY_MAX } from './key-limits.ts'
 /** Keeps the jobs that one key starts at once within one commit. */
 const JOBS_MAX = 24
 const BYTES_MAX = 400_000
-/** Further slots are read by a request of their own. Otherwise jobs, which may be large, would fill the room for them. */
+/**
+ * The most slot rows that the first page allows for; further slots are read by a separate request. With a larger page,
+ * a key with few occupied slots would return many job rows instead, and those may be large.
+ */
 const SLOTS_PER_PAGE = 16
 
 /** The row of a key that has work. It is stored as JSON, so the field names are fixed. */
 export interface GroupState {
-  /** The turn that represents the key in the round-robin order. Other turns of the key yield to it. */
+  /** The turn that represents the key in the round-robin order. Any other turn of the key is redundant. */
   readonly turn?: Position | undefined
   /** The earliest time at which the rate limit allows another attempt. */
   readonly nextAt?: number | undefined
@@ -123,7 +126,8 @@ function decodeState({ value }: StoredRow): GroupState {
   try {
     return { ...(JSON.parse(text(value)) as GroupState) }
   } catch {
-    // The state only paces the key. Its jobs and slots have rows of their own, and the next write replaces it.
+    // A malformed state can be ignored, because it only affects when the key is served. The key's jobs and slots have
+    // rows of their own, and the next write replaces the state.
     return {}
   }
 }

@@ -56,7 +56,10 @@ export async function readHeld(
   )
 }
 
-/** Most ids contain the position of their job. The others have a locator, at the latest since their handover. */
+/**
+ * Reads the `run` row of each ticket. Most job ids contain the position of their job. For the others, a locator row
+ * holds the position; it is written at the latest when the job is handed to the remote worker.
+ */
 async function readRunRows(
   { context, queue }: QueueRef,
   tickets: readonly JobTicket[],

@@ -70,7 +70,7 @@ class JobDispatcher {
   readonly #context: BlockContext
   readonly #options: DispatcherOptions
   readonly #where: string
-  /** A session of its own, so that no lease is kept alive once the dispatcher has stopped. */
+  /** The dispatcher has its own session, so that no lease is kept alive once it has stopped. */
   readonly #session: ClaimSession
   readonly #slots = new ConcurrencySlots(0)
   readonly #claimer: JobClaimer
@@ -210,7 +210,8 @@ class JobDispatcher {
       this.#failure = undefined
     } catch (error) {
       this.#failure = { error }
-      // A long poll waits out a transient error, and gets it only if it lasts.
+      // After a transient error the polls keep waiting. They receive the error only if it persists until their wait
+      // ends.
       if (!isTransient(error)) this.#fail(error)
       throw error
     } finally {

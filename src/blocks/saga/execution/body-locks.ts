@@ -13,8 +13,8 @@ export interface LockEvents {
 const abandoned = Symbol('abandoned')
 
 /**
- * The locks that one run of a saga function takes around its steps. The function never returns from a step once the run
- * has ended or its branch has lost, so such a lock is released from here.
+ * The locks that one run of a saga function takes around its steps. A step never returns once the run has ended or its
+ * branch has lost a race. The function then cannot release its lock, so this class does.
  */
 export class BodyLocks {
   readonly #runtime: BlockRuntime

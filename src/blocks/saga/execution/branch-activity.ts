@@ -3,11 +3,14 @@ import { type Branch, hasLost, isRacing, type PendingCall, withOuter } from './c
 /** How long a race waits for a branch that runs code other than steps. */
 const ACTIVE_MS_MAX = 5_000
 /**
- * The limit before the branch's first event. It is shorter because the branch may await a promise that a rival
- * resolves.
+ * Replaces `ACTIVE_MS_MAX` before the branch's first event. It is shorter because the branch may await a promise that
+ * another branch of the race resolves.
  */
 const FIRST_MS_MAX = 1_000
-/** The limit for a branch that may only be awaiting a step that began outside its race, which cannot be detected. */
+/**
+ * Replaces `FIRST_MS_MAX` while a step that began outside the race is pending. The branch may simply be awaiting that
+ * step, and there is no way to detect whether it is.
+ */
 const AMBIGUOUS_MS_MAX = 250
 
 interface Activity {

@@ -96,7 +96,8 @@ export class CompletionOrder {
   #add(call: PendingCall, completion: Completion): void {
     this.#lastRank = Math.max(this.#lastRank, completion.rank)
     const { branch, handler } = call.frame
-    // An undecided race has its own order. Losing branches and handlers are not replayed to their ends.
+    // Three kinds of steps are not ordered here. Those in an undecided race are ordered by `RaceTimeline`. Those in a
+    // losing branch or inside a handler may not be called again on replay.
     if (handler === undefined && !isRacing(branch) && !hasLost(branch))
       this.#completions.set(call, completion)
   }

@@ -4,7 +4,10 @@ import type { Timer } from '../../../runtime/runtime.ts'
 import type { BlockRuntime } from '../../core/block-context.ts'
 import { HANDLER_BACKOFF } from '../../core/failure-policy.ts'
 
-/** A saga that holds a lock stays in its worker for a wait of this length, which covers every retry. */
+/**
+ * The longest wait that is allowed while a saga holds a lock. The saga is not suspended during it. It exceeds the
+ * longest default backoff, so that steps inside a lock can be retried.
+ */
 const LOCKED_WAIT_MS_MAX = HANDLER_BACKOFF.maxMs + 1
 
 /** The outcome of one run of a saga function. */
@@ -104,8 +107,8 @@ export class InFlight {
   returned(result: unknown): void {
     this.#ended ??= { kind: 'returned', result }
     this.settle()
-    // A timer would cost a millisecond. It is needed only if there are waits, because those that are due must end
-    // first.
+    // End the run early if nothing is pending, because the timer of `settle` costs a millisecond. That timer is needed
+    // only if there are waits, because those that are due must end first.
     this.#runtime.soon?.(() => {
       const { locks, raceWaits } = this.#dependencies
       if (

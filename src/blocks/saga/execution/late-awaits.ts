@@ -42,5 +42,8 @@ function markHandled(promise: Promise<unknown>): void {
   if (!derived.has(promise)) derived.add(promise.catch(awaitedLater))
 }
 
-/** Discards nothing: the failure of the step was logged, and the function gets it when it awaits the promise. */
+/**
+ * A rejection handler that only marks a promise as handled. No error is lost: the failure of the step was logged, and
+ * the saga function gets it when it awaits the promise.
+ */
 export function awaitedLater(): void {}

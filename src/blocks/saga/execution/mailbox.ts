@@ -92,8 +92,8 @@ export class Mailbox {
     if (source === undefined) return undefined
     // A message without a time meets every deadline.
     let sentAtMs = Math.min(source.sentAt ?? this.#journal.run.startedAt, this.#nowMs())
-    // Regardless of its sender's clock, a message was not sent after those that arrived later. The end of a child saga
-    // is exempt, because it may be delivered late.
+    // Correct for clock skew: a message counts as sent no later than the messages that arrived after it. Messages that
+    // report the end of a child saga are not used for this, because they may be delivered late.
     for (const later of messages.slice(position + 1)) {
       if (!later.name.startsWith('\0')) sentAtMs = Math.min(sentAtMs, later.sentAt ?? sentAtMs)
     }

@@ -55,7 +55,10 @@ export class RaceTimeline {
   readonly #inFlight: InFlight
   readonly #dependencies: Dependencies
   readonly #waiters = new Map<Waiter, () => void>()
-  /** Handlers that are running. Their end will count as `lagMs` earlier, so later events wait for that long. */
+  /**
+   * The handlers that are running. The end of each will be backdated by its `lagMs`, so other events are held back for
+   * that long in case it comes before them.
+   */
   readonly #running = new Set<{ readonly lagMs: number }>()
   #writes = 0
   #isScheduled = false
@@ -176,8 +179,8 @@ export class RaceTimeline {
       return this.whileWriting(readInbox)
     }
     this.#clockMs = Math.max(this.#clockMs, next.atMs)
-    // Lag matters only while a rival is overdue. Otherwise the ordinary delay of waking up would add up, and postpone
-    // deadlines.
+    // Lag is carried over to the next step only while another branch has an overdue event. Otherwise ordinary wake-up
+    // delays would accumulate as lag, and postpone deadlines.
     if (!others.some(({ realMs }) => realMs <= nowMs)) this.#lag = 0
     else this.#lag = next.waiter.kind === 'ended' ? (next.lagMs ?? 0) : 'catching-up'
     this.#resume(next.waiter)

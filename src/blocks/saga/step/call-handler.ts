@@ -47,7 +47,7 @@ export function callHandler<Result>(
   return inSpanOf(context, call.trace, call.span, async (span) => {
     span?.setAttribute('dure.attempt', call.attempt)
     const called = await callWithTimeout(context, claimed, run, call)
-    // Describing the thrown value first makes one with hostile getters safe to record.
+    // The error is rebuilt from its details, so that a thrown value whose getters throw cannot break the tracer.
     if (span !== undefined && 'error' in called)
       recordError(span, errorFromDetails(errorDetails(called.error)))
     return called

@@ -104,7 +104,7 @@ export function jobsStep(
       return withStore(scheduler, () => conclude(scheduler, source, record.jobs!))
     })
     const ended = scheduler.journal.steps.get(name)!
-    // The run does not end before this. After a crash, the rows are deleted with the saga.
+    // Not awaited, but the run stays open until it has finished. After a crash, the rows are deleted with the saga.
     void withStore(scheduler, () =>
       closeFanOut(scheduler.context.store, fanOutOf(scheduler, ended.jobs!), ended.jobs!.outcomes === 'rows'),
     )

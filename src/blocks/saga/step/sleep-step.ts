@@ -22,7 +22,8 @@ export async function sleepStep(
     end: {},
     endedAt: record.untilMs!,
   })
-  // A replay must know whether the sleep ended out of order, and whether a branch that loses later got past it.
+  // The end is stored only if a replay needs it: to know that the sleep ended out of order, or that a branch got past
+  // the sleep before it lost its race.
   if (frame.branch !== undefined || ended.rank !== undefined)
     await scheduler.write(() => scheduler.journal.write(name, ended))
 }

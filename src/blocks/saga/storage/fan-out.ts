@@ -56,8 +56,8 @@ export function parseCallback(callback: string): FanOutId & { readonly index: nu
 }
 
 /**
- * The row that makes the workers of a saga collect outcomes from a queue. It is filed as an inbox with an empty id,
- * because they watch the inboxes anyway.
+ * The key of the row that tells the workers of a saga to collect outcomes from a queue. It is stored among the inboxes,
+ * under an empty saga id, because the workers already watch that range.
  */
 export const sourceKey = (saga: string, queue = ''): Uint8Array => rowKey(saga, 'in', '', queue)
 

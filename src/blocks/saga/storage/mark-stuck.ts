@@ -33,7 +33,7 @@ function readableRun(stored: { readonly value: Uint8Array }): RunRecord | undefi
   try {
     return readRun(stored, 'the saga')
   } catch {
-    // This is the error that the caller reports. The row stays as it is, for the operator.
+    // The caller already reports this error. The malformed row is left unchanged, so that an operator can repair it.
     return undefined
   }
 }

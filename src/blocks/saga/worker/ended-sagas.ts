@@ -159,7 +159,7 @@ export class EndedSagas {
     let mayHaveFanOuts = false
     for await (const row of store.range(logRange(this.#saga, id))) {
       steps.push({ kind: 'delete', key: row.key })
-      // A search of the bytes also works for a malformed row.
+      // Search the raw text instead of parsing it, so that a malformed row does not stop the removal.
       mayHaveFanOuts ||= text(row.value).includes('"jobs":{')
     }
     let queueRow = { key, version }

@@ -5,7 +5,10 @@ import type { Journal } from '../storage/journal.ts'
 
 /** A function that waits for this long outside any step gives up its concurrency slot. */
 const IDLE_MS = 5_000
-/** The limit for a replay that registers compensations, which hangs until its timeout if the code has lost one. */
+/**
+ * Replaces `IDLE_MS` for a replay that only registers compensations. If the code no longer registers one of them, that
+ * replay hangs until its timeout.
+ */
 const REPLAY_IDLE_MS = 100
 
 /**

@@ -26,7 +26,7 @@ import { SagaTask } from './saga-task.ts'
 
 /** No row changes when the worker of a pending result dies, so its session is polled. */
 const PENDING_POLL_MS = 1_000
-/** The longest pause after a conflict with another worker, which leaves the collection to that one. */
+/** The longest pause after a conflict with another worker. Pausing lets that worker continue the collection alone. */
 const CONFLICT_PAUSE_MS_MAX = 200
 const REPORTED_MAX = 10_000
 
@@ -183,7 +183,8 @@ export class JobCollector {
       ).committed
     )
       return true
-    // Usually the saga has closed the fan-out already.
+    // The state row has changed, usually because the saga has closed the fan-out. Then only the last row is left to
+    // delete.
     return (
       (await readState(store, fanOut)) === undefined && (await store.commit({ operations: last })).committed
     )

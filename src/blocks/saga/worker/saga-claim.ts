@@ -56,7 +56,10 @@ export class SagaClaim implements ClaimedSaga {
     this.#slot.resolve()
   }
 
-  /** Called when the worker has stopped running the saga. A release that is in flight ends the claim instead. */
+  /**
+   * Called when the worker has stopped running the saga. It does nothing while `release` is in flight, which ends the
+   * claim itself.
+   */
   end(): void {
     if (this.#isReleasing) return
     this.#job.signal.removeEventListener('abort', this.#onLost)

@@ -199,8 +199,8 @@ export class SagaRunner {
         {
           signal,
           onFailure: (error) => {
-            // The claim would block other workers, but a worker that is disposed must not wait for a permanent error to
-            // be fixed.
+            // Keep retrying, because this worker's claim keeps other workers from running the saga. But a worker that
+            // is shutting down must not wait for a permanent error to be fixed.
             if (isLost(error) || (this.#isStopped && !isTransient(error))) throw error
             known = undefined
             return this.#writing.failed(error)

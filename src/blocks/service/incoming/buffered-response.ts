@@ -58,8 +58,8 @@ export class BufferedResponse {
       headersSent: { configurable: true, get: () => this.#head !== undefined },
       writableEnded: { configurable: true, get: () => this.#hasEnded },
     })
-    // A handler that has not begun to respond when its caller disconnects still can, and the retry needs that response.
-    // One that has begun may stop early, and a truncated body must not be replayed.
+    // If the caller disconnects before the handler has begun to respond, the handler can still produce a full response,
+    // which the retry needs. If it has begun, it may stop early, and a truncated body must not be replayed.
     response.once('close', () => {
       if (this.#head !== undefined) this.#giveUp(unreplayableBecause.interrupted)
     })

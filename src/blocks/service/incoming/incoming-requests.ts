@@ -107,7 +107,8 @@ export class IncomingRequests {
         'idempotent-mounted-twice',
         'it is mounted twice on a route, and only the options of the first instance apply; mount it once per route',
       )
-      // The first instance cannot distinguish the callers that this one would, so it must not replay the response.
+      // Only this second instance of the middleware has `callerOf`. The first one cannot distinguish those callers, so
+      // it must not replay the response.
       if (options.callerOf != null && !outer.isScoped) outer.isUnidentified = true
       await responder.run(false)
       return undefined

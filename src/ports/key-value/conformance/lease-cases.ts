@@ -178,7 +178,7 @@ export const leaseCases: readonly ConformanceCase[] = [
         await context.abandon!(holder)
         expectEqual((await other.get(key('a'))).value, one, 'the value just after the crash')
         await eventually(context, 'the key is deleted', async () => !(await other.get(key('a'))).exists)
-        // At the crash, the last keep-alive was at most slightly older than a third of the time to live.
+        // Keep-alives are sent every third of the time to live, so well over half of it was left at the crash.
         const outlivedMs = clock.nowMs() - diedMs
         expectTrue(
           outlivedMs >= ttlMs / 2,

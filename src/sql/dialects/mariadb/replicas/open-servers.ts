@@ -68,7 +68,7 @@ export function routedPool(
   }
   return delegateConnections(pool, connect, (statement) => {
     if (!servers.onlyReads(statement.text)) return undefined
-    // Replicas refuse a read that turns out to write.
+    // A statement that looks read-only may turn out to write. The replica refuses it, and it is sent to the primary.
     return servers
       .query(statement)
       .catch((error) => (isReadOnly(error) ? write(statement) : Promise.reject(error)))

@@ -16,7 +16,7 @@ export interface UrlPool {
 /** One host with one way to secure the connection. */
 interface Route extends TlsStep {
   readonly url: string
-  /** Counts the entries of the host list; `prefer-standby` lists each host twice. */
+  /** The index of this entry in the list of hosts to try. With `prefer-standby`, that list has each host twice. */
   readonly host: number
   /** The `target_session_attrs` that the server must match. */
   readonly wanted: string | undefined

@@ -32,7 +32,11 @@ export class PostgresServers extends ReplicatedServers<PoolClient, PostgresServe
   #keepsPrepared = true
   #configured: PoolClient | undefined
 
-  /** With `max: 1`, a pool of pg runs every statement on the same connection, so a setting applies to later reads. Replicas lack it, so the primary answers until that connection ends. */
+  /**
+   * Pins reads to the primary after a statement has changed a session setting, until that connection ends. This applies
+   * to a pool with `max: 1`, where pg runs every statement on the same connection, so the application can expect the
+   * setting to affect later reads. Replica connections do not have the setting.
+   */
   recordStatement(client: PoolClient, text: string): void {
     if (this.all[0]!.pool.options.max !== 1) return
     if (client === this.#configured || !SESSION_SETTING.test(text)) return

@@ -29,7 +29,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   row_security: 'off',
   // Guards against a transaction that the application left open.
   lock_timeout: '10s',
-  // One shard is idle while the other works. Keepalives release the locks of a mover whose machine is gone.
+  // No timeouts apply, because one shard is idle while the other works. Instead, TCP keepalives release the locks if
+  // the machine that runs the move has died.
   statement_timeout: '0',
   idle_in_transaction_session_timeout: '0',
   tcp_keepalives_idle: '30',
@@ -48,7 +49,7 @@ export const sqlRunner =
   async (text, values = []) =>
     [await client.query({ text, values, types: STRING_PARSERS })].flat().at(-1)!.rows
 
-/** For the current transaction only, which also works behind a pooler. */
+/** Applies settings to the current transaction only, so that it also works behind a connection pooler. */
 export async function applySettings(
   runSql: RunSql,
   settings: Readonly<Record<string, string>>,
