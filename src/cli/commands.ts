@@ -76,7 +76,7 @@ const groups: Readonly<Record<string, readonly LoadModule[]>> = {
     async () => (await import('./maelstrom/maelstrom-command.ts')).addMaelstromCommand,
     async () => (await import('./conformance/conformance-command.ts')).addConformanceCommand,
   ],
-  // Last, because it completes only the commands that have already been added.
+  // This module comes last, because shell completion covers only the commands that have already been added.
   'More:': [async () => (await import('./completion/complete-command.ts')).addCompleteCommand],
 }
 

@@ -10,11 +10,11 @@ const readBy: Readonly<Record<string, RegExp>> = {
 
 export const helpConfiguration: HelpConfiguration = {
   showGlobalOptions: true,
-  // Nearly every command has options, and the marker would widen the column by ten characters.
+  // Omit `[options]`: nearly every command has options, and the marker would widen the column by ten characters.
   subcommandTerm: (command) => new Help().subcommandTerm(command).replace(' [options]', ''),
   visibleGlobalOptions(command: Command) {
     const used = storeFlagsUsedBy(command)
-    // A command that only groups others leaves the list to them.
+    // The help of a command that only groups subcommands lists no global options. Each subcommand lists its own.
     if (used === undefined) return []
     const hidden = ['version', ...storeFlags.filter((flag) => !used.includes(flag))]
     const all = Object.assign(new Help(), { showGlobalOptions: true }).visibleGlobalOptions(command)

@@ -54,7 +54,7 @@ export async function createProgram(
 
 /** Loads every command and returns their index. The build stores it in the package. */
 export function indexCommands(): Promise<CommandIndex> {
-  // Defining a command uses nothing else of the context.
+  // A stub is enough, because defining a command uses no other part of the context.
   const context = { shell: { stdout: {} }, styles: {} } as CommandContext
   return addCommands(emptyProgram(context, '', []), context, [])
 }
@@ -130,7 +130,7 @@ function reportError(context: CommandContext, args: readonly string[], error: un
     const { code, outcome, retryable } = isForeseen
       ? error
       : { code: 'internal', outcome: 'unknown', retryable: false }
-    // Not through `say`, whose redaction could break the JSON.
+    // Write the error directly and not through `say`, whose password redaction could break the JSON.
     const message = redactPasswords(String((error as Error)?.message ?? error))
     context.shell.stderr.write(`${JSON.stringify({ error: { code, outcome, retryable, message } })}\n`)
     return

@@ -19,9 +19,9 @@ export type StoreFlag = (typeof storeFlags)[number]
 /** How a command treats each store flag. A flag that is in neither list is refused. */
 interface Rule {
   readonly uses: readonly StoreFlag[]
-  /** Ignored with a warning, because the result is right without them. */
+  /** Flags that are ignored with a warning, because the command's result is correct without them. */
   readonly harmless: readonly StoreFlag[]
-  /** Follows the name of the command in a refusal. */
+  /** What the command does. The error message for a rejected flag prints it after the command's name. */
   readonly does: string
   /** Replaces the default advice, "omit --flag". */
   readonly advice?: Partial<Record<StoreFlag, string>>
@@ -55,7 +55,7 @@ const local: Rule = {
 }
 const wholeLocal: Rule = { ...local, does: 'works on all nodes of a local cluster' }
 const localNodes: Rule = { ...local, uses: [...LOCAL, 'node'] }
-/** The argument names the node. */
+/** For commands whose argument names the node. */
 const oneNode: Rule = { ...local, uses: ['directory'], harmless: [...local.harmless, 'base-port', 'node'] }
 const linkPair: Rule = {
   uses: ['certificates', 'base-port'],
@@ -97,7 +97,7 @@ type RuleOf = Rule | ((own: Record<string, unknown>, operands: readonly string[]
 const all = (rule: Rule, names: string): Record<string, Rule> =>
   Object.fromEntries(names.split(/,\s+/).map((name) => [name, rule]))
 
-/** Every command has an entry: a test compares them with the program. */
+/** The rule of each command. A test checks that every command of the program has an entry. */
 export const rules: Readonly<Record<string, RuleOf>> = {
   ...all(
     anyStore,
@@ -218,7 +218,8 @@ export function checkStoreFlags(context: CommandContext, command: Command, args:
     else if (flag === 'certificates' && other === undefined && rule.uses.includes('connect'))
       warn(flag, 'it applies only with --connect')
   }
-  // Commands for a local cluster only, such as `down`, are not ambiguous.
+  // A directory with both an embedded store and a local cluster is ambiguous only for commands that can open either.
+  // Commands such as `down` apply only to a local cluster.
   const opensEither = rule.uses.includes('etcd') || rule === backup
   if (opensEither && other === undefined) requireOneStore(program.opts().directory)
 }

@@ -32,7 +32,10 @@ import { createNodeRuntime } from '../../runtime/node/node-runtime.ts'
 import { newClusterId, writeClusterFile } from '../cluster/cluster-file.ts'
 import { layoutOf } from '../cluster/layout.ts'
 
-/** After these errors, another attempt could not use the tables, or the disk needs the space. */
+/**
+ * After these errors the partial tables are removed even with `resume`: either another attempt could not use them, or
+ * the disk is full and needs the space.
+ */
 const FINAL_ERRORS: ReadonlySet<string> = new Set(['corrupt', 'comparison-failed', 'disk'])
 
 /** `embedded` for a directory that `open({ directory })` opens; otherwise a cluster for `dure up --directory`. */
@@ -48,16 +51,16 @@ export interface CreateOptions {
   readonly chunks: (node: RestoreTarget) => AsyncIterable<readonly Row[]>
   readonly lacksExpiryIndex?: boolean
   readonly signal: AbortSignal
-  /** Keeps the tables after an interruption, and continues in those that an earlier attempt left. */
+  /** If set, an interrupted attempt keeps its tables, and the next attempt resumes writing to them. */
   readonly resume?: {
-    /** Called synchronously before anything is written. It must remove the tables that cannot be continued. */
+    /** Called synchronously before anything is written. It must remove the tables that cannot be resumed. */
     readonly prepare: (staging: string, nodes: readonly RestoreTarget[]) => void
-    /** Called for each row that is not written again. */
+    /** Called for each row that an earlier attempt has already written, and that is therefore skipped. */
     readonly onKept: (row: Row) => void
   }
   /** Checks the closed tables of a node. */
   readonly verify?: (node: RestoreTarget, tables: string, abort: (error: Error) => void) => Promise<void>
-  /** The last step before the directory can be opened. */
+  /** Runs as the last step before the directory becomes usable. */
   readonly beforeFinish?: () => Promise<void>
   /** Called if the disk fails or fills up. The partial output has been removed, and the process must exit. */
   readonly onDiskFailure: (error: Error) => void
@@ -82,7 +85,8 @@ export interface CreatedStore {
  */
 export async function createStore(options: CreateOptions): Promise<CreatedStore> {
   const { into } = options
-  // The caller's check may have been long ago, and an error below removes everything in the directory.
+  // Check again that the directory is empty: the caller may have checked long ago, and the cleanup after an error
+  // removes everything in it.
   if (options.resume === undefined) requireEmpty(into, options.purpose)
   const isNew = !existsSync(into)
   // An error on the table's thread has no caller to reject, so clean up and let the process exit.

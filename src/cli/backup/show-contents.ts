@@ -26,7 +26,7 @@ const columns = (...titles: readonly string[]): Column[] =>
 
 /** The tables of keyspaces and blocks, each between blank lines. Empty for a backup that has neither. */
 export function contentsText({ keyspaces, keyspaceCount, blocks }: BackupContents, style: Style): string {
-  // If not all fit, prefer incomplete keyspaces, then those that were created with settings.
+  // If the table cannot show all keyspaces, prefer incomplete ones, then those that were created with settings.
   const rank = ({ consistency, kind }: BackedUpKeyspace): number =>
     consistency === 'incomplete' ? 0 : kind === 'strong' ? 2 : 1
   const chosen = new Set(keyspaces.toSorted((a, b) => rank(a) - rank(b)).slice(0, KEYSPACES_MAX))
@@ -80,7 +80,7 @@ function blockRow({ kind, count, names }: BackedUpBlock): Cell[] {
   return [{ text: kind.replace('-', ' ') }, { text: formatCount(count) }, { text: fitting.join(', ') + more }]
 }
 
-/** Names of locks and elections are arbitrary strings. */
+/** Formats the name of a lock or an election for the terminal. Such a name can be any string. */
 function shown(name: string): string {
   const printable = name === '' ? '""' : name.replace(/\p{Cc}/gu, '?')
   return printable.length > NAME_WIDTH_MAX ? `${printable.slice(0, NAME_WIDTH_MAX)}…` : printable

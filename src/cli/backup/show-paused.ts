@@ -7,7 +7,7 @@ import { printable } from '../output/style.ts'
 export interface Resumable {
   readonly kind: 'link' | 'outbox' | 'two-phase'
   readonly what: string
-  /** The command that resumes it. */
+  /** The command that resumes the paused item. */
   readonly resume: string
 }
 

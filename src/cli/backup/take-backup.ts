@@ -69,7 +69,7 @@ async function* download(
     const request = (query = ''): Promise<Response> =>
       reached(ask(from.http, path + query, given), silence.signal)
     let response = await request(allowIncomplete ? '&allow_incomplete=true' : '')
-    // Older releases refuse the parameter.
+    // Nodes of older releases reject `allow_incomplete`, so retry without it.
     if (allowIncomplete && response.status === 400) response = await request()
     if (!response.ok) throw await refusal(response)
     const chunks = response.body!.getReader()

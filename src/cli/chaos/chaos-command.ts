@@ -17,7 +17,7 @@ import { type FaultReport, isPassed, Monkey } from './monkey.ts'
 import { describeFault, renderFaultReport } from './render-fault-report.ts'
 
 const FAULT_MS = 10_000
-/** The default length of a run is the longer of these. */
+/** By default, a run lasts for `FOR_MS` or for `FOR_INTERVALS` intervals, whichever is longer. */
 const FOR_MS = 600_000
 const FOR_INTERVALS = 20
 

@@ -20,7 +20,7 @@ export interface ChaosPlan {
 }
 
 export interface PlannedFault {
-  /** From the start, not counting the time that earlier faults took. */
+  /** The time since the start of the run, not counting the time that earlier faults took. */
   readonly afterMs: number
   readonly fault: ServiceFault
   /** Selects the victim: a position in the list of processes, in [0, 1). */

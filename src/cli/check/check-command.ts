@@ -124,7 +124,7 @@ function optionDescription({ description, argChoices, defaultValue }: Option): s
   return defaultValue === undefined ? description : `${description} (default: ${defaultValue})`
 }
 
-/** Skips Commander's validation: the checker rejects an unknown name and lists the known ones. */
+/** A parser that bypasses Commander's validation: the checker rejects an unknown name and lists the known ones. */
 const asItIs = (text: string): string => text
 
 /** Only `--json` and `--consistency` of the global options apply to this command. */

@@ -19,7 +19,10 @@ const worker = new URL(`./part-worker${extname(import.meta.url)}`, import.meta.u
 
 type AnyPart = Part<unknown, unknown>
 
-/** Time spent on one thread first. For checks that finish sooner, starting threads would cost more than it saves. */
+/**
+ * How long a check runs on a single thread first. For checks that finish sooner, starting threads would cost more
+ * than it saves.
+ */
 const ALONE_MS = 1_000
 /** Step budget of the first attempt at a part. Each further attempt gets `TURN_GROWTH` times as many steps. */
 const FIRST_STEPS = 20_000
@@ -44,7 +47,7 @@ export async function checkLinearizableOnThreads(
   return combineParts(results)
 }
 
-/** Makes the first attempt, on this thread, at as many parts as fit into `aloneMs`. */
+/** Checks parts on the calling thread, each with the initial step budget, until `aloneMs` has passed. */
 function beginAlone(
   parts: readonly AnyPart[],
   model: AnyLibraryModel,

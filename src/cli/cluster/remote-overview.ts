@@ -14,7 +14,7 @@ export interface RemoteNode extends NodeOverview {
   readonly error: { readonly code: string; readonly message: string } | null
 }
 
-/** Enough for a TLS handshake with another continent. */
+/** The timeout for one member's status. It is long enough for a TLS handshake with a node on another continent. */
 const MEMBER_TIMEOUT_MS = 2_000
 
 /**
@@ -84,7 +84,7 @@ export function servingLeader(nodes: readonly RemoteNode[]): { node: number; ter
   return hasMajority ? { node: view.leader_id, term: view.term } : undefined
 }
 
-/** Explains why members have no status, where "no answer" would not be enough. */
+/** Explains why members have no status, in the cases where the table's "no answer" would not be enough. */
 export function remoteNotices(nodes: readonly RemoteNode[]): Cell[] {
   return nodes.flatMap(({ node, error }): Cell[] => {
     if (error === null) return []

@@ -34,7 +34,7 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
     })
 }
 
-/** A healthy node responds immediately. */
+/** The timeout for a node's status. It is short, because a healthy node responds immediately. */
 const STATUS_TIMEOUT_MS = 1_000
 
 async function localStatus(context: CommandContext, options: GlobalOptions): Promise<void> {

@@ -50,7 +50,7 @@ async function conformance(
   options: ConformanceOptions & { readonly only?: string },
 ): Promise<void> {
   const { shell, styles } = context
-  // Imported lazily, because only this command needs them.
+  // Imported lazily, because only this command needs the conformance cases.
   const { cases } = await import('../../ports/key-value/conformance/cases.ts')
   const { runCases } = await import('../../ports/key-value/conformance/run-cases.ts')
   const { checkObservedHistory } = await import('../../proof/conformance/check-observed-history.ts')

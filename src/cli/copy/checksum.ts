@@ -8,7 +8,7 @@ export class Checksum {
   rows = 0
   sizeBytes = 0
 
-  /** `number` covers whatever else must be equal, such as a version. */
+  /** Adds a row. `number` is any further value that must be equal in both stores, such as the row's version. */
   add(key: Uint8Array, value: Uint8Array, number = 0): void {
     this.#head.writeUInt32BE(key.length, 0)
     this.#head.writeUInt32BE(value.length, 4)
@@ -22,7 +22,7 @@ export class Checksum {
     return this.#hash.copy().digest('hex')
   }
 
-  /** Errors: `corrupt` unless the rows that were read back from `target` are these. */
+  /** Throws `corrupt` if `found`, the checksum of the rows that were read back from `target`, differs from this one. */
   requireEqual(found: Checksum, target: string): void {
     if (found.sha256 === this.sha256) return
     const [expected, actual] = [this, found].map(({ rows, sha256 }) => `${rows} rows with SHA-256 ${sha256}`)

@@ -10,7 +10,7 @@ const QUIET_MS = 500
 export interface CopyOptions {
   /** The source, for messages. */
   readonly name: string
-  /** What to check if the source has no rows. */
+  /** Advice for the error message if the source has no rows. */
   readonly emptyAdvice: string
   /** How long to wait for the leases of stopped programs to expire. */
   readonly waitMs: number
@@ -47,7 +47,8 @@ export async function copyStore(source: Source, sink: Sink, options: CopyOptions
     if (source.isLocked) return
     const earlier = snapshot
     snapshot = await idleSnapshot(source, options)
-    // Leaderless keyspaces have no counter, and an idle cluster's counter moves too.
+    // On another engine, an unchanged commit counter proves that nothing was written. On a Dure cluster the rows must
+    // be compared: leaderless keyspaces have no counter, and the counter advances even while the cluster is idle.
     if (snapshot.isConverted && snapshot.header.index === earlier.header.index) return
     const later = await surveyOf(snapshot, 'checking the source')
     const written = later.writtenSince(survey)

@@ -13,10 +13,10 @@ import { isApplicationRow } from './survey.ts'
 import type { DirectoryTarget } from './target-options.ts'
 import { beginAttempt, endAttempt, requireAvailable } from './unfinished-directory.ts'
 
-/** A long scan lets signals and the progress line through after this many rows. */
+/** A long scan yields to the event loop after this many rows, so that signals and progress updates are handled. */
 const SCAN_STEP_ROWS = 10_000
 
-/** A directory can hold everything. The tables that an interrupted copy has left in it are continued. */
+/** Opens a directory as the target. It supports every kind of data, and resumes an interrupted copy into it. */
 export function openDirectoryTarget(target: DirectoryTarget, onDiskFailure: (error: Error) => void): Sink {
   requireAvailable(target)
   return {
@@ -33,13 +33,13 @@ async function fill(
 ): Promise<Transferred> {
   const { path: into, shape, name } = target
   const { snapshot, signal, onProgress, purpose, beforeFinish } = transfer
-  /** By `tablesKey`. */
+  /** The expected checksum of each distinct set of tables, keyed by `tablesKey`. */
   const expected = new Map<string, Checksum>()
   let verified: Checksum | undefined
   let resumedRows = 0
   const stepOn = (step: string, { node }: RestoreTarget): string =>
     shape === 'embedded' ? step : `${step} node ${node}`
-  // Reading the source may have taken long.
+  // Check the directory again, because reading the source may have taken a long time.
   requireAvailable(target)
   const { position, paused } = await createStore({
     ...{ into, shape, signal, purpose, onDiskFailure, beforeFinish },

@@ -28,7 +28,7 @@ const CLUSTER_SPACES: ReadonlySet<string | undefined> = new Set([
 const NOTHING = new Uint8Array(0)
 
 interface Obstacle {
-  /** Its name in `--omit`. */
+  /** The name by which `--omit` selects this data. */
   readonly name: string
   readonly what: string
   readonly advice: string
@@ -93,7 +93,7 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
   const groups = [header, ...(header.partitions ?? []), ...(header.keyspaces?.primary ?? [])]
   const counter = groups.reduce((highest, { index }) => Math.max(highest, index), 0) + RESTORED_INDEX_GAP
   const isolation = new Isolation(counter, purpose)
-  // The rows that a restore adds have the counter as their version.
+  // The fingerprint of a restore includes the counter, because the rows that a restore adds use it as their version.
   const resumedRows = await sink.begin(`${purpose === 'copy' ? 'copy' : counter} ${survey.fingerprint}`)
   const [written, found] = [new Checksum(), new Checksum()]
   for await (const rows of isolation.isolate(snapshot.chunks())) {
@@ -114,7 +114,7 @@ async function fill(sink: PostgresSink, target: PostgresTarget, transfer: Transf
     written.requireEqual(found, target.name)
     await transfer.beforeFinish()
   } catch (error) {
-    // After any other error the rows are right, and the next attempt keeps them.
+    // Discard the rows only if they may be wrong. After any other error, the next attempt can keep them.
     if (error instanceof DureError && (error.code === 'corrupt' || error.code === 'comparison-failed'))
       await sink.discard()
     throw error

@@ -54,7 +54,7 @@ export async function runCopy(
   await report.summary('copied', from.name, transferred, { advice })
 }
 
-/** A restore is the second half of a copy, from a source that cannot change. */
+/** Restores a backup into PostgreSQL. This reuses the write phase of a copy, with a source that cannot change. */
 export async function runPostgresRestore(
   context: CommandContext,
   file: string,
@@ -94,7 +94,7 @@ class Report {
     this.#progress = new Progress(context.shell.stderr)
   }
 
-  /** Opens the target for `run`, and closes it. */
+  /** Opens the target, calls `run` with it, and closes it. */
   async filling(run: (sink: Sink) => Promise<Transferred>): Promise<Transferred> {
     const target = this.#target
     const onDiskFailure = (error: Error): void => {

@@ -8,7 +8,7 @@ export interface Transfer {
   readonly survey: Survey
   readonly signal: AbortSignal
   readonly onProgress: (step: string, rows: number) => void
-  /** Runs after the verification. If it throws, the target is not completed. */
+  /** Runs after the verification. If it throws, the target stays marked as unfinished. */
   readonly beforeFinish: () => Promise<void>
 }
 
@@ -20,7 +20,7 @@ export interface Transferred {
   /** New versions and fencing tokens are larger than this. */
   readonly counter: number
   readonly paused: Paused
-  /** Describes what the target does not hold. */
+  /** Descriptions of the data that was not copied to the target. */
   readonly leftBehind: readonly string[]
 }
 

@@ -24,14 +24,14 @@ import { addressesOf } from '../cluster/layout.ts'
 import { etcdLogin } from '../open-store.ts'
 import type { StoreAddress } from './addresses.ts'
 
-/** A store at one moment, as the rows of a backup. */
+/** A consistent snapshot of a store, in the row format of a backup. */
 export interface Snapshot {
   readonly header: BackupHeader
   /** Whether the rows come from another engine, and so lack the expiry index. */
   readonly isConverted: boolean
-  /** Describes the signs of running programs. */
+  /** Descriptions of any evidence that programs are using the store. */
   readonly activity: readonly string[]
-  /** Describes what the store holds besides these rows. */
+  /** Descriptions of the data in the store that these rows do not include. */
   readonly leftBehind: readonly string[]
   /** Every call yields the same rows. */
   chunks(): AsyncIterable<readonly Row[]>
@@ -40,7 +40,7 @@ export interface Snapshot {
 export interface Source {
   /** Whether this process has locked the store, so that no other can write to it. */
   readonly isLocked: boolean
-  /** Ends the previous snapshot. */
+  /** Takes a new snapshot, and releases the previous one. */
   snapshot(): Promise<Snapshot>
   close(): Promise<void>
 }
@@ -91,7 +91,10 @@ export async function openSource(address: StoreAddress, options: SourceOptions):
   }
 }
 
-/** The keys of such a store would keep a part of their prefix, so its programs would find no data in the target. */
+/**
+ * Rejects a store whose key prefix is nested inside the given one. Its keys would keep a part of their prefix, so its
+ * programs would find no data in the target.
+ */
 function refuseNested(keyPrefix: string, nestedPrefix: string): never {
   const [asked, found] = [JSON.stringify(keyPrefix), JSON.stringify(nestedPrefix)]
   const advice = `to copy that store, use --from-prefix ${found}. If your programs do use ${asked}, add --allow-nested`
@@ -101,7 +104,7 @@ function refuseNested(keyPrefix: string, nestedPrefix: string): never {
   )
 }
 
-/** What to check if the source has no rows. */
+/** Returns advice for the error message if the source has no rows. */
 export function emptySourceAdvice(
   { kind }: StoreAddress,
   options: Pick<SourceOptions, 'fromSchema' | 'fromPrefix'>,
@@ -184,7 +187,7 @@ function clusterSource(
   return {
     isLocked: false,
     async snapshot() {
-      // The final error has the reason of each node.
+      // The failure of a single node is not reported here, because the final error lists the reason for each node.
       const onNext = (): void => {}
       const { header } = await takeBackup({
         ...options,

@@ -10,13 +10,16 @@ import { keyspaceOfSettings } from '../../ports/key-value/keyspace-settings.ts'
 import { limits } from '../../ports/key-value/limits.ts'
 import { Checksum } from './checksum.ts'
 
-/** Rows about the nodes of a cluster and its links. Nodes write them by themselves, and a new cluster rewrites some. */
+/**
+ * The internal key spaces that describe a cluster's nodes and links. Nodes write these rows without any client
+ * request, and a new cluster rewrites some of them.
+ */
 const NODE_SPACES: ReadonlySet<string | undefined> = new Set([
   ...['+copies', '+partitions', '+primary', '+pause', '+sealed', '+transaction', '+audit'],
   ...['+link', '+link-state', '+linked'],
 ])
 
-/** Further keyspaces share one checksum. */
+/** The maximum number of keyspaces that get their own checksum. All further keyspaces share one. */
 const KEYSPACES_MAX = 1_000
 
 /** Whether a table row is data of the application, which every copy must preserve byte for byte. */
@@ -25,13 +28,13 @@ export const isApplicationRow = (row: Row): boolean =>
   !belongsToLease(row) &&
   !NODE_SPACES.has(internalSpaceOf(row.key))
 
-/** What one pass over a snapshot finds out before anything is written. */
+/** Statistics and checksums of a snapshot, collected in one pass before anything is written. */
 export class Survey {
   /** By keyspace: the checksum of the rows without a TTL, which change only when a program writes. */
   readonly #permanent = new Map<string, Checksum>()
-  /** By group: the row with a TTL that has the highest version. */
+  /** For each Raft group, the version and keyspace of its most recently written row that has a TTL. */
   readonly #newestExpiring = new Map<number, { readonly version: number; readonly keyspace: string }>()
-  /** The number of rows of the first group in each internal space. */
+  /** For each internal key space, the number of its rows in the first Raft group. */
   readonly spaces = new Map<string, number>()
   /** The split, leaderless and primary keyspaces. */
   readonly distributedKeyspaces: string[] = []
@@ -56,7 +59,10 @@ export class Survey {
     return hash.digest('hex')
   }
 
-  /** The keyspaces with writes. Expiry is not a write. Neither is the deletion of a row with a TTL, which looks the same. */
+  /**
+   * The keyspaces that were written since the `earlier` survey. An expiry does not count as a write. Neither does the
+   * deletion of a row with a TTL, which cannot be distinguished from an expiry.
+   */
   writtenSince(earlier: Survey): string[] {
     const names = [...this.#permanent.keys(), ...earlier.#permanent.keys()].filter(
       (name) => this.#permanent.get(name)?.sha256 !== earlier.#permanent.get(name)?.sha256,
@@ -94,7 +100,7 @@ export class Survey {
   }
 }
 
-/** Other programs can write larger rows to etcd. */
+/** Rejects a row that exceeds Dure's size limits. Other programs can write such rows to etcd. */
 function requireWithinLimits(key: Uint8Array, value: Uint8Array): void {
   if (key.length > 0 && key.length <= limits.keyBytesMax && value.length <= limits.valueBytesMax) return
   const found = `the key ${JSON.stringify(text(key.subarray(0, 60)))} has ${key.length} bytes and a value of ${value.length}`

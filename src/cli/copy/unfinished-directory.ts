@@ -58,7 +58,7 @@ export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): 
   // An attempt that was killed in its last step has moved some nodes out of `staging`.
   removeAllBut(dirname(staging), UNFINISHED_RESTORE)
   if (earlier?.groups !== layout.groups || earlier.indexes.some((index, i) => index > layout.indexes[i]!)) {
-    // First, so that tables that are only partly removed are never continued.
+    // Remove the layout file first, so that partly removed tables are never resumed after a crash.
     rmSync(file, { force: true })
     removeAllBut(staging, OWNER_NAME)
   }
@@ -66,7 +66,7 @@ export function beginAttempt(staging: string, nodes: readonly RestoreTarget[]): 
   renameSync(`${file}.new`, file)
 }
 
-/** Releases an unfinished directory, because another process may later get this one's id. */
+/** Releases the claim on an unfinished directory, because the system may later reuse this process's id. */
 export function endAttempt(target: DirectoryTarget): void {
   if (ownerOf(target) === process.pid) writeFileSync(ownerFileOf(target), '')
 }

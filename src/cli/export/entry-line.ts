@@ -31,7 +31,11 @@ export function entryLine({ key, value, siblings }: Entry): string {
   return `{${keyField},${valueFields(value, true)}${others === undefined ? '' : `,"siblings":[${others}]`}}\n`
 }
 
-/** JSON is written as a string if a line cannot hold its whitespace, and for a sibling, so that it needs no scanner. */
+/**
+ * The `encoding` and `value` fields of a line. JSON is embedded as it is, except in two cases where it is written as
+ * a string: if the line cannot preserve its whitespace, and if it is a sibling, whose original text would otherwise
+ * need a scanner to read back.
+ */
 function valueFields(value: Uint8Array, mayEmbed: boolean): string {
   const { encoding, text } = showValue(value)
   if (encoding === 'json' && mayEmbed && !/^\s|[\r\n]|\s$/.test(text))

@@ -41,7 +41,7 @@ async function withSiblings(
 ): Promise<Entry[]> {
   const read = async (row: Entry): Promise<Entry> => {
     const stored = await store.get(row.key, options)
-    // Either the key was deleted since the range, or the responding replicas lack it. Keep what the range found.
+    // The key was deleted after the range read, or the responding replicas lack it. Keep the value from the range read.
     if (!stored.exists) return row
     const [value = stored.value, ...others] = stored.siblings ?? []
     return { key: row.key, value, siblings: others.length === 0 ? undefined : others }

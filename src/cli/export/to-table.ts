@@ -2,7 +2,10 @@ import { stringify } from 'csv-stringify/sync'
 import type { FileRecord } from '../import/read-records.ts'
 import { jsonMembers } from './json-members.ts'
 
-/** The cells of one row. The fields of the value are kept apart, because one may be named like an own column. */
+/**
+ * The cells of one row. The fields of the value are stored separately, because a field may have the same name as a
+ * built-in column (`key`, `value` or `siblings`).
+ */
 interface Cells {
   readonly own: ReadonlyMap<OwnColumn, string>
   readonly fields: ReadonlyMap<string, string>
@@ -92,7 +95,7 @@ function valueJson({ encoding, value }: FileRecord['record'], line: string): str
     JSON.parse(value as string)
     return (value as string).trim()
   } catch {
-    // It is plain text.
+    // The value is plain text, not JSON.
     return JSON.stringify(value)
   }
 }

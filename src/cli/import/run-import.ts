@@ -31,7 +31,7 @@ export interface ImportResult extends Imported {
   readonly tookMs: number
 }
 
-/** Long enough to outlast a leader election. */
+/** How long an import keeps retrying while no write succeeds. It is long enough to outlast a leader election. */
 const PATIENCE_MS = 30_000
 
 /** Imports a file with progress on stderr. */
@@ -92,7 +92,7 @@ export async function runImport(
     return result
   } catch (error) {
     progress.abandon()
-    // The program prints no error after Ctrl-C, but this one says how much was written.
+    // After Ctrl-C the CLI normally prints no error. This error is printed, because it says how much was written.
     if (signal.aborted && error instanceof DureError) say(context, error.message)
     throw error
   }
@@ -104,7 +104,10 @@ export async function wasImported(store: KeyValueStore, source: ImportSource): P
   return sizeBytes !== undefined && new ImportMarker(store, source).isCurrent(sizeBytes)
 }
 
-/** The records are all written, so a missing marker only makes the next `dure up --import` repeat the import. */
+/**
+ * Ignores a failure to write the import marker. All records are already written, so a missing marker only makes the
+ * next `dure up --import` repeat the import.
+ */
 function ignoreRefusal(error: unknown): void {
   if (!(error instanceof DureError)) throw error
 }

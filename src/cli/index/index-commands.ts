@@ -13,7 +13,7 @@ import { formatCount } from '../output/format.ts'
 import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 
-/** For each index. `--json` has the others. */
+/** The maximum number of duplicates that are printed for each index. The output of `--json` includes the others. */
 const DUPLICATES_SHOWN_MAX = 5
 
 export function addIndexCommands(program: Command, context: CommandContext): void {

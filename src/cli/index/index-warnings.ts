@@ -3,7 +3,10 @@ import { storedIndexes } from '../../blocks/keyspace/inspect.ts'
 import { DureError } from '../../foundation/errors.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 
-/** An eventual read needs no leader, so the check does not delay a write that needs none. */
+/**
+ * The index definitions are read with eventual consistency, which needs no leader. Otherwise this check could delay a
+ * write that does not need a leader itself.
+ */
 const READING = { consistency: 'eventual', timeoutMs: 2_000 } as const
 
 type Indexes = Awaited<ReturnType<typeof storedIndexes>>
@@ -22,7 +25,8 @@ export async function indexWarnings(
     stored = await storedIndexes(store, keyspace, { ...READING, signal })
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    // A role for only some keys may not read the definitions, and the command itself reports Ctrl-C.
+    // No warning in these cases: a role that covers only some keys is not allowed to read the index definitions, and
+    // the command itself reports Ctrl-C.
     if (hasCode(error, 'forbidden') || signal.aborted) return {}
     return { unique: `could not check whether ${keyspace} has unique indexes: ${error.message}` }
   }

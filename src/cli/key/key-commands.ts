@@ -70,7 +70,7 @@ async function put(
       ...(ttlMs !== undefined && { ttlMs }),
       ...(acknowledge !== undefined && { acknowledge }),
     })
-    // After the write, so that an unreachable store does not cost two timeouts.
+    // Check the indexes after the write, so that an unreachable store does not cost two timeouts.
     const { unique } = await indexWarnings(store, keyspace, signal)
     if (unique !== undefined) sayWarning(context, unique)
     return written

@@ -121,7 +121,7 @@ export async function copyKeyspace(context: CommandContext, command: Command): P
       const kind = after === undefined ? 'an ordinary keyspace' : describeSettings(after)
       say(context, `copying ${counted(planned.keys)} from ${from} to ${to} (${kind})`)
     }
-    // Also with --json, whose result comes only after the writes.
+    // Print the warnings even with --json, because the JSON result appears only after the writes.
     for (const warning of warnings) sayWarning(context, warning)
     const progress = new Progress(context.shell.stderr)
     const { written, expiring } = await transfer(source, target, (done) => {
@@ -231,7 +231,7 @@ async function transfer(
   try {
     for await (const [own, other] of pairs(source, target)) {
       const entry = own && convert(own, target)
-      // Either keyspace has changed since the survey, which the verification reports.
+      // One of the keyspaces has changed since the survey. Skip the key; the verification reports the change.
       if (entry === undefined || typeof entry === 'string') continue
       const expires = ttlMsOf(source, entry) !== undefined
       if (expires) expiring++
@@ -259,7 +259,7 @@ async function verify(source: Side, target: Side, planned: Digest): Promise<void
     if (entry !== undefined) original.add(entry, ttlMs)
     if (other !== undefined) copy.add(other, ttlMs)
     if (entry === undefined || ttlMs === undefined) continue
-    // Only a key whose time is up may be missing.
+    // A key may be missing from the target only if its TTL has run out.
     isIntact &&= other === undefined ? ttlMs <= limits.ttlMsMin : missingParts(entry, other).length === 0
   }
   const again = `run dure keyspace clear ${target.name}, and copy again`

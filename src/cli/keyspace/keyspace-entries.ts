@@ -26,7 +26,7 @@ export interface Side {
   readonly name: string
   readonly shape: Shape
   readonly call: CallOptions
-  /** The keys with a TTL: see `Expiries`. */
+  /** The expiry time of each key that has a TTL. See `Expiries`. */
   readonly deadlinesMs: ReadonlyMap<string, number>
 }
 
@@ -98,7 +98,7 @@ export function missingParts(entry: Entry, other: Entry | undefined): readonly U
   return entry.parts.filter((part) => !held.has(characters(part)))
 }
 
-/** A distinct string for any bytes. */
+/** Converts bytes to a string for use as a map key. Different bytes always give different strings. */
 export const characters = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
 /** The time that a key has left, within the limits of a TTL. Undefined if it is permanent. */

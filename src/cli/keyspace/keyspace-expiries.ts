@@ -13,7 +13,7 @@ import { characters } from './keyspace-entries.ts'
 
 /** The keys of a keyspace that are removed automatically. */
 export interface Expiries {
-  /** By the `characters` of a key: when it expires, in terms of `performance.now()`. */
+  /** When each key expires, on the clock of `performance.now()`. The map is keyed by `characters(key)`. */
   readonly deadlinesMs: Map<string, number>
   /** Whether keys are attached to leases. PostgreSQL and etcd report only that the store has live leases. */
   mayHaveLeases: boolean
@@ -49,7 +49,7 @@ export async function readExpiries(
 
 function addressOf({ connect, etcd, postgres, directory }: GlobalOptions): StoreAddress | undefined {
   if (postgres !== undefined) return { kind: 'postgres', url: postgres, name: 'PostgreSQL' }
-  // The endpoints keep their own schemes.
+  // With `isSecure: false` no scheme is added, so each endpoint keeps the URL scheme that it was given.
   if (etcd !== undefined) return { kind: 'etcd', hosts: etcd, isSecure: false, name: 'etcd' }
   return connect === undefined ? { kind: 'directory', path: directory, name: directory } : undefined
 }
@@ -62,9 +62,9 @@ async function expiriesIn(snapshot: Snapshot, keyspaces: readonly string[]): Pro
     deadlinesMs: new Map<string, number>(),
     mayHaveLeases,
   }))
-  // This is later than the snapshot, so no key expires early.
+  // The remaining TTLs are counted from now, which is later than the snapshot, so no copied key expires early.
   const nowMs = performance.now()
-  /** Each group has its own log time, in its first row. */
+  /** The log time of each Raft group, which is stored in the group's first row. */
   const logTimesMs = new Map<number, number>()
   for await (const rows of snapshot.chunks()) {
     for (const { group, row } of rows.map(rowOfGroup)) {

@@ -12,7 +12,7 @@ import { printable } from '../output/style.ts'
 import { type Cell, renderTable } from '../output/table.ts'
 import { describeGuarantee, describeSettings, weakenedFields } from './describe-settings.ts'
 
-/** Each name costs one read. */
+/** The maximum number of ordinary keyspaces that are listed. Finding each name costs one read. */
 const ORDINARY_MAX = 1_000
 
 /** `dure keyspace list`: the keyspaces that were created with settings, and then the ordinary ones that have keys. */

@@ -87,7 +87,7 @@ async function move(
     async (cluster) => {
       cluster.requireUp(options.on)
       const moved = await begin(cluster)
-      // Another operator may have split or moved it meanwhile.
+      // Match the partition's successors too, because another operator may have split or moved it in the meantime.
       const isIt = ({ id, parents = [] }: Partition) =>
         id === moved.id || parents.some((parent) => parent.id === moved.id)
       return partitionsOf(await cluster.arrived(isIt)).find(isIt)!

@@ -14,7 +14,7 @@ import { withMembers } from '../with-members.ts'
 
 const POLL_MS = 200
 const REPORT_INTERVAL_MS = 10_000
-/** Far longer than an election. A partition without a leader cannot move. */
+/** How long to wait for a partition without a leader, which cannot move. It is far longer than an election. */
 const LEADERLESS_MS_MAX = 30_000
 
 /** A connection to a cluster, for commands that move partitions. */

@@ -139,8 +139,8 @@ async function connectSides(
 }
 
 /**
- * Refuses to link a restored copy while `peer` is still linked with the running original: the restore is then a
- * drill, not disaster recovery.
+ * Refuses to link a restored copy while `peer` is still linked with the original cluster and that cluster is running.
+ * In that case the restore is only a rehearsal, not a disaster recovery.
  */
 async function requireOriginalGone(
   context: CommandContext,

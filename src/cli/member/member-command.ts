@@ -278,8 +278,8 @@ async function knownNodes(
 }
 
 /**
- * Whether an id that no known node has belonged to a removed node. It probes with a removal, which changes nothing:
- * that succeeds for a removed node, and is refused for an id that never existed.
+ * Whether `node`, which is not a known member, is the id of a removed node. It finds out by requesting a removal,
+ * which changes nothing: the request succeeds for a removed node, and is refused for an id that never existed.
  */
 function isUsedUp(context: CommandContext, node: number, options: GlobalOptions): Promise<boolean> {
   return withMembers(context, options, 'member replace', (members) =>

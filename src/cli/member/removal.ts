@@ -26,7 +26,7 @@ export async function whileHandingOver(
   remove: () => Promise<Removal>,
 ): Promise<Removal> {
   const sayWaiting = waitingNotice(context, node)
-  // A deadline can cut off a request before its response, so one plain timeout is tolerated.
+  // The deadline can pass before the response "still handing over" arrives, so one plain timeout is tolerated.
   for (let mayTimeOut = true; ; sayWaiting()) {
     try {
       return await remove()

@@ -34,7 +34,7 @@ interface ProbedKey {
   acknowledged: number
 }
 
-/** Makes calls on a twin of a keyspace, which has the same settings but none of the user's keys. */
+/** Makes calls on a test keyspace (the twin), which has the settings of the user's keyspace but none of its keys. */
 export class Probe {
   readonly twin: string
   readonly #merges: boolean

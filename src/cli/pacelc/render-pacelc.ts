@@ -16,7 +16,7 @@ export interface SideStatistics {
 
 export interface KeyspaceStatistics {
   readonly name: string
-  /** The test keyspace that was measured instead of the real one. It remains in the cluster. */
+  /** The name of the test keyspace that was measured instead of the real one. It remains in the cluster. */
   readonly twin: string
   readonly kept: string
   readonly refused: readonly ProbeCall[]

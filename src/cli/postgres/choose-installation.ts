@@ -65,7 +65,7 @@ async function* candidates(
 ): AsyncIterable<string> {
   if (POSTGRES) return yield resolve(POSTGRES)
   yield* installedPostgres(PATH)
-  // The project comes first, because Dure may be installed globally.
+  // Look in the current project first, because Dure itself may be installed globally.
   const embedded =
     (await embeddedPostgres(scratch, join(process.cwd(), 'package.json'))) ??
     (await embeddedPostgres(scratch))

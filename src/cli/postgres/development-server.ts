@@ -17,7 +17,7 @@ const LOG_LINES_SHOWN = 6
 
 const SETTINGS = [
   `listen_addresses=${HOST}`,
-  // The default directory for the socket belongs to the system's own server.
+  // Disable the Unix socket, because its default directory belongs to the system's own PostgreSQL server.
   'unix_socket_directories=',
   // Each Dure client may open ten connections.
   'max_connections=300',

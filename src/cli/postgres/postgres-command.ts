@@ -43,7 +43,7 @@ async function runPostgres(
   const scratch = mkdtempSync(join(tmpdir(), 'dure-postgres-'))
   let server: DevelopmentServer | undefined
   try {
-    // It may receive programs that the user `nobody` runs.
+    // PostgreSQL's programs may be copied into this directory, and the user `nobody` must be able to run them.
     chmodSync(scratch, 0o755)
     const { bin, version } = await chooseInstallation(directory, env, scratch)
     server = await startServer({ directory, bin, port: options.port, signal: interrupted })

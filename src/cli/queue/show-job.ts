@@ -8,7 +8,7 @@ import { printable, type Style } from '../output/style.ts'
 import { type Cell, type Column, renderTable } from '../output/table.ts'
 import { formatRelative, formatValue, jobToJson, noSuchJob, oneLine, tones } from './format-job.ts'
 
-/** `--json` prints values whole. */
+/** Longer values are truncated, except with `--json`. */
 const VALUE_CHARACTERS_MAX = 1_000
 const LINE_CHARACTERS_MAX = 80
 const LABEL_WIDTH = 10

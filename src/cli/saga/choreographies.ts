@@ -25,7 +25,7 @@ const eventColumns: readonly Column[] = ['AFTER', 'TOPIC', 'EVENT', 'HANDLED BY'
   align: title === 'AFTER' ? 'right' : 'left',
 }))
 
-/** For commander: `orders,payments`. */
+/** Commander parser for a comma-separated list of topics, such as `orders,payments`. */
 export function parseTopicNames(given: string): readonly string[] {
   const names = given.split(',')
   try {
@@ -36,7 +36,7 @@ export function parseTopicNames(given: string): readonly string[] {
   return names
 }
 
-/** `dure saga events`: what happened in some topics, by key; or for one key, event by event. */
+/** `dure saga events`: summarizes the events of some topics by key, or lists the events of one key. */
 export async function showChoreographies(
   context: CommandContext,
   topics: readonly string[],

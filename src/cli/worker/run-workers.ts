@@ -32,7 +32,7 @@ export function processesWanted(
   return running
 }
 
-/** What the processes work on. */
+/** The queue or consumer group whose backlog the worker processes handle. */
 interface Work {
   readonly name: string
   /** Environment variables for each process. */

@@ -30,7 +30,10 @@ export interface ObservedNode {
   readonly http: string
   /** The process state according to its supervisor, if there is one. */
   readonly process?: { readonly life: ProcessState; readonly ending: string | undefined } | undefined
-  /** The node's state as another member infers it. Used if its HTTP port is reachable only from its own machine. */
+  /**
+   * The node's state as another member infers it. Used if the node's HTTP port is reachable only from its own
+   * machine.
+   */
   readonly heard?: Pick<StateChange, 'state' | 'term' | 'leader_id'> | undefined
   /** Set for the node of this process, which is queried directly instead of over HTTP. */
   readonly self?: Pick<ServedNode, 'status' | 'timeline'> | undefined
@@ -146,7 +149,7 @@ export class ClusterObserver {
     return performance.now() - this.#polledAtMs < UNWATCHED_MS
   }
 
-  /** A list of blocks as the leader of that time last read it before `atMs`. */
+  /** A list of one kind, such as locks or queues, from the last time that a leader read it before `atMs`. */
   async listAt(kind: KeptKind, atMs = nowMs(), name?: string): Promise<PastList<KeptKind> | undefined> {
     await this.observe()
     const readAtMs = ({ lists }: Memory): number => lists.readAtMs(atMs) ?? 0
@@ -242,7 +245,8 @@ export class ClusterObserver {
     const response = read === 'stalled' ? undefined : read
     const round = ++this.#round
     if (response !== undefined) learn(memory, response, round)
-    // A node that was down may come back with a newer version, which supports streaming.
+    // Keep only a feed that a responding node has refused. A node that was down may come back with a newer version,
+    // which supports streaming.
     if (response?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
     if (isWatched && response?.timeline !== undefined && node.self === undefined)
       memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)

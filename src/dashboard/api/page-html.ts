@@ -46,8 +46,8 @@ ${script('type="module"', pageScript)}</body>
 `
 
 /**
- * A separate function, because a closing script tag inside a tagged template makes the build require a package that
- * users do not have.
+ * Renders a script element. This is a separate function, because a closing script tag inside a tagged template makes
+ * the build require a package that users do not have.
  */
 const script = (attributes: string, content: string) => raw(`<script ${attributes}>${content}</script>`)
 

@@ -99,7 +99,8 @@ export async function startDashboard(
   const guard = operationGuard({
     readOnlyReason: readOnly ? 'this dashboard was started with --read-only' : undefined,
     audit({ operation, details, status }, c) {
-      // The writes of workers are too many to log. Those from a browser are an operator's.
+      // Workers write too often to log each write. A write from a browser (with an `Origin` header) comes from an
+      // operator, and is logged.
       if (operation.access === 'operate' || c.req.header('origin') !== undefined)
         log.info('audit', { what: describeChange(operation, details), status })
     },

@@ -22,7 +22,7 @@ export function installDate(clock: Clock): () => void {
   return () => {
     if (!clocks.includes(clock)) return
     clocks.splice(clocks.indexOf(clock), 1)
-    // If the fake timers of a test framework have replaced or restored `Date` since, their choice stays.
+    // Restore `Date` only if it is still ours. The fake timers of a test framework may have replaced or restored it.
     if (clocks.length === 0 && globalThis.Date === installed?.virtual) globalThis.Date = installed.replaced
   }
 }

@@ -6,7 +6,7 @@ import { ProcessCluster } from './processes/process-cluster.ts'
 import type { TestCluster } from './test-cluster.ts'
 import { pause } from './wait-for.ts'
 
-/** Processes of the current Node on this machine. */
+/** A test cluster of real processes on this machine, which run on the current Node executable. */
 export class RealTestCluster implements TestCluster {
   readonly seed = undefined
   readonly underTest: ClusterUnderTest

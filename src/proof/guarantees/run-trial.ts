@@ -36,7 +36,7 @@ interface Notes {
   refusal?: string
   verdict?: Verdict
   hasEnoughAnswers?: boolean
-  /** Creating the keyspace can take most of the period with faults. */
+  /** Whether the load began in the first half of the fault phase. Creating the keyspace can take most of it. */
   beganInTime?: boolean
 }
 

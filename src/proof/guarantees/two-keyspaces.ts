@@ -3,7 +3,10 @@ import { text, utf8 } from '../../foundation/bytes.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Workload } from '../workloads/workload.ts'
 
-/** The workload with every other key in a second, ordinary keyspace. It may only get and commit. */
+/**
+ * Moves every second key of the workload to another, ordinary keyspace. The workload may call only `get` and
+ * `commit`.
+ */
 export const overTwoKeyspaces = (workload: Workload): Workload => ({
   ...workload,
   plan(options) {

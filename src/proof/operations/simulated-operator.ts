@@ -34,7 +34,7 @@ const POLL_MS = 100
 /** Frequent flushes and a short log, so that new nodes receive snapshots and restarts read tables. */
 const smallStorage = { flushIntervalMs: 500, logKeepBytes: 4_096 }
 
-/** The operator's commands on a simulated cluster, through the functions of the engine that the commands call. */
+/** Runs the operator's commands on a simulated cluster, by calling the same engine functions as the CLI. */
 export class SimulatedOperator implements OperatedCluster {
   readonly runtime: BlockRuntime
   readonly #world: Simulation
@@ -99,7 +99,7 @@ export class SimulatedOperator implements OperatedCluster {
     return this.#nodes.stop(node, 'kill')
   }
 
-  /** Starts a node again that was killed. */
+  /** Restarts a node that was killed. */
   start(node: number): Promise<void> {
     return this.#nodes.start(nodeId(node))
   }
@@ -212,7 +212,7 @@ export class SimulatedOperator implements OperatedCluster {
     process.startNow((given) => {
       runtime = given
     })
-    // Later, because the process still has to finish closing.
+    // Crash the process after a delay, because it still has to finish closing.
     const end = async (): Promise<void> => void this.#world.after(1_000, () => process.crash())
     return { runtime: runtime!, end }
   }

@@ -2,7 +2,7 @@ import type { CheckResult } from '../verify/verdict/verdict.ts'
 import type { TestRecord } from '../workloads/run/test-record.ts'
 import type { RunDirectory } from './store/run-directory.ts'
 
-/** The page of a run, `index.html` in its directory. */
+/** Writes the HTML report of a run to `index.html` in the run's directory. */
 export async function writeReport(
   directory: RunDirectory,
   record: TestRecord,

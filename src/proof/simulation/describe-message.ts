@@ -3,7 +3,7 @@ import { readEnvelopes } from '../../cluster/wire/envelope/envelope-reader.ts'
 import { unreachable } from '../../foundation/assert.ts'
 import type { Message } from '../../protocols/raft/message.ts'
 
-/** A message of the cluster in a few words, for pictures. */
+/** Describes a cluster message in a few words, for diagrams. */
 export function describeMessage(message: Uint8Array): string {
   const parts: string[] = []
   readEnvelopes(message, (envelope) => parts.push(describeEnvelope(envelope)))

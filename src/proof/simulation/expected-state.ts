@@ -23,7 +23,7 @@ export function keyText(key: Uint8Array): string {
 export interface ExpectedRow {
   readonly version: number
   readonly value: string
-  /** In log time; `Infinity` for never. */
+  /** The expiry time in log time, or `Infinity` if the row never expires. */
   readonly expiresAtMs: number
   readonly lease: LeaseId | undefined
 }
@@ -66,7 +66,10 @@ export class ExpectedState {
   readonly #timed = new Set<string>()
   /** Expired leases that still have keys. */
   readonly #over = new Set<LeaseId>()
-  /** Leases removed by recent entries, which may still count against the next entry's bound. */
+  /**
+   * The number of leases that recent entries removed. They may still count against the next entry's limit on
+   * expiries.
+   */
   #carried = 0
 
   constructor(expiredPerEntryMax: number, events: StepEvents) {
@@ -105,7 +108,10 @@ export class ExpectedState {
     return held !== undefined && this.logTimeMs <= held.expiresAtMs
   }
 
-  /** The marks for the foreign writes among the `changing` operations of a commit. Workloads write no key too long for its mark. */
+  /**
+   * The index change marks that a commit must add: one for each `changing` operation that writes to an indexed
+   * keyspace without maintaining its indexes (a foreign write). Workloads write no key that is too long for its mark.
+   */
   #changeMarks(all: readonly CommandOperation[], changing: readonly CommandOperation[]): CommandOperation[] {
     return changing.flatMap(({ key }): CommandOperation[] => {
       const [, keyspace, rest] = /^([^+\0][^\0]*)\0(.*)$/s.exec(text(key)) ?? []
@@ -162,7 +168,7 @@ export class ExpectedState {
       const isDue = this.#isDue(row)
       const isEnded = row.lease !== undefined && row.lease === ending
       if (!isDue && !isEnded) throw new UnexpectedStep(`entry ${index} removed ${key} before its expiry`)
-      // An expired lease may be removed by expiry just before it is ended.
+      // Count the row as expired even if this entry also ends its lease, because expiry may have removed it first.
       if (isDue) expired++
       if (isDue && row.lease === undefined) this.#events.keyExpired(key, row)
       this.#drop(key, row)
@@ -192,7 +198,10 @@ export class ExpectedState {
     return this.logTimeMs > (lease === undefined ? expiresAtMs : this.leases.get(lease)!.expiresAtMs)
   }
 
-  /** Converts appends to puts, each under the last of the next numbers of its sequence. */
+  /**
+   * Converts appends to puts. An append reserves `count` numbers of its sequence, and its row is stored under the
+   * last.
+   */
   #numbered(
     index: number,
     { operations }: CommitCommand,

@@ -45,7 +45,7 @@ export class HandoverPartition implements Invariant {
     for (const other of this.#world.processes) {
       if (other.nodeId !== 0 && other !== leader) this.#world.network.cut(leader, other)
     }
-    // This heals every partition, but the nemesis creates new ones.
+    // This also heals the partitions that the nemesis created, which is harmless because it keeps creating new ones.
     this.#world.after(this.#random.between(FOR_MS.min, FOR_MS.max), () => this.#world.network.heal())
   }
 }

@@ -4,7 +4,7 @@ import type { SeededRandom } from '../../runtime/seeded-random.ts'
 import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import type { Invariant } from './invariants/invariant.ts'
 
-/** In election timeouts: long enough for the candidate to campaign again. */
+/** The maximum delay, in election timeouts. It is long enough for the candidate to campaign again. */
 const TIMEOUTS_MAX = 2.5
 
 /**

@@ -11,7 +11,7 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 /** With fewer voters, one crash would stop the cluster, and the run would test nothing until the node returns. */
 const VOTERS_MIN = 3
 const SETTLE_EVERY_MS = 200
-/** An empty change leaves a joint membership. */
+/** An empty membership change, which exits joint consensus. */
 const LEAVE: MembershipChange = { transition: 'auto', steps: [] }
 
 /**

@@ -5,7 +5,10 @@ import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import type { Invariant } from './invariants/invariant.ts'
 import { PerReplica } from './invariants/per-replica.ts'
 
-/** Short enough to interrupt what the event started, such as persisting a vote or the first entries of a term. */
+/**
+ * The maximum delay of a crash. It is short enough to interrupt what the event started, such as persisting a vote or
+ * the first entries of a term.
+ */
 const WITHIN_MS = 20
 const DOWN_MS_MAX = 400
 

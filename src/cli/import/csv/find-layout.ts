@@ -101,7 +101,8 @@ async function read(
     return { separator, rows }
   } catch (error) {
     if (!(error instanceof DureError)) throw error
-    // Expected with a wrong separator, and where the beginning is cut off. It is reported if no header is found.
+    // A parse error is expected with a wrong separator, and where the sample of the file ends in the middle of a row.
+    // The error is reported only if no header is found.
     return { separator, rows, error }
   }
 }

@@ -97,7 +97,7 @@ function utf8Validator(): (slice?: Uint8Array) => boolean {
     try {
       if (isValid) decoder.decode(slice, { stream: slice !== undefined })
     } catch {
-      // The caller reports the row in which the parser replaced the bytes.
+      // The bytes are not UTF-8. The caller reports the row in which the parser inserted a replacement character.
       isValid = false
     }
     return isValid

@@ -51,7 +51,7 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
     if (decision === true) return undefined
     if (namesUser(decision)) return decision.user
     if (decision) {
-      // The value itself could be a credential.
+      // The message omits the returned value, which could be a credential.
       const message = `${WHERE}: authorize returned a value of type ${typeof decision}, which refuses the request: return true or { user: name } to allow it`
       log.warnOnce({ event: 'unclear-authorization', where: WHERE }, message)
     }
@@ -72,7 +72,8 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
     const { operation, details, status, user } = change
     const who = user === undefined ? 'an unnamed user' : JSON.stringify(user)
     const message = `${WHERE}: ${who} called ${describeChange(operation, details)}: status ${status}`
-    // The writes of workers are too many for the usual level. Those from a browser are an operator's.
+    // Workers write too often for the audit level, so their writes are logged at debug level. A write from a browser
+    // (with an `Origin` header) comes from an operator, and is always audited.
     const isRoutine =
       operation.access === 'write' && c.req.header('origin') === undefined && onAudit === undefined
     if (isRoutine) log.debug({ event: 'audit', where: WHERE, ...change }, message)
@@ -132,7 +133,7 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
   }
 }
 
-/** An object with more fields, such as a session, is not a decision. */
+/** Whether `authorize` returned exactly `{ user }`. An object with more fields, such as a session, is not accepted. */
 function namesUser(decision: unknown): decision is { readonly user: string } {
   if (typeof decision !== 'object' || decision === null || Object.keys(decision).length !== 1) return false
   const { user } = decision as { readonly user?: unknown }
@@ -141,7 +142,10 @@ function namesUser(decision: unknown): decision is { readonly user: string } {
 
 /** A parser or decompression may have changed the body, so these headers no longer describe it. */
 const FRAMING_HEADERS = ['content-length', 'transfer-encoding']
-/** `Request` refuses these methods. No route has them, nor PATCH, which therefore gets the same response. */
+/**
+ * The `Request` constructor rejects these methods, so they are replaced with PATCH. No route handles any of them or
+ * PATCH, so the response is the same.
+ */
 const UNSUPPORTED_METHODS = ['CONNECT', 'TRACE', 'TRACK']
 
 function webRequest(url: URL, { method, headers, body, signal }: AdminRequest<unknown>): Request {

@@ -12,7 +12,10 @@ export interface PollOptions<Result> {
 
 export interface Poll<Result> {
   pollNow(): void
-  /** Shortens a long delay to this length. A tab on standby for another that polls at this rate keeps waiting. */
+  /**
+   * Shortens the current delay to `pauseMs` if it is much longer. A tab that is on standby, while another tab polls
+   * at this rate, keeps waiting.
+   */
   shortenPause(pauseMs: number): void
   /** Delivers a response that arrived another way, and broadcasts it. This postpones the requests of all tabs. */
   share(response: Result): void

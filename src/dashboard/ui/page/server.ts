@@ -8,7 +8,7 @@ import { dashboardState, histories, lostSince, now, refusal } from './state.ts'
 import { readSoleStream } from './stream.ts'
 
 const INTERVAL_MS = 500
-/** A node polls its members once a second. */
+/** The polling interval of a dashboard that a node serves. The node itself polls the other members once a second. */
 const NODE_INTERVAL_MS = 1_000
 const TIMEOUT_MS = 4_000
 /** The server counts as lost only after this long, so that one late response raises no alarm. */
@@ -56,7 +56,7 @@ export function listenToServer(): void {
       const isRefused = error instanceof Forbidden
       if (isRefused) {
         refusal.value = error.message
-        // Stop, because each further request would add an audit record.
+        // Stop polling, because each further refused request would add an audit record.
         statePoll?.stop()
       }
       if (isRefused || performance.now() - answeredAt > LOST_AFTER_MS) lostSince.value = now.value

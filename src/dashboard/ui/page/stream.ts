@@ -1,6 +1,6 @@
 import { EventSplitter } from '../view/event-splitter.ts'
 
-/** The server sends at least once a second. */
+/** A stream counts as dead after this long without data. The server sends an event at least once a second. */
 const SILENCE_MS = 4_000
 
 /**

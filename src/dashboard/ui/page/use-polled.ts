@@ -19,7 +19,7 @@ const QUIET_PAUSE_MS = 15_000
 export interface Polled<Result> {
   readonly found: Result | undefined
   readonly error: string | undefined
-  /** The query that `found` or `error` belongs to. It stays until a new query has its response. */
+  /** The query that `found` or `error` belongs to. It keeps its value until the response to a new query arrives. */
   readonly question?: string
 }
 

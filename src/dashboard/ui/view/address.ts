@@ -1,6 +1,6 @@
 export type Query = Readonly<Record<string, string | undefined>>
 
-/** A place in the console. `#/queues/mails?state=failed` has the path `['queues', 'mails']`. */
+/** A location in the console. `#/queues/mails?state=failed` has the path `['queues', 'mails']`. */
 export interface Address {
   readonly path: readonly string[]
   readonly query: Query
@@ -25,7 +25,7 @@ function decode(segment: string): string {
   }
 }
 
-/** The `href` of a place: `href(['queues', name], { state: 'failed' })`. */
+/** The `href` of a location: `href(['queues', name], { state: 'failed' })`. */
 export const href = (path: readonly string[], query: Query = {}): string =>
   `#/${path.map(encodeURIComponent).join('/')}${searchOf(query).replaceAll('%3A', ':')}`
 

@@ -11,7 +11,7 @@ import type {
 } from '../../api/dashboard-state.ts'
 import type { TimeRange } from '../common/scale.ts'
 
-/** The same as the retention of a node's timeline. */
+/** How long history is kept. It equals the retention of a node's timeline. */
 export const KEPT_MS = 15 * 60_000
 /** How long a second's statistics remain valid if no newer ones arrive. */
 const STATISTICS_HOLD_MS = 3_000
@@ -91,8 +91,8 @@ function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number)
 }
 
 /**
- * The lag of a node: entries that any node had committed when this one reported. Nodes report at different offsets
- * within a second, so later commits do not count as lag.
+ * The lag of a node: the number of entries that some node had committed, and this node had not applied, when it
+ * reported. Nodes report at different offsets within a second, so later commits do not count as lag.
  */
 export function entriesBehind(
   histories: readonly NodeHistory[],

@@ -99,7 +99,7 @@ export function windowFor(histories: readonly NodeHistory[], nowMs: number): num
 
 const stepsMs = [5, 10, 15, 30, 60, 120, 300].map((seconds) => seconds * 1_000)
 
-/** Round clock times for axis labels, about `most` at the most. */
+/** Round clock times for axis labels. It returns no more than about `most` of them. */
 export function clockMarks(fromMs: number, toMs: number, most: number): number[] {
   const stepMs = stepsMs.find((step) => (toMs - fromMs) / step <= most) ?? stepsMs.at(-1)!
   const first = Math.ceil(fromMs / stepMs) * stepMs

@@ -31,17 +31,22 @@ export class CrashDisk {
   #queue: (() => void)[] = []
   #isRunning = false
   #onCrash: () => void = () => {}
-  /** The call sites that requested a sync, with counts. The one in `removedSync` does nothing. */
+  /**
+   * How often each call site requested a sync. A sync from the call site `removedSync` is counted but has no effect.
+   */
   readonly syncsSeen = new Map<string, number>()
   removedSync: string | undefined
-  /** A synced write that had to carry more than its own bytes. */
+  /** The path of the first log file that received a synced write while it still had other unsynced data. */
   carried: string | undefined
 
   constructor(random: SeededRandom) {
     this.#random = random
   }
 
-  /** Starts an incarnation that ends after `steps` steps, when `ended` resolves. */
+  /**
+   * Starts a new incarnation of the process, which crashes after `steps` disk operations. `ended` resolves at the
+   * crash.
+   */
   begin(steps: number): { readonly disk: Disk; readonly ended: Promise<void> } {
     this.#life++
     this.#stepsLeft = steps
@@ -65,7 +70,7 @@ export class CrashDisk {
     this.#onCrash()
   }
 
-  /** Whether a sync that is asked for now counts. */
+  /** Records the call site of a sync, and returns whether the sync takes effect. */
   #takesSync(): boolean {
     const site = callSite()
     this.syncsSeen.set(site, (this.syncsSeen.get(site) ?? 0) + 1)
@@ -173,7 +178,8 @@ export class CrashDisk {
           },
           (error) => {
             if (error !== undefined || !counts) return done(error)
-            // A descriptor that syncs its own writes does not sync what an earlier process left in the cache.
+            // A write through a synchronous descriptor does not sync the data that an earlier process left in the
+            // cache.
             step(() => file.sync(life), done)
           },
         )

@@ -2,8 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /**
- * Every place of `src/cluster/storage` that asks the disk for a sync, as `cluster/storage/log/recovery.ts:255`. LMDB does its own I/O and
- * has none.
+ * Every call site in `src/cluster/storage` that syncs the disk, such as `cluster/storage/log/recovery.ts:255`. LMDB
+ * does its own I/O, and so has none.
  */
 export function syncCallSites(source: string): string[] {
   const files = readdirSync(join(source, 'cluster/storage'), { recursive: true, encoding: 'utf8' })

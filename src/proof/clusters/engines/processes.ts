@@ -49,7 +49,7 @@ export async function openProcesses(options: EngineOptions): Promise<TestedEngin
     storeOf: (worker) => stores[worker]!,
     logs: () => readdirSync(directory).filter((file) => file.endsWith('.log')),
     close: end,
-    // Little time is left, so do only what is immediate.
+    // Called at the second Ctrl-C, when the process is about to exit, so there is no graceful shutdown.
     kill: () => void processes.killAll().then(() => rmSync(data, { recursive: true, force: true })),
   }
 }

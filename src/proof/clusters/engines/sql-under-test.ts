@@ -38,7 +38,10 @@ export function sqlUnderTest(
 ): Omit<TestedEngine, 'storeOf' | 'close'> {
   const { nodes } = servers
   let last: Promise<unknown> = Promise.resolve()
-  /** Servers are changed by statements, which another fault would interrupt. */
+  /**
+   * Runs faults one at a time, because they reconfigure servers with SQL statements that another fault would
+   * interrupt.
+   */
   const inTurn = <Result>(act: () => Promise<Result>): Promise<Result> => {
     const done = last.then(act)
     last = done.catch(() => undefined)

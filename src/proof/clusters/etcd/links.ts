@@ -50,7 +50,7 @@ export class Links {
     const always = this.#delays.get(nameOf(from, to)) ?? 0
     if (nodes !== undefined && !nodes.includes(from)) return always
     if (lossProbability !== undefined) return always + this.#sometimes(lossProbability, RETRANSMIT_MS)
-    // A reordered packet delays those that overtook it.
+    // TCP delivers in order, so a reordered packet only delays the packets that overtook it.
     if (reorderProbability !== undefined) return always + this.#sometimes(reorderProbability, delayMs)
     return always + delayMs
   }

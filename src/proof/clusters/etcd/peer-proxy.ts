@@ -4,7 +4,7 @@ import { Pipe } from './pipe.ts'
 import { SenderFinder } from './sender-finder.ts'
 
 export interface PeerProxyOptions {
-  /** The member behind it. */
+  /** The etcd member to which the proxy forwards. */
   readonly node: string
   readonly links: Links
   /** Maps a member id to its node name. */

@@ -1,5 +1,5 @@
 const HEADER = /\r\nx-server-from: *([0-9a-f]+) *\r\n/i
-/** Longer than the header with its value. */
+/** The number of bytes to keep between chunks. It exceeds the length of the sender header and its value. */
 const HEADER_BYTES_MAX = 64
 
 /**

@@ -74,7 +74,7 @@ export class TestMariadb implements AsyncDisposable {
   #leader = '1'
   #cutOff: readonly string[] = []
 
-  /** @internal What `testMariadb` does. */
+  /** @internal Implements `testMariadb`. */
   static async begin(
     directory: string,
     ports: readonly number[],
@@ -87,7 +87,7 @@ export class TestMariadb implements AsyncDisposable {
       const options = ['--auth-root-authentication-method=normal', '--skip-test-db', '--skip-name-resolve']
       const log = '--innodb-log-file-size=8M'
       await run(asNobody(install, ['--no-defaults', `--datadir=${first}`, ...options, log]))
-      // A copy of a server that has never run is as good as a backup.
+      // The first server has never run, so a plain copy of its data directory is a consistent backup.
       for (const data of others) await run(asNobody('cp', ['-r', first, data]))
       for (const node of servers.nodes) await servers.start(node)
       return servers
@@ -195,7 +195,7 @@ export class TestMariadb implements AsyncDisposable {
     await this.#link(node)
   }
 
-  /** One statement on this server, as its administrator. */
+  /** Runs one statement on this server, as its administrator. */
   async query(node: string, text: string): Promise<readonly Readonly<Record<string, unknown>>[]> {
     const url = this.urls[this.nodes.indexOf(node)] ?? this.#server(node).data
     const pool = await openPool(url.replace('//app@', '//root@').replace(/app$/, ''))

@@ -6,7 +6,7 @@ import { DureError } from '../../../foundation/errors.ts'
 import { asNobody } from '../../../runtime/node/programs/as-nobody.ts'
 import { embeddedPostgres, installedPostgres } from '../../../runtime/node/programs/find-postgres.ts'
 
-/** The programs of a PostgreSQL, and how they are called. */
+/** Locates and runs the programs of a PostgreSQL installation. */
 export class PostgresPrograms {
   readonly #directory: string
 
@@ -34,8 +34,8 @@ export class PostgresPrograms {
   }
 
   /**
-   * Initializes the first directory and copies it to the others. A copy of a server that has never run is as
-   * good as a backup.
+   * Initializes the first data directory and copies it to the others. Its server has never run, so a plain copy is a
+   * consistent backup.
    */
   async initialize([first, ...others]: readonly string[]): Promise<void> {
     await run(

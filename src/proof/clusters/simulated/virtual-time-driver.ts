@@ -1,7 +1,7 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { Simulation } from '../../../runtime/simulated/simulation.ts'
 
-/** The limit to which time advances for calls that make no progress, such as a watch of keys that never change. */
+/** How far virtual time may advance while no call starts or ends, as during a watch of keys that never change. */
 const QUIET_MS_MAX = 10 * 60_000
 const SLICE_MS = 1_000
 
@@ -14,7 +14,7 @@ export class VirtualTimeDriver {
   /** The `reject` function of each pending call, for when the simulation ends. */
   readonly #waiting = new Set<(reason: unknown) => void>()
   #isRunning = false
-  /** The end of the longest sleep. Time does not count as quiet before it. */
+  /** When the longest pending sleep ends. Time before that does not count towards `QUIET_MS_MAX`. */
   #sleepsUntilMs = 0
   /** When a call last started or ended. */
   #stirredMs = 0

@@ -61,7 +61,10 @@ export function checkPropagation(
   }
 }
 
-/** An element that was missing while it was still propagating is not lost. */
+/**
+ * Removes the `lost-element` anomalies, because an element that was missing while it was still propagating is not
+ * lost.
+ */
 function withoutLost(followed: CheckResult): CheckResult {
   const anomalies = followed.anomalies.filter(({ name }) => name !== 'lost-element')
   if (anomalies.length > 0 || followed.verdict !== 'invalid') return { ...followed, anomalies }

@@ -69,7 +69,7 @@ export class MessageStreamNetwork implements Network {
       : 'full'
   }
 
-  /** A stream has no connections other than its peers. */
+  /** Unsupported: a node on a message stream can communicate only with its peers. */
   connect(): Endpoint {
     throw new Error('a node on a stream of messages has no other connections')
   }

@@ -1,4 +1,4 @@
-/** An error of the protocol, as a body of `{"type": "error", "code": 11, "text": "…"}` names it. */
+/** An error of the Maelstrom protocol, as sent in a body such as `{"type": "error", "code": 11, "text": "…"}`. */
 export interface ProtocolError {
   readonly code: number
   readonly name: string

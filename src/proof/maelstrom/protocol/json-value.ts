@@ -1,6 +1,6 @@
 import type { HistoryValue } from '../../verify/history/event.ts'
 
-/** JSON as histories hold it: objects are maps by their names. */
+/** Converts JSON to a history value. Objects become maps that are keyed by field name. */
 export function historyValueOf(json: unknown): HistoryValue {
   if (Array.isArray(json)) return json.map(historyValueOf)
   if (typeof json === 'object' && json !== null)

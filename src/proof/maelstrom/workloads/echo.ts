@@ -7,7 +7,7 @@ import { anything, rpc } from './replies.ts'
 
 const echoRpc = rpc('echo', { echo: anything }, '"echo": what was sent')
 
-/** The first thing to try: does the program speak the protocol at all? */
+/** The simplest workload, which checks only that the program implements the protocol. */
 export const echo: MaelstromWorkload = {
   ...described('echo'),
   plan: () => ({

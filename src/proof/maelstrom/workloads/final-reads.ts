@@ -4,7 +4,8 @@ import { call, done, type Generator } from '../../workloads/generator/generator.
 const ATTEMPTS_MAX = 5
 
 /**
- * The reads at the end of a run: each worker reads until it is answered. With a worker for each node, each node is read.
+ * The reads at the end of a run. Each worker retries its read until it gets a response. With one worker per node,
+ * every node is read.
  *
  * ```ts
  * const final = new FinalReads(nodes)
@@ -20,7 +21,7 @@ export class FinalReads {
     this.#nodes = nodes
   }
 
-  /** A read of this node was answered. */
+  /** Records that this node has responded to a read. */
   answered(node: string): void {
     if (this.#hasBegun) this.#answered.add(node)
   }

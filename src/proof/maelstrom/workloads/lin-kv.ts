@@ -15,7 +15,7 @@ const casRpc = rpc('cas', {})
 /** Limits on the workers and calls per key, which keep the linearizability search tractable. */
 const WORKERS_PER_KEY_MAX = 10
 const CALLS_PER_KEY = 150
-/** Few enough that a compare-and-set can succeed. */
+/** The number of distinct values. It is small, so that a compare-and-set can succeed. */
 const VALUES = 5
 
 export const linKv: MaelstromWorkload = {

@@ -10,7 +10,7 @@ const AXIS = 24
 const PANEL_GAP = 10
 /** The width of a quantile bin. */
 const BIN_PIXELS = 14
-/** Fewer calls give no meaningful p99. */
+/** The minimum number of calls in a bin. Fewer calls give no meaningful p99. */
 const CALLS_IN_BIN = 12
 /** The minimum number of points for drawing a line. */
 const BINS_MIN = 6
@@ -19,7 +19,7 @@ const CELL = 2
 /** Up to this many points are drawn as individual dots. */
 const DOTS_MAX = 1_500
 
-/** Latency over time, a panel for each function: every call as a point, quantiles as lines. */
+/** A chart of latency over time, with a panel for each function. Calls are points, and quantiles are lines. */
 export class LatencyChart {
   readonly surface: Surface
   readonly #run: Run

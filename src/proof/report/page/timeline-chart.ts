@@ -15,7 +15,10 @@ const importance = [1, 2, 3, 4] as const
 const ANOMALOUS = 3
 const CHARACTER = 6.7
 
-/** A row for each client, a bar for each operation from its call to its end, faults above. */
+/**
+ * The timeline chart: a row for each client, a bar for each operation from its call to its end, and the faults on
+ * top.
+ */
 export class TimelineChart {
   readonly surface: Surface
   readonly #run: Run

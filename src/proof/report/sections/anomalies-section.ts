@@ -55,7 +55,7 @@ function anomalyCard(subject: ReportSubject, anomaly: Anomaly, place: number): H
     cycle !== undefined
       ? cycleFigure(cycle.cycle, cycle.result, anomaly, subject)
       : html`<div class="explanation">${witness === undefined ? sentences(anomaly, subject) : conflictInWords(witness, subject)}</div>${spaceTimeFigure(operations, witness)}`
-  // Without such a figure, the checker's text drawing may show more than bars do.
+  // Without a cycle or witness figure, the checker's text drawing is kept, because it may show more than the bars do.
   const isDrawn = cycle !== undefined || witness !== undefined
   return html`<article class="anomaly" id="anomaly-${place + 1}">
 <h3><span class="number">${place + 1}</span>${anomaly.name}</h3>

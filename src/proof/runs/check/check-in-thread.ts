@@ -5,7 +5,7 @@ import { callThread } from '../../threads/call-thread.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import type { CheckJob, CheckJobResult } from './check-job.ts'
 
-/** TypeScript in the checkout, JavaScript in the package. */
+/** The worker is a `.ts` file in the repository, and a `.js` file in the published package. */
 const worker = new URL(`./check-worker${extname(import.meta.url)}`, import.meta.url)
 const TIME_LIMIT_MS = 300_000
 const MEMORY_BYTES = 1 << 30

@@ -43,7 +43,7 @@ export class HistoryFiles {
 class HistoryFile {
   readonly #line: (event: HistoryEvent) => string
   readonly #stream: WriteStream
-  /** Observed from the start, because an unhandled error would end the process. */
+  /** Its rejection is handled from the start, because an unhandled rejection would end the process. */
   readonly #isWritten: Promise<void>
   #gathered: string
 

@@ -4,15 +4,15 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { TestResults, TestSetup } from '../../workloads/run/test-record.ts'
 
 /**
- * What one run leaves: `store/<name>/<time>/`, with `store/latest` and `store/<name>/latest` for the newest.
+ * The files of one run: `store/<name>/<time>/`, with `store/latest` and `store/<name>/latest` for the newest.
  *
  * | file | what it is |
  * | --- | --- |
- * | `test.json` | what was to be done, before it begins |
+ * | `test.json` | the setup, written before the run starts |
  * | `history.jsonl`, `history.edn` | what clients saw and what the nemesis did, as it happens |
- * | `node-N.log` | what the nodes wrote |
- * | `results.json` | the verdict, why, and how much was done |
- * | `index.html` | all of it for a person |
+ * | `node-N.log` | the output of each node |
+ * | `results.json` | the verdict, its reason, and the statistics |
+ * | `index.html` | the HTML report |
  */
 export class RunDirectory {
   /** The path relative to the working directory. */

@@ -23,7 +23,7 @@ export class AgreedLog {
   readonly #decidedAtMs = new Map<string, number>()
   #disagreement: LogDisagreement | undefined
 
-  /** `proposed` may grow; it includes the value that fills gaps. */
+  /** `proposed` holds the values that clients proposed, and the value that fills gaps in the log. It may grow later. */
   constructor(proposed: ReadonlySet<string>) {
     this.#proposed = proposed
   }

@@ -30,7 +30,7 @@ export interface ByzantineMessages<Message> {
 }
 
 const KEPT_MAX = 300
-/** The most recent messages do the most harm. */
+/** How many of the most recent messages are preferred for forgery. They do the most harm. */
 const LAST = 8
 /** The percentage of events that trigger a forged message. */
 const LIES_IN_100 = 15

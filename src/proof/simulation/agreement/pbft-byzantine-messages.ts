@@ -26,7 +26,7 @@ export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
       case 'propose':
       case 'prepare':
       case 'commit': {
-        // A proposal is the vote of the primary.
+        // A proposal also serves as the primary's prepare vote, so both sign the same statement.
         const statement = statementOf(message.type === 'commit' ? 'commit' : 'prepare', message)
         return { ...message, signature: this.#signatures.sign(statement) }
       }
@@ -48,7 +48,7 @@ export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
   invent(message: PbftMessage, value: string): readonly PbftMessage[] {
     if (!('signature' in message)) return []
     const { view, place, signature } = message
-    // One received certificate serves as the template for all of them.
+    // Forges a certificate, by reusing the one received signature for every node.
     const certificate = (of: Pick<Certificate, 'view' | 'place'>): Certificate => ({
       ...of,
       value,

@@ -51,7 +51,10 @@ export interface CommitRun {
   /** The total size of all messages as JSON. */
   readonly bytes: number
   readonly messages: number
-  /** Each kind of message responds to the previous kind. */
+  /**
+   * The number of distinct message kinds. Each kind responds to the previous one, so this is also the number of
+   * sequential message delays.
+   */
   readonly kindsOfMessages: number
 }
 

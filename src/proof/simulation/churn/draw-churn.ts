@@ -13,8 +13,8 @@ const WINDOW_BYTES = 1 << 20
 const EVERYTHING: KeyRange = { from: utf8('') }
 
 /**
- * Draws the watchers and lease holders. All are drawn even if switched off, to keep the random sequence
- * stable.
+ * Randomly chooses the watchers and lease holders. Disabled ones still consume their random numbers, to keep the
+ * random sequence stable.
  */
 export function drawChurn(random: SeededRandom, off: readonly string[]): Churn {
   const watches = random.fork('watches')

@@ -30,7 +30,7 @@ const CALL_TIMEOUT_MS = 3_000
 const TTL_UNIT_MS = 512
 export const EXPIRY_TTL_MS_MAX = 7 * TTL_UNIT_MS
 const DOWN_MS_MAX = 3_000
-/** The probability that a write without a current lease names an abandoned one. */
+/** The probability that a client without a current lease attaches an abandoned lease to a write. */
 const CARELESS_PROBABILITY = 0.2
 
 /** Gives every lease request a different TTL, so that grants can be matched to calls. */

@@ -6,7 +6,7 @@ const CUT_MS_MAX = 6_000
 const CATCH_UP_MS_MAX = 10_000
 const FURTHER_ENTRIES = 20
 
-/** More writes than its successors commit before they compact. */
+/** The number of uncommitted writes on the old leader. It exceeds what its successors commit before they compact. */
 const LEFT_OVER_WRITES = 60
 
 /**

@@ -1,7 +1,7 @@
 import { calmFaults, type Drill } from './drill.ts'
 
 const TRANSFERS = 6
-/** In election timeouts: up to the candidacy after the next. */
+/** The maximum delay, in election timeouts. A vote can arrive as late as the second candidacy after its own. */
 const DELAY_TIMEOUTS_MAX = 2
 const BETWEEN_TIMEOUTS = 6
 const RECOVER_MS_MAX = 10_000

@@ -48,7 +48,7 @@ export interface Stage {
   readonly messages: MessageTally
   /** The leader of the newest term. Waits for one. */
   leader(): SimulatedNode
-  /** More clients, with sessions of their own. */
+  /** Starts more clients, each with its own session. */
   startClients(count: number): void
   /** The number of client calls that were acknowledged. */
   acknowledged(): number
@@ -59,7 +59,7 @@ const NODES = 5
 const CLIENTS = 6
 const START_MS_MAX = 10_000
 
-/** Plays a drill with this seed. */
+/** Runs a drill with this seed. */
 export function runDrill(
   drill: Drill,
   seed: number,

@@ -24,7 +24,10 @@ interface Seal {
   readonly rows: Rows
 }
 
-/** The rows that users depend on: where the user's key begins in each, or 0 when every successor needs the row. */
+/**
+ * The key spaces whose rows users depend on. Each maps to the offset at which the user's key begins in a row's key,
+ * or to 0 if every successor needs the row.
+ */
 const keyOffsets: ReadonlyMap<number, number> = new Map([
   [space.user, 1],
   [space.sequence, 1],
@@ -48,7 +51,7 @@ export class ExactSuccessors implements Invariant {
   readonly #groups = new PerReplica<Group>()
   readonly #seals = new Map<GroupId, Seal>()
 
-  /** `maps` are always the newest. */
+  /** `maps` must always hold the newest partition map of each keyspace. */
   constructor(maps: ReadonlyMap<string, PartitionMap>) {
     this.#maps = maps
   }
@@ -69,7 +72,7 @@ export class ExactSuccessors implements Invariant {
   reloaded(node: NodeId, group: Group): void {
     if (group.id === 0) return
     this.#groups.set(node, group.id, group)
-    // A copy without voters waits for a snapshot.
+    // A replica without voters is still waiting for a snapshot.
     if (group.table.position.membership.voters.length === 0) return
     for (const [keyspace, map] of this.#maps) {
       const line = map.partitions.map(lineOf).find((ids) => ids.includes(group.id))

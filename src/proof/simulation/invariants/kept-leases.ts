@@ -40,7 +40,9 @@ export class KeptLeases implements StepEvents {
   readonly #dueMs = new Map<string, number>()
   #newestToken = 0
 
-  /** If each TTL is requested by only one call, it identifies the call that a lease belongs to. */
+  /**
+   * `isTtlOfOneCall` means that no two calls request the same TTL, so a lease's TTL identifies the call that took it.
+   */
   constructor(world: Simulation, isTtlOfOneCall: boolean) {
     this.#world = world
     this.#isTtlOfOneCall = isTtlOfOneCall

@@ -5,15 +5,15 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
-/** The maximum rate of a fast clock. */
+/** The maximum rate of a fast clock, relative to true time. */
 const RATE_MAX = 1.003
-/** Stamps are whole milliseconds. */
+/** The tolerance for rounding, because the timestamps of entries are whole milliseconds. */
 const ROUNDING_MS = 1
 
 interface Reign {
   readonly term: number
   lastIndex: number
-  /** The upper bound of the leader's log clock, and when it applied. */
+  /** The upper bound of the leader's log clock at the simulated time `atMs`. */
   mostMs: number
   atMs: number
   /**

@@ -4,7 +4,7 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
-/** A flush may be delayed by two table stalls and a pause. */
+/** The maximum delay of a flush, which allows for two table stalls and a process pause. */
 const LATE_MS_MAX = 14_000
 const SAMPLE_MS = 500
 

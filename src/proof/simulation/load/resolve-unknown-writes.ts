@@ -12,7 +12,7 @@ export function resolveUnknownWrites(
   history: History<KeyValueInput, KeyValueOutput>,
   applied: AppliedOnce,
 ): History<KeyValueInput, KeyValueOutput> {
-  // Later than every event.
+  // Find the position of the last event, so that resolved writes can return after it.
   let end = 0
   for (const operation of history) end = Math.max(end, operation.call, operation.return ?? 0)
   return history.flatMap((operation): Operation<KeyValueInput, KeyValueOutput>[] => {

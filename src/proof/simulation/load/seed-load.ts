@@ -13,7 +13,7 @@ export interface SeedLoad {
   start(addresses: readonly string[]): void
   /** Stops the load and starts the final reads. */
   end(): void
-  /** How long that may take on a healthy cluster. */
+  /** How long the final reads may take on a healthy cluster. */
   readonly endWithinMs: number
   /** After `end`: whether all calls and final reads have finished. */
   readonly isOver: boolean

@@ -25,7 +25,7 @@ const RETRY_MS = 100
 /** The limit for all nodes to converge afterwards. A snapshot in small chunks on a slow disk takes a minute. */
 const SETTLED_WITHIN_MS = 150_000
 
-/** A workload of `proof/workloads` as the load of a seed: each worker with a client in a process of its own. */
+/** Runs a workload of `proof/workloads` as the load of a seed. Each worker has its own client and simulated process. */
 export class WorkloadLoad implements SeedLoad {
   readonly invariants = []
   readonly endWithinMs = FINAL_READS_MS_MAX + SETTLED_WITHIN_MS
@@ -80,7 +80,7 @@ export class WorkloadLoad implements SeedLoad {
     return this.#isOver
   }
 
-  /** Takes the addresses of each cluster. Workers are dealt out to the clusters in turn. */
+  /** Takes the addresses of each cluster. Workers are assigned to the clusters round-robin. */
   start(...clusters: (readonly string[])[]): void {
     for (let worker = 0; worker < this.#workers; worker++) {
       const addresses = clusters[worker % clusters.length]!

@@ -7,7 +7,7 @@ import { type AnyLibraryModel, modelNamed, modelNames } from '../linearizability
 import { type CheckName, describeCheck } from './checks.ts'
 import type { NamedCheck } from './named-check.ts'
 
-/** Models whose own names are taken by simpler checks. */
+/** Maps a check's name to its model's name, where the two differ because a simpler check has the model's name. */
 const otherNames: Readonly<Partial<Record<CheckName, string>>> = {
   'linearizable-queue': 'queue',
   'linearizable-set': 'set',

@@ -24,7 +24,7 @@ type SingleName = {
   [Name in CheckName]: (typeof checks)[Name]['family'] extends 'single' ? Name : never
 }[CheckName]
 
-// biome-ignore lint/suspicious/noExplicitAny: settings are held against the catalogue before they come here.
+// biome-ignore lint/suspicious/noExplicitAny: settings are validated against the catalogue before this call.
 type SingleCheck = (history: RecordedHistory, settings: any) => CheckResult
 
 const byName: Readonly<Record<SingleName, SingleCheck>> = {
@@ -53,7 +53,7 @@ export function runSingleCheck(history: RecordedHistory, named: NamedCheck): Che
     ...(initial !== undefined && { initial }),
     ...(nilRead !== undefined && { nilRead }),
   }
-  // Sessions span all objects.
+  // A session spans all keys, so this check must not be split by key.
   if (name === 'session-guarantees') return check(withKeysApart(history, named), options)
   return hasKeysInValues(history, named) ? checkIndependent(history, check, options) : check(history, options)
 }

@@ -1,5 +1,5 @@
 /**
- * - `ok`: it happened, and `output` is what the caller saw (a comparison that failed is such an answer).
+ * - `ok`: it happened, and `output` is what the caller saw (a failed comparison also counts as `ok`).
  * - `failed`: it certainly did not and will not happen.
  * - `unknown`: it may have happened, may happen at any later time, or never.
  */

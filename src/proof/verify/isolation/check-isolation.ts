@@ -39,7 +39,10 @@ export interface IsolationOptions {
 
 const MEMORY_BYTES_MAX = 2 ** 30
 const STEPS_MAX = 1_000_000_000
-/** The budget for finding an order without saturation: steps per node, and per node and session. */
+/**
+ * The step budget for finding an order without saturation. Each node gets the first amount, plus the second amount
+ * for each session.
+ */
 const AT_ONCE_STEPS = 100
 const AT_ONCE_STEPS_A_SESSION = 4
 /** The share of the snapshot isolation budget that may be spent looking for a serial order. */
@@ -215,7 +218,7 @@ class Check {
   }
 
   /**
-   * Tries a search without saturation, which is most of the work. For most histories of correct stores it
+   * Tries a search that skips saturation, which is the most expensive phase. For most histories of correct stores it
    * finds an order with little backtracking. Returns undefined after a few steps per node.
    */
   #orderAtOnce(nodes: Nodes, slots: ReadSlots, forbidsWriteConflicts: boolean): CommitOrder | undefined {

@@ -54,7 +54,10 @@ export function keepsKeys(
   }
 }
 
-/** For each of a committed transaction's reads of other writes, how many writes it saw. */
+/**
+ * For each read of `key` before the transaction's own first write, the number of writes that the read saw. Empty
+ * unless the transaction committed.
+ */
 function placesRead(
   { operations, outcome }: Transaction,
   key: string,

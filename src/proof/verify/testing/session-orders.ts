@@ -28,7 +28,7 @@ interface Write extends StepRef {
 
 interface Read extends StepRef {
   readonly value: HistoryValue
-  /** What its transaction wrote to the key since it first read it. */
+  /** The values that the read's transaction has written to the key since its first read of that key. */
   readonly own: readonly HistoryValue[]
 }
 

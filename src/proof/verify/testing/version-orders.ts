@@ -155,7 +155,7 @@ function dependenciesAt(
   return dependencies
 }
 
-/** Which transactions precede which, ignoring anti-dependencies. */
+/** The pairs of transactions in which the first must precede the second, ignoring anti-dependencies. */
 const stepsOf = (
   dependencies: readonly Dependency[],
   committed: readonly Transaction[],

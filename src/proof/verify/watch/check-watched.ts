@@ -24,7 +24,7 @@ interface Shown {
   readonly change: string
   /** Identifies the write that made it. */
   readonly written: string
-  /** The call of the watch that showed it. */
+  /** The call event of the watch that received the change. */
   readonly by: number
 }
 
@@ -34,7 +34,10 @@ interface Shown {
  */
 interface Run {
   readonly watcher: string
-  /** Everything that was called after this event must be in it: -1 for a run from the start, where all watchers began. */
+  /**
+   * The run must include every write that was called after this event. It is -1 for a run that begins at the common
+   * starting position of all watchers.
+   */
   readonly after: number
   readonly shown: Shown[]
 }
@@ -46,7 +49,7 @@ interface Run {
  * checkWatched(history)
  * // { f: 'write', value: ['a', 1] } answers ['a', 1, version]
  * // { f: 'watch', key: watcher } answers [['a', 1, version], …]
- * // { f: 'last', value: ['z', 0] } is a write after all others; again, when a watcher began after it
+ * // { f: 'last', value: ['z', 0] } is the final write; it is repeated if a watcher restarted after it
  * ```
  *
  * All watchers start at the same position, and each watch resumes where its watcher's last one ended. After a

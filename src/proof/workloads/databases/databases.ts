@@ -16,7 +16,7 @@ const MEAN_MS = 100
 /** The share of transactions during which the process dies, and how soon it dies. */
 const DEATH_RATE = 0.1
 const DEATH_MS_MAX = 120
-/** The share of those transactions whose caller also dies, and so sees no outcome. */
+/** The share of transactions whose caller dies before it sees the outcome. */
 const UNHEARD_RATE = 0.1
 
 /**

@@ -17,7 +17,10 @@ const TWO_EVENTS_EVERY = 5
 /** `evolve` mutates it in place, and a snapshot has to preserve the Map. */
 type Digest = Map<'digest', number>
 
-/** Overwrites a state that the event store has handed out, which must affect nothing. */
+/**
+ * Returns the digest and then overwrites the state. Mutating a state that the event store returned must have no
+ * effect.
+ */
 function consumed(state: Digest): number {
   const digest = state.get('digest')!
   state.set('digest', -1)
@@ -45,7 +48,7 @@ export const eventStore: Workload = {
       count += decidedTogether(value).length
       return { f: 'together', value }
     })
-    // Each odd number is used by two calls.
+    // Each odd number is used by two calls, which therefore repeat one idempotency key.
     const once = repeat(() => ({ f: 'once', value: 2 * Math.floor(repeated++ / 2) + 1 }))
     const read = repeat(({ random }) => ({ f: 'read', value: random.integer(0, STREAMS - 1) }))
     return {

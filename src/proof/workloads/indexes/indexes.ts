@@ -39,7 +39,7 @@ export const indexes: Workload = {
   name: 'indexes',
   description:
     'writes rows with and without their indexes, during online builds; index reads agree with full scans',
-  // The indexes need an upgraded cluster too.
+  // This workload does not append, but indexes also require a cluster whose nodes are all upgraded.
   appends: true,
   plan({ prefix }) {
     const name = `indexes-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
@@ -145,7 +145,7 @@ class Program {
   ): Promise<Difference[]> {
     if (index === 'late') this.#upgrade(release)
     const by = this.#definitions[index].by
-    // Only `late` is read beyond the values of the hot rows, and in large pages.
+    // Only reads of the index `late` cover the cold rows too, and those reads always use large pages.
     const [to, prefix] = index === 'late' ? [Number.MAX_SAFE_INTEGER, ''] : [VALUES, 'hot']
     const range = { from, to, reverse: style % 2 === 1, limit: style < 2 || index === 'late' ? 1_000 : 3 }
     const before = await this.#scan(prefix, timeoutMs)
@@ -200,7 +200,10 @@ class Program {
   }
 }
 
-/** The clients compare, because the scans would make the history too large. Each answer lists its differences. */
+/**
+ * The clients compare indexes with scans themselves, because recording the scans would make the history too large.
+ * Each response lists the differences that its client found.
+ */
 function checkIndexes(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(differenceKinds, {})
   const calls = operationsOf(history, ['write', 'write-foreign', 'compare', 'compare-all'])

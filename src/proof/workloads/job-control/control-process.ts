@@ -97,8 +97,9 @@ export class ControlProcess {
   }
 
   /**
-   * Closes the only worker of a new queue while its handler hangs. Returns the state and the attempts of the job afterwards,
-   * or undefined if a fault has made them meaningless: a lost claim does use an attempt.
+   * Closes the only worker of a new queue while its handler hangs. Returns the job's state and attempt count
+   * afterwards, or undefined if a fault has made them meaningless: unlike a shutdown, a lost claim uses up an
+   * attempt.
    */
   async probeShutdown(number: number, timeoutMs: number): Promise<readonly [string, number] | undefined> {
     const { runtime } = this.#context
@@ -146,7 +147,8 @@ export class ControlProcess {
       hasDelayed ||= delayed > 0
     }
     for await (const _ of this.#context.store.range(partRange(this.#debounced.name, 'debounce'), call)) left++
-    // A delay from a clock that is ahead is not a stall. NaN differs from every count, and so restarts the detector.
+    // A job that is delayed because a clock was ahead is not a stall. NaN differs from every count, and so resets the
+    // stall detector.
     if (left > 0 && !isStalled(hasDelayed ? Number.NaN : left))
       throw new DureError('unavailable', `${left} jobs or debounce rows are left`)
     const readStates = async (): Promise<Map<string, HistoryValue>> => {

@@ -65,7 +65,7 @@ function checkCalls(calls: Calls, found: FinalState, report: Report): void {
   const changed = new Set(found.get('changed'))
   const mayExist = new Set(calls.filter(({ outcome }) => outcome !== 'failed').flatMap(jobsOf))
   const [left = 0] = found.get('left') ?? []
-  // The jobs that are left would also look lost.
+  // Stop here, because the unfinished jobs would also be reported as lost.
   if (left > 0) {
     report('starved-job', `The workers stopped making progress with ${counted(left, 'job')} left.`)
     return

@@ -27,14 +27,15 @@ export async function probeFairness(
       await queue.add(null, { key: 'quiet', timeoutMs })
       claimSignal = signal
     } catch (error) {
-      // The job may not exist, so `claimSignal` stays undefined.
+      // The add failed, so the job may not exist. `claimSignal` stays undefined, which discards the result.
       if (!(error instanceof DureError)) throw error
       ended.abort()
     }
   })
   await pause(runtime, WAIT_MS, ended.signal)
   void worker[Symbol.asyncDispose]()
-  // After a lost session, the turn of a key waits for recovery while the other key continues.
+  // After a lost session, one key waits for its claim to be recovered while the other continues, so the order says
+  // nothing about fairness.
   if (claimSignal?.aborted !== false) return undefined
   return (started.includes('quiet') ? started.indexOf('quiet') : started.length) - 1
 }

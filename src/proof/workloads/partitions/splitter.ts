@@ -7,7 +7,7 @@ import type { WorkerContext, WorkloadClient } from '../workload.ts'
 /** The interval between two changes, in virtual or real time. */
 const CHANGE_EVERY_MS = 2_000
 const TIMEOUT_MS = 2_000
-/** Enough for a minute of splits. */
+/** The maximum number of partitions, which is enough for one minute of splits. */
 const PARTITIONS_MAX = 17
 
 /** Moves and splits the partitions of a keyspace under load. This must not affect the guarantees that clients get. */

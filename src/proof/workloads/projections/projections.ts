@@ -128,7 +128,7 @@ class Program {
         const { value = [] } = await view.get(key)
         value.push(data.value)
         view.put(key, value)
-        // Neither may reach the stored row, or a retry of this batch.
+        // Mutate both objects on purpose. Neither change may affect the stored row or a retry of this batch.
         value.fill(-1)
         data.value = -1
       },

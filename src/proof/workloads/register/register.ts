@@ -8,7 +8,7 @@ import type { Workload } from '../workload.ts'
 /** The workers and calls per key are limited to keep the linearizability search tractable. */
 const WORKERS_PER_KEY = 5
 const CALLS_PER_KEY = 150
-/** Few enough that a compare-and-set often succeeds. */
+/** The number of distinct values. It is small, so that a compare-and-set often succeeds. */
 const VALUES = 5
 
 /** Each value is written once, so a read identifies the write that it saw. */

@@ -6,7 +6,7 @@ const LATE_RATE = 0.05
 const TWICE_RATE = 0.05
 const UNANSWERED_RATE = 0.02
 const WAY_MS_MAX = 20
-/** Longer than the timeout of a reservation. */
+/** The maximum delay of a request. It exceeds the timeout of a reservation. */
 const LATE_MS_MAX = 4_000
 
 /** Handles a request, and returns the status and the body. */

@@ -37,7 +37,7 @@ export const reservations: Workload = {
     let count = 0
     const standstill = new StallDetector(END_MS_MAX)
     const reserve = repeat(() => ({ f: 'reserve', value: count++ }))
-    // The latest reservations may still be in progress.
+    // Repeats one of the latest reservations, which may still be in progress.
     const again = repeat(({ random }: Asking) => ({
       f: 'reserve',
       value: Math.max(0, count - 1 - random.integer(0, 4)),

@@ -26,7 +26,7 @@ export const sagas: Workload = {
     let numbers = 0
     const standstill = new StallDetector(END_MS_MAX)
     const start = repeat(() => ({ f: 'start', value: count++ }))
-    // The latest sagas are probably still running.
+    // Picks one of the latest sagas, which are probably still running.
     const recent = ({ random }: Asking) => Math.max(0, count - 1 - random.integer(0, 4))
     const cancel = repeat((asking) => ({ f: 'cancel', value: recent(asking) }))
     const tell = repeat(() => ({ f: 'tell', value: numbers++ }))

@@ -13,7 +13,10 @@ const SCHEDULES = 4
 const REPETITIONS = 3
 const MEAN_MS = 60
 
-/** Processes put the same few schedules over and over, directly and in transactions. They also fire them, and die now and then. */
+/**
+ * Processes repeatedly put the same few schedules, directly and in transactions. They also fire them, and
+ * occasionally die.
+ */
 export const schedules: Workload = {
   name: 'schedules',
   description: 'puts and fires stored schedules in processes that die; each occurrence runs once',

@@ -6,10 +6,10 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 type Lists = ReadonlyMap<string, readonly number[]>
 
-/** Such an event belongs to a key whose first event is retried forever. */
+/** Whether an event belongs to a blocked key, whose first event is retried forever. */
 export const isBlocked = (value: number): boolean => value % 7 === 3
 
-/** The handler fails on such an event every time, and it is dead-lettered. */
+/** Whether the handler always fails on an event, which is then dead-lettered. */
 export const isPoison = (value: number): boolean => value % 100 === 37 && !isBlocked(value)
 
 /**

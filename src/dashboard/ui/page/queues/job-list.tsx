@@ -23,7 +23,7 @@ export function JobList({ queue, counts }: JobListProps) {
   const { list, job, states } = queueText.value
   const { state, key } = address.value.query
   const section = useRef<HTMLElement>(null)
-  // The counts and keys above the list are filters too, and their result would otherwise be out of sight.
+  // The counts and keys above the list also act as filters. Scroll to the list, or their result would be out of sight.
   useLayoutEffect(() => {
     const isOutOfSight = section.current!.getBoundingClientRect().top > 0.75 * innerHeight
     if ((state ?? key) !== undefined && isOutOfSight) section.current!.scrollIntoView()
@@ -98,7 +98,7 @@ function Search({ label, verb, applied = '', isRequired, hrefOf }: SearchProps) 
 function JobTable({ queue }: { readonly queue: string }) {
   const { list, job: text } = queueText.value
   const { state, key } = address.value.query
-  // The Failed tab has the dead letters, like its count. Jobs that were discarded are only among all jobs.
+  // The Failed tab lists the dead letters, which matches its count. Discarded jobs appear only in the list of all jobs.
   const polled = usePage<JobSummary>(apiPath`/v1/queues/${queue}/jobs`, {
     state: state === 'failed' ? 'dead' : state,
     key,

@@ -9,7 +9,7 @@ import { duration } from '../shell/parts.tsx'
 import { queueText } from './job-state.tsx'
 import { MinuteChart } from './minute-chart.tsx'
 
-/** Workers store their counts every 5 to 10 seconds. */
+/** The polling interval. Workers store their counts only every 5 to 10 seconds. */
 const INTERVAL_MS = 5_000
 
 /** The charts of the last hour, and the keys with the most attempts and the largest backlogs. */

@@ -24,7 +24,7 @@ export function useApi<Result>(path: string, query: Query = {}, intervalMs?: num
   const url = urlOf(path, query)
   const load = () => get<Result>(path, query, { cache: 'no-store', timeoutMs: TIMEOUT_MS })
   const polled = usePolled(url, load, { intervalMs, revision: changes.value })
-  // The rows of the previous address must not appear, with their buttons, under the title of this one.
+  // Hide the result of the previous URL, so that its rows and their buttons do not appear under the new page's title.
   return polled.question === url ? polled : { found: undefined, error: undefined }
 }
 

@@ -37,7 +37,10 @@ const offered = computed(() =>
   ),
 )
 
-/** The section of the address. Without one, a cluster opens on its own page, and any other store on the overview. */
+/**
+ * The section that the URL names. By default, a Dure cluster shows the cluster page, and any other store the
+ * overview.
+ */
 export const currentSection = computed(() => {
   const [name = hasNodes.value ? 'cluster' : 'overview'] = address.value.path
   return offered.value.find((section) => section === name)

@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import { type Address, href, parseAddress, type Query } from '../../view/address.ts'
 
-/** The current place. Links are plain `<a href={href(…)}>`, so back, forward and reload need no code. */
+/** The current location. Links are plain `<a href={href(…)}>`, so back, forward and reload need no code. */
 export const address = signal<Address>(parseAddress(location.hash))
 
 addEventListener('hashchange', () => {

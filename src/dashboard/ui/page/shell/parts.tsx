@@ -11,7 +11,7 @@ export interface SectionProps {
 
 interface PageHeadProps {
   readonly title: string
-  /** The pages above this one. */
+  /** The breadcrumbs: links to the parent pages. */
   readonly crumbs?: readonly (readonly [text: string, href: string])[]
   readonly badge?: ComponentChildren
   /** The page's action buttons. */
@@ -51,7 +51,7 @@ export const Badge = ({ tone, children }: { readonly tone: Tone; readonly childr
 interface CountProps {
   readonly of: number
   readonly isLowerBound?: boolean | undefined
-  /** Any count above zero is a problem. */
+  /** If true, any count above zero is highlighted as a problem. */
   readonly isBad?: boolean
   readonly href?: string
 }

@@ -7,7 +7,7 @@ export function pbftInvariants(): SavedInvariants<PbftSaved> {
   const certified = new FirstValues()
   return (node, { view, isChanging, accepted, prepared }, before) => {
     if (view < (before?.view ?? 0)) return 'view numbers never decrease'
-    // While the view changes, the votes are still those of the view before.
+    // During a view change, the saved votes still belong to the previous view.
     if (!isChanging && accepted.some(([place, value]) => votes.differs(`${node} ${view} ${place}`, value))) {
       return 'a node votes for one value per slot and view'
     }

@@ -10,7 +10,7 @@ export type SavedInvariants<Saved> = (
   before: Saved | undefined,
 ) => string | undefined
 
-/** Remembers the first value of each name. */
+/** Remembers the first value seen for each name, to detect a later value that differs. */
 export class FirstValues {
   readonly #values = new Map<string, string>()
 

@@ -29,7 +29,7 @@ export interface StoryRequest {
   readonly nodes?: number | undefined
 }
 
-/** A seed without competing proposers, in which the Byzantine Paxos node leads. */
+/** The default seed. With it, no proposers compete, and the Byzantine Paxos node becomes the leader. */
 const SEED = 51
 
 /** Throws `invalid` if the protocol has no such story, or none for this number of nodes. */

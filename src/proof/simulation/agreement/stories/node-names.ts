@@ -6,7 +6,7 @@ export interface Cast {
   readonly liars: readonly NodeId[]
 }
 
-/** `nodes 2 and 3`, or `all others` if that is every node except the messages' counterpart. */
+/** Names nodes in a sentence: `nodes 2 and 3`, or `all others` if `named` is every node that is not in `otherSide`. */
 export function nameNodes(
   named: readonly NodeId[],
   { nodes, liars }: Cast,

@@ -75,8 +75,8 @@ export function checkCausalReverse(
       if (newest === undefined || write.call > newest.call) newest = write
     }
     if (newest === undefined) continue
-    // A write acknowledged before any observed write was called was also acknowledged before the newest one
-    // was called.
+    // It is enough to compare with the newest observed write: a write that was acknowledged before any observed write
+    // was called was also acknowledged before the newest one was called.
     const due = countBefore(acknowledged, newest.call)
     let seenDue = 0
     for (const value of answer) {

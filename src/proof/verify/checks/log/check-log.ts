@@ -32,7 +32,7 @@ export interface LogStatistics {
   readonly acknowledged: number
   /** Distinct messages that were polled. */
   readonly polled: number
-  /** Acknowledged messages that no client polled or polled beyond. */
+  /** Acknowledged messages that no client polled, and beyond which no client polled either. */
   readonly unseen: number
   /** Sends of one transaction that were interleaved with other sends, which is allowed. */
   readonly interleavedSends: number
@@ -168,10 +168,15 @@ function findConflicts(log: PartitionLog, anomalies: LogAnomalies): void {
   }
 }
 
-/** A polled message whose client must also have polled this index; undefined if there is none. */
+/**
+ * Returns a polled message which proves that its client must also have polled `index`, or undefined if there is none.
+ */
 type Beyond = (index: number) => KnownMessage | undefined
 
-/** For clients that read from the beginning: covers everything before the furthest polled message. */
+/**
+ * The `Beyond` for clients that read from the beginning: every index before the furthest polled message must have
+ * been polled.
+ */
 function beyondAll(log: PartitionLog): Beyond {
   let furthest = -1
   let beyond: KnownMessage | undefined

@@ -12,7 +12,7 @@ export function jepsenLogLine(event: HistoryEvent, position: number): string {
   return `INFO  jepsen.util - ${nameOf(event, process)}\t:${type}\t:${f}\t${end}\n`
 }
 
-/** The value and the error. As in Jepsen, an operation with only an error gets just that. */
+/** Formats the value and the error. As in Jepsen, an operation that has an error and no value shows only the error. */
 function endOf(type: EventType, value: HistoryValue, error: HistoryValue | undefined): string {
   if (error === undefined) return ednText(value)
   const text = typeof error === 'string' ? keywordText(error) : ednText(error)

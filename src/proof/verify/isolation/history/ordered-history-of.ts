@@ -175,8 +175,9 @@ function calledBefore(sessions: readonly Span[][]): Earlier {
 }
 
 /**
- * The transactions that ended before a call, omitting those that ended before another of them, or the
- * session's previous transaction, was called. At most one per session remains.
+ * For each transaction, the transactions that ended before it was called. Those whose order is already implied are
+ * omitted: any that ended before another of them was called, or before the session's previous transaction was called.
+ * At most one per session remains.
  */
 function overBefore(sessions: readonly Span[][]): Earlier {
   const byEnd = sessions.flat().sort((one, other) => one.end - other.end)

@@ -31,7 +31,7 @@ export function readAtomicConstraints(history: IsolationHistory): CommitConstrai
         steps++
         if (keyReader[key] === reader && keyWriter[key] === writer) continue
         if (keyReader[key] === reader) {
-          // It read two values of one key from other transactions, so each writer must have committed before the other.
+          // The transaction read two different values of one key, so each writer must have committed before the other.
           notRepeatable(history, constraints, keyWriter[key]!, writer, reader, key)
         }
         keyReader[key] = reader

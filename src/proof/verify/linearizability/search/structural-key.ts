@@ -60,7 +60,7 @@ function sortedFieldsKey(value: Record<string, unknown>): string {
     .join(',')
 }
 
-/** Most names need no quoting, and those of one model are few. */
+/** Quotes a field name. Most names need no escaping, so they skip `JSON.stringify`. */
 const fieldName = (field: string): string => (PLAIN_NAME.test(field) ? `"${field}"` : JSON.stringify(field))
 
 const PLAIN_NAME = /^\w+$/

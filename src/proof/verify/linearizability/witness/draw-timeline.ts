@@ -64,7 +64,7 @@ function drawByOperation(timeline: Timeline, columnsMax: number): Picture {
   const textColumns = Math.min(TEXT_COLUMNS_MAX, Math.max(...all.map(({ bar }) => bar.text.length)))
   const processColumns = Math.max(...all.map(({ process }) => `process ${process}`.length))
   const margin = processColumns + textColumns + 4
-  // A bar needs two columns and the blocked one three more for its mark.
+  // Each bar needs two columns, and the bar of the blocked operation needs three more for its mark.
   const room = columnsMax - margin - 3
   const shown = all.slice(-Math.max(1, room >> 1))
   const places = [...new Set(shown.flatMap(({ bar }) => [bar.from, bar.to]))].sort(

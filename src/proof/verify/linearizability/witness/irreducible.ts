@@ -18,7 +18,7 @@ export function irreducible<Claim>(
     if (answer === undefined) isIrreducible = false
     return answer === true
   }
-  // The first `rest.length` of the rest are known to be enough, the first `low` known not to be.
+  // Invariant: all claims in `rest` together give a contradiction, and the first `low` of them do not.
   while (!contradictWith(0)) {
     if (rest.length === 0) break
     let low = 0

@@ -2,7 +2,10 @@ import type { Operation } from '../../history/operation.ts'
 import { type Model, refused } from '../../linearizability/model.ts'
 
 export interface TriedOperation<Input, Output> extends Operation<Input, Output> {
-  /** The operation need not take effect. If it does, it does so by `return`, where that is known. */
+  /**
+   * True if the operation need not take effect. If it does take effect, it does so before `return`, where that is
+   * known.
+   */
   readonly isFree: boolean
 }
 

@@ -63,7 +63,7 @@ const staleRegister: Simulated<
   initial: [null, null, 0],
   randomInput: registerInput,
   apply([value, before, calls], input) {
-    // A replica that is behind answers every third read.
+    // A lagging replica serves every third read.
     if (input.kind === 'read')
       return { state: [value, before, calls + 1], output: calls % 3 === 2 ? before : value }
     return { state: [input.value, value, calls + 1], output: null }
