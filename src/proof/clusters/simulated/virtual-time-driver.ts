@@ -24,6 +24,10 @@ export class VirtualTimeDriver {
     this.#world = world
   }
 
+  get hasEnded(): boolean {
+    return this.#ended !== undefined
+  }
+
   /** Settles like `call`, and advances time until then. */
   during<Value>(call: Promise<Value>): Promise<Value> {
     return new Promise((resolve, reject) => {
