@@ -137,8 +137,8 @@ export async function startServer(options: ServerOptions): Promise<RunningServer
 }
 
 /**
- * Applies however high the file limit is, because each connection uses memory and anyone who reaches the port can
- * open one.
+ * The maximum number of client connections, however high the file limit is, because each uses memory and anyone who
+ * reaches the port can open one.
  */
 const CLIENTS_MAX = 4_096
 /** How long a stopping node waits for its workers to return the jobs and events that no long poll has received. */

@@ -56,7 +56,7 @@ export class Call<Value> {
     return this.#isUnknown
   }
 
-  /** Why the last attempt failed. */
+  /** The reason why the last attempt failed. */
   get problem(): string | undefined {
     return this.#problem
   }

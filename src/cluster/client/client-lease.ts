@@ -20,7 +20,7 @@ export class ClientLease implements Lease {
   readonly #run: RunCall
   readonly #renewed: RenewedLease
   readonly #onOver: () => void
-  /** Created on first use of the signal, because a program may hold many leases. */
+  /** Created on first use of the signal, to save memory in a program that holds many leases. */
   #controller: AbortController | undefined
   /** Why the lease ended. */
   #reason: DureError | undefined

@@ -234,8 +234,8 @@ export class ClientStore implements KeyValueStore {
     if (!this.#maps.all.has(name)) return undefined
     if (from !== undefined && !isOfPartitions(from)) {
       if (this.#isBeforeSplit(name, from)) return undefined
-      // A later cursor is refused as `invalid`. Otherwise a loop that takes a new cursor after `compacted`
-      // would never end.
+      // A cursor from before the map was written fails here, and a later one is refused as `invalid` by
+      // `PartitionsWatch`. Otherwise a loop that takes a new cursor after each `compacted` error would never end.
       if (readCursor(from).position.index <= this.#maps.versionOf(name))
         return new ReroutingWatch({ found: Promise.reject(noCursorInPartitions(name)) })
     }
@@ -348,7 +348,10 @@ export class ClientStore implements KeyValueStore {
     return store
   }
 
-  /** A node that reports a version older than partitions is merely lagging, so its response is ignored. */
+  /**
+   * Whether the cluster can read several partitions from one snapshot. A node that reports a protocol version without
+   * partitions is merely lagging, so its response is ignored.
+   */
   async #supportsSnapshotReads(options: CallOptions): Promise<boolean> {
     const isBehind = !(await this.#first.usesProtocol(PARTITIONS_VERSION, options))
     return isBehind || this.#first.usesProtocol(SHARED_LEASES_VERSION, options)

@@ -146,7 +146,8 @@ export class ClientWatch implements Watch {
   }
 
   #stop(error: DureError | undefined): void {
-    // Fix the cursor before the undelivered changes, so that a watch resumed from it receives them.
+    // Freeze the cursor at its position before the undelivered changes, so that a watch resumed from it
+    // receives them.
     this.#handedOver = this.cursor
     this.#isStopped = true
     this.#batch = undefined

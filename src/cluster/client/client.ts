@@ -142,7 +142,7 @@ export class Client {
       () => ({ kind: 'status' }),
       (response) => {
         if (response.status !== 'json') return call.fail(unexpected(response))
-        // The first release does not report a version.
+        // The first release does not report a version, so it is assumed to use the oldest one.
         const { protocol_version = PROTOCOL_VERSION_MIN } = JSON.parse(response.json) as {
           readonly protocol_version?: number
         }
@@ -172,7 +172,8 @@ export class Client {
     const isSure = this.#writes.isReady || this.#group !== FIRST_GROUP
     const settings = isSure ? undefined : settingsOf(transaction)
     if (settings === undefined) return this.#commitInSession(call, transaction)
-    // A session needs a leader, but the keyspace may be leaderless. Ask the nearest node for its settings.
+    // Opening a session needs a leader, which a write to a leaderless keyspace must not depend on. So first
+    // ask the nearest node for the keyspace's settings.
     call.send(
       () => ({ kind: 'get', key: settings, consistency: 'eventual' }),
       (response) => {
@@ -215,7 +216,8 @@ export class Client {
           readonly members: readonly { readonly role: string }[]
           readonly keyspaces?: readonly { readonly name: string; readonly replicas: number }[]
         }
-        // An older node lists no keyspaces, and a lagging one may not know this one yet.
+        // Fall back to the number of voters, because an older node lists no keyspaces and a lagging node may
+        // not know this keyspace yet.
         const voters = members.filter(({ role }) => role === 'voter').length
         call.succeed(keyspaces?.find(({ name }) => name === keyspace)?.replicas ?? voters)
       },

@@ -3,7 +3,10 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import type { Client } from './client.ts'
 import type { RunCall } from './run-call.ts'
 
-/** A new or freshly upgraded cluster raises its version soon. */
+/**
+ * The delay before an insufficient protocol version is checked again. It is short, because a new or freshly
+ * upgraded cluster soon raises its version.
+ */
 const RETRY_INTERVAL_MS = 1_000
 
 /**

@@ -44,8 +44,8 @@ export function writeRequirements(
 }
 
 /**
- * Binds the dots that a node sent to their key. Used with another key, they would remove values that were
- * never read.
+ * Builds the context of a read: the dots (sibling ids) that a node sent, tagged with the checksum of their
+ * key. If they were used with another key, the dots would remove values that were never read.
  */
 export const contextOf = (key: Uint8Array, dots: Uint8Array): string =>
   `${checksum(key).toString(36)}/${text(dots)}`

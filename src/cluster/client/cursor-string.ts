@@ -4,7 +4,10 @@ import { refuseCursor } from '../../ports/key-value/validation.ts'
 import type { CursorPosition } from '../wire/envelope/feed-position.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
-/** Canonical base-36 numbers: history, index, ordinal, and the group unless it is the first. */
+/**
+ * A cursor consists of canonical base-36 numbers: history, index, ordinal, and the group unless it is the
+ * system group.
+ */
 const FORM = /^([0-9a-z]{1,7})-([0-9a-z]{1,11})-([0-9a-z]{1,11})(?:-([0-9a-z]{1,11}))?$/
 const HISTORY_MAX = 0xffff_ffff
 

@@ -83,13 +83,13 @@ const END_SESSION_MS_MAX = 500
 /** The first protocol version with multi-key snapshot reads and reverse range reads. */
 const NEW_READS_VERSION = 4
 
-/** What a partition's store needs when a cross-partition transaction holds one of its keys. */
+/** The operations that a partition's store needs when a cross-partition transaction has locked one of its keys. */
 export interface PartitionSupport {
   /** The store of the system group, which has the leases. */
   readonly first: GroupStore
   /** Whether a read that found these intents missed a transaction that had already committed. */
   isOld(intents: readonly StoredRow[], options: CallOptions): Promise<boolean>
-  /** Resolves when the key may no longer be held. */
+  /** Resolves when the transaction that locks the key may have released it. */
   free(key: Uint8Array, options: CallOptions): Promise<unknown>
 }
 
@@ -109,7 +109,7 @@ export class GroupStore implements KeyValueStore {
   #closing: Promise<void> | undefined
   readonly #run: RunCall = (...call) => this.#call(...call)
   readonly #partition: PartitionSupport | undefined
-  /** The default read level. Once a keyspace has refused a strong read, all nodes are known to support `own`. */
+  /** The default read level. It becomes `own` once a keyspace refuses `strong`, which proves all nodes support it. */
   #usualLevel: 'strong' | 'own' = 'strong'
 
   constructor(
@@ -158,8 +158,8 @@ export class GroupStore implements KeyValueStore {
     validateKeys(keys)
     validateReadOptions(options)
     const isOld = !(await this.#protocol.reaches(NEW_READS_VERSION, options))
-    // Partitions are newer than multi-key reads, so in a partition a node that reports an older version is
-    // merely lagging.
+    // Every cluster with partitions supports multi-key reads. So if a partition's node reports an older version, it is
+    // merely lagging and no emulation is needed.
     if (isOld && this.#partition === undefined) return emulateGetMany(this, keys, options)
     const level = this.#usualLevel
     try {
@@ -218,7 +218,7 @@ export class GroupStore implements KeyValueStore {
       options.reverse && !(await this.#protocol.reaches(NEW_READS_VERSION, options))
         ? readToTheEnd
         : readRange
-    // Only truncation is worth a request for the protocol version.
+    // Of the optional hints, only `valueBytesMax` saves enough to justify an extra request for the protocol version.
     if (options.valueBytesMax !== undefined) await this.#protocol.reaches(CLAIMS_VERSION, options)
     const sendsHints = this.#protocol.hasReached(CLAIMS_VERSION)
     const level = this.#usualLevel
@@ -274,7 +274,7 @@ export class GroupStore implements KeyValueStore {
     return this.#leases.take(options)
   }
 
-  /** `others` resolves when the stores that share these connections have closed. */
+  /** Closes the store. `others` resolves when the other stores that share its connections have closed. */
   close(options: { readonly timeoutMs?: number } = {}, others?: Promise<unknown>): Promise<void> {
     this.#closing ??= this.#close(options.timeoutMs ?? CLOSE_TIMEOUT_MS, others)
     return this.#closing
@@ -391,7 +391,7 @@ export class GroupStore implements KeyValueStore {
     return result
   }
 
-  /** Eventual reads may be stale anyway, so they skip the check. */
+  /** Builds the check for a read that missed a committed transaction. Eventual reads skip it: they may be stale. */
   #isOld(options: ReadOptions): IsOld {
     const { signal, timeoutMs } = options
     const partition = this.#partition

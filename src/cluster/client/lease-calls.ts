@@ -16,7 +16,7 @@ export class LeaseCalls {
     this.#writes = writes
   }
 
-  /** Returns a lease that has at least half of its TTL left. */
+  /** Grants a lease. When it is returned, at least half of its TTL is left. */
   grant(ttlMs: number, timeoutMs: number, done: Done<GrantedLease>): void {
     this.#grant(new Call<GrantedLease>(this.#dependencies, timeoutMs, done), ttlMs)
   }
@@ -56,7 +56,10 @@ export class LeaseCalls {
     })
   }
 
-  /** A slow grant may already have expired, so it is renewed first, or replaced if it is gone. */
+  /**
+   * Returns a granted lease to the caller. After a slow grant the lease may already have expired, so it is
+   * renewed first, or replaced if it is gone.
+   */
   #handOver(call: Call<GrantedLease>, granted: GrantedLease): void {
     const { clock } = this.#dependencies.runtime
     const sentMs = clock.monotonicMs()

@@ -2,7 +2,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { type GroupId, groupId, type LeaseId, leaseId } from '../../foundation/ids.ts'
 import { FIRST_GROUP, groupSuffix, requireFirstGroup } from './group-suffix.ts'
 
-/** Canonical decimal numbers: the lease id, and its group unless it is the first. */
+/** A lease id consists of canonical decimal numbers: the id, and its group unless that is the system group. */
 export const LEASE_ID_FORM = /^([1-9]\d{0,15})(?:-([1-9]\d{0,15}))?$/
 
 /**

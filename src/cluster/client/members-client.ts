@@ -8,10 +8,13 @@ import { errorOf } from './error-response.ts'
 import type { Transport } from './transport.ts'
 
 const TIMEOUT_MS = 5_000
-/** A removal includes the handover of the member's data. */
+/** The default timeout of a removal. It is long, because a removal includes the handover of the member's data. */
 const REMOVE_TIMEOUT_MS = 60_000
 
-/** `drain` and `undo` are answered with a `Drain`, and `report` with the `Removal` of a removed node. */
+/**
+ * Builds a request about a departing node. The response to `drain` and `undo` is a `Drain`, and the response to
+ * `report` is the `Removal` of a removed node.
+ */
 export const departureRequest = (action: 'drain' | 'undo' | 'report', node: number): KeyspaceRequest => ({
   kind: 'keyspace',
   action: 'repair',

@@ -39,7 +39,8 @@ export class NativeClaims {
       rows: rows.map(({ key, value }) => ({ key: owned(key), value: owned(value) })),
       mayHaveMore,
     }))
-    // The state machine skips a bounded number of rows. The emulation reads past the others in pages.
+    // The state machine gives up after skipping a bounded number of rows. If it found nothing by then, fall back to the
+    // emulation, which pages through the remaining rows.
     const gaveUp = selected.every(({ rows }) => rows.length === 0) && selected.some((one) => one.mayHaveMore)
     return gaveUp ? undefined : { ...result, selected }
   }

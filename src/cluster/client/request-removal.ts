@@ -7,7 +7,7 @@ import type { Client } from './client.ts'
 import type { GroupStore } from './group-store.ts'
 
 const TIMEOUT_MS = 5_000
-/** A new cluster raises its protocol version within this time. */
+/** How long to wait for a new cluster to raise its protocol version. */
 const UPGRADE_MS_MAX = 2_000
 const POLL_MS = 100
 

@@ -5,7 +5,7 @@ import type { Runtime } from '../../runtime/runtime.ts'
 import { CHANGE_TRACKING_VERSION } from '../wire/protocol-version.ts'
 import type { ClusterProtocol } from './cluster-protocol.ts'
 
-/** A new or freshly upgraded cluster raises its protocol version within this time. */
+/** How long to wait for a new or freshly upgraded cluster to raise its protocol version. */
 const WAIT_MS_MAX = 3_000
 const POLL_MS = 50
 

@@ -8,7 +8,10 @@ import { type Call, type CallDependencies, type ParkedCall, unexpected } from '.
 import { sessionExpired } from './complete-write.ts'
 import { type Session, SessionManager } from './session.ts'
 
-/** The session stores a response for each write in flight, so further writes wait in a queue. */
+/**
+ * The maximum number of writes in flight. The session stores a response for each, so further writes wait in a
+ * queue.
+ */
 const WRITES_IN_FLIGHT_MAX = 8_192
 
 /** Identifies a write, so that the cluster can recognize its retries. */

@@ -111,6 +111,6 @@ export class SessionManager {
   }
 }
 
-/** The write was never sent, so it certainly did not happen. */
+/** The error for a write that was never sent, and so certainly did not happen. */
 const notSent = (code: ErrorCode, message: string): DureError =>
   new DureError(code, message, { retryable: code !== 'unsupported' })

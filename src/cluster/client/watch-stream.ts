@@ -24,7 +24,9 @@ export interface WatchEvents {
 const WINDOW_BYTES = 1 << 20
 /** Timeout of one request for the current position. */
 const POSITION_MS_MAX = 5_000
-/** A node sends a message every two seconds, even when nothing changes. */
+/**
+ * A watch is reopened after this long without a message. A node sends one every two seconds, even when nothing changes.
+ */
 const SILENCE_MS_MAX = 6_000
 /** The timeout for the first message, which a node sends at once. It grows with each failed attempt. */
 const OPENING_TIMEOUT: Backoff = { firstMs: 1_000, maxMs: SILENCE_MS_MAX }
@@ -179,7 +181,10 @@ export class WatchStream {
     )
   }
 
-  /** Includes batches from earlier subscriptions, so a stalled consumer holds at most one and a half windows. */
+  /**
+   * Whether the buffer has room for more changes. Batches from earlier subscriptions count too, so a stalled consumer
+   * holds at most one and a half windows.
+   */
   get #hasRoom(): boolean {
     return 2 * this.#receivedBytes <= this.#windowBytes
   }

@@ -4,7 +4,7 @@ import { DureError } from '../../foundation/errors.ts'
 import { findControlAddress } from './control-address.ts'
 import { type ControlRequest, controlResponse, type ProcessInfo } from './control-protocol.ts'
 
-/** Starting a node replays its log. */
+/** The timeout is long, because a request may start a node, which first replays its log. */
 const RESPONSE_TIMEOUT_MS = 60_000
 
 /** Sends a request to the supervisor of a directory. Errors: `unavailable` if none is running. */

@@ -35,5 +35,5 @@ export const controlResponse = z.union([
 ])
 export type ControlResponse = z.output<typeof controlResponse>
 
-/** Requests are small, so a larger one is not this protocol. */
+/** The maximum size of a request. Real requests are small, so a larger one belongs to another protocol. */
 export const REQUEST_BYTES_MAX = 4_096

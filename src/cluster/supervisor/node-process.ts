@@ -22,7 +22,10 @@ export interface NodeProcessOptions {
   readonly onDeath: (ending: string, reason: string | null) => void
 }
 
-/** Replaying a long log on a busy machine takes a while; longer than this is a hang. */
+/**
+ * How long a node may take to become ready before it is considered hung. Replaying a long log on a busy machine takes a
+ * while.
+ */
 const READY_TIMEOUT_MS = 60_000
 
 /**
@@ -84,7 +87,10 @@ export class NodeProcess {
     await this.#whenReady(child)
   }
 
-  /** Throws `unavailable` if the node exits within this time. The cause of its last failure may still be present. */
+  /**
+   * Throws `unavailable` if the node exits within this time, which happens when the cause of its last failure is still
+   * present.
+   */
   async requireToStay(timeMs: number): Promise<void> {
     let timer: NodeJS.Timeout | undefined
     const stays = new Promise<void>((resolve) => {

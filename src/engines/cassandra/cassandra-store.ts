@@ -184,7 +184,7 @@ export class CassandraStore implements KeyValueStore {
 }
 
 function refuseExtras({ key, idempotencyKey, ttlMs }: PutOptions & { readonly key?: Uint8Array }): void {
-  // A job is one row, so it could be enqueued, but no worker could ever claim it.
+  // Refuse the rows of blocks. A job is one row, so it could be enqueued, but no worker could ever claim it.
   if (key?.[0] === BLOCK_ROW) refuse('blocks other than keyspaces')
   if (idempotencyKey !== undefined) refuse('idempotency keys')
   if (ttlMs !== undefined) refuse('times to live')

@@ -80,7 +80,10 @@ export class EtcdSource implements RecordSource {
     await this.#store.close()
   }
 
-  /** Other engines mark a write that bypasses the secondary indexes at once, and would never look for an unmarked one. */
+  /**
+   * Writes the pending change marks before the data is copied. Other engines mark a write that bypasses the secondary
+   * indexes immediately, so they would never look for an unmarked one.
+   */
   async #syncChangeMarks(): Promise<void> {
     const options = { timeoutMs: this.#timeoutMs }
     const all = prefixRange(utf8(`${INDEX_KEYSPACE}\0`))

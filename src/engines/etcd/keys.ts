@@ -77,7 +77,8 @@ export class Keys {
   toEtcdRange(from: Uint8Array, to: Uint8Array | undefined): EtcdRange | undefined {
     if (to === undefined) return { from: this.#lower(from), end: this.#end }
     const range = { from: this.#lower(from), end: this.#prefixed(to) }
-    // etcd reads an end of a single zero byte as "no upper bound", but as a user's bound no key precedes it.
+    // etcd reads an end of a single zero byte as "no upper bound". For a user, no key precedes that bound, so
+    // the range is empty.
     return isToTheEnd(range.end) || isEmpty(range) ? undefined : range
   }
 

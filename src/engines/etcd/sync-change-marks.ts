@@ -13,9 +13,15 @@ import {
   type KeyValue,
 } from './wire/key-value-messages.ts'
 
-/** etcd reads the rest of the range for each filtered page, so pages are large. They hold only keys. */
+/**
+ * The number of keys per page. Pages are large because etcd reads the rest of the range for each filtered page. They
+ * hold no values.
+ */
 const PAGE_KEYS = 4_000
-/** Leaves room for the slot of the write within etcd's 128 operations. */
+/**
+ * The number of keys per commit. It leaves room for the write's deduplication slot within etcd's limit of 128
+ * operations.
+ */
 const BATCH_KEYS = 100
 const noValue = new Uint8Array(0)
 
@@ -41,7 +47,7 @@ export async function syncChangeMarks(
   const { revision, pairs } = await read(dependencies, [index.definitions, index.synced], options)
   const [definitions, synced] = pairs
   if (definitions === undefined) return
-  // The first build covers the rows that are older than the definitions.
+  // Rows older than the index definitions need no marks, because the first index build covers them.
   const since = Math.max(definitions.createRevision, (synced && Number(text(synced.value))) || 0)
   const isSyncedTheOnlyWrite = revision === since + 1 && revision === synced?.modRevision
   if (revision === since || isSyncedTheOnlyWrite) return
@@ -87,7 +93,8 @@ async function markForeign(
   const marks = rows
     .filter((_, i) => (pairs[i]?.modRevision ?? 0) < changed[i]!.modRevision)
     .map((row) => index.mark(row))
-  // Long keys share one array, the mark for every row.
+  // Remove duplicates. All keys that are too long for their own mark share the same array, the mark that stands for
+  // every row.
   const operations = [...new Set(marks)].map((key) => ({ kind: 'put' as const, key, value: noValue }))
   if (operations.length > 0) await dependencies.store.commit({ operations }, options)
 }

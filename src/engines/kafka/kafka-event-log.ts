@@ -292,8 +292,8 @@ export class KafkaEventLog implements EventLog, AsyncDisposable {
       if (!this.#known.has(topic) && !(await this.#admin.listTopics()).includes(topic)) return undefined
       this.#known.add(topic)
       const retries = forceUpdate ? METADATA_RETRIES : PRODUCER_RETRIES
-      // Use the producer's count, because it would redirect an event for a partition that it does not know
-      // yet.
+      // Use the producer's partition count, because the producer would redirect an event for a partition that it does
+      // not know yet.
       const { topics } = await this.#producer.metadata({ topics: [topic], forceUpdate, retries })
       return topics.get(topic)!.partitionsCount
     } catch (error) {

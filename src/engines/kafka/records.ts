@@ -2,7 +2,7 @@ import type { KafkaRecord, MessageToProduce, RecordsBatch } from '@platformatic/
 import { equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { EventPlace, LogEvent, NewEvent } from '../../ports/event-log/event-log.ts'
 
-/** A broker refuses a batch above 1,048,588 bytes by default. */
+/** The maximum size of a batch. By default, a broker refuses one above 1,048,588 bytes. */
 const BATCH_BYTES_MAX = 1_000_000
 /** An upper bound of one record's headers and length fields. */
 const RECORD_BYTES = 400
@@ -48,7 +48,7 @@ export function recordsOf(
   ] as const
   let time: { readonly ms: number; readonly header: Buffer } | undefined
   return events.map((event) => {
-    // Events of a batch mostly have the same time.
+    // Reuse the formatted time, because the events of a batch mostly have the same one.
     if (event.timeMs !== time?.ms)
       time = { ms: event.timeMs, header: Buffer.from(new Date(event.timeMs).toISOString()) }
     const key = Buffer.from(event.key)

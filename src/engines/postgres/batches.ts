@@ -111,7 +111,7 @@ export class Batches<Request, Response> {
     const shared = new Call(BATCH_MS, this.#obstacle ?? 'PostgreSQL did not respond')
     let keptUntilMs = 0
     const check = setInterval(() => {
-      // A caller that times out reports what the batch last ran into.
+      // If a caller times out, its error reports the batch's last problem.
       for (const { call } of batch) call.problem = shared.problem
       if (performance.now() >= keptUntilMs && batch.every(({ isAbandoned }) => isAbandoned))
         shared.interrupt('aborted', 'all callers of the batch have aborted or timed out')

@@ -140,7 +140,8 @@ export class Connections {
           ? error
           : call.error(code, `PostgreSQL: ${message}`, { cause: error })
       }
-      // A wrong password on the primary is more informative than the news that the other servers are replicas.
+      // Do not overwrite the primary's error, such as a wrong password, with the less informative error that another
+      // server is a replica.
       if (hasOthers || refusing.size === 0) call.problem = `PostgreSQL: ${message}`
       call.isOutcomeUnknown ||= hasEffect
       // A server that reports a lock timeout is the primary, and is working.

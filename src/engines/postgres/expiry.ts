@@ -5,10 +5,10 @@ import type { Connections } from './connections.ts'
 import { FailureWarning } from './failure-warning.ts'
 import type { Writes } from './writes.ts'
 
-/** The polling interval of the expirer and its standby, and that of all other clients. */
+/** `POLL_MS` is the polling interval of the expirer and its standby. All other clients use `BYSTANDER_POLL_MS`. */
 const POLL_MS = 500
 const BYSTANDER_POLL_MS = 5_000
-/** Leaves the lock to other commits between the parts of a backlog. */
+/** The delay between commits while a backlog of expired rows is removed. It leaves the lock to other commits. */
 const BACKLOG_POLL_MS = 50
 /** Other clients leave an expired row to the expirer for this long. */
 const GRACE_MS = 250
@@ -25,7 +25,7 @@ export class Expiry {
   readonly #warning: FailureWarning
   readonly #client = randomUUID()
   #rank: number | null = null
-  /** Until then, this client polls like the standby. */
+  /** Until this time, this client polls as often as the standby does. */
   #standByUntilMs = 0
   /** Undefined during a poll. */
   #timer: NodeJS.Timeout | undefined
@@ -47,7 +47,10 @@ export class Expiry {
     this.#schedulePoll(0)
   }
 
-  /** Stands by for the committed rows that expire sooner than this client would notice that the expirer is gone. */
+  /**
+   * Makes this client poll as often as the standby until the committed rows with a short TTL have expired. At its usual
+   * interval, it would notice too late that the expirer is gone.
+   */
   expect({ operations }: Transaction): void {
     const nowMs = performance.now()
     for (const operation of operations) {
@@ -58,13 +61,13 @@ export class Expiry {
     }
   }
 
-  /** Gives up its rank, so that another client takes it at its next poll. */
+  /** Gives up this client's role as expirer or standby, so that another client takes it at its next poll. */
   async close(timeoutMs: number): Promise<void> {
     this.#isClosed = true
     clearTimeout(this.#timer)
     if (this.#rank === null) return
     const text = `delete from ${this.#connections.schema}.expirer where client = $1`
-    // If this fails, the term expires.
+    // If this fails, the role is freed when its term expires.
     await this.#connections
       .query(new Call(timeoutMs), { text, values: [this.#client] })
       .catch(() => undefined)
@@ -97,7 +100,8 @@ export class Expiry {
     const leftMs = (row!.left_ms as number | null) ?? Number.POSITIVE_INFINITY
     const isDue = leftMs <= (isExpirer ? 0 : -GRACE_MS)
     if (isDue && !this.#isClosed) await this.#writes.expireDue(new Call(CALL_MS))
-    // A commit removes a limited number of rows. If rows are later than polling explains, there may be more.
+    // A commit removes a limited number of rows. If rows are overdue by more than the polling interval explains, there
+    // may be a backlog.
     if (isExpirer && leftMs < -2 * POLL_MS) return BACKLOG_POLL_MS
     if (isExpirer && !isDue) return Math.min(leftMs + 1, POLL_MS)
     if (this.#rank !== null || startMs < this.#standByUntilMs) return POLL_MS

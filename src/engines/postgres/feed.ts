@@ -14,7 +14,7 @@ const POLL_MS = 100
 const FALLBACK_POLL_MS = 5_000
 const CALL_MS = 10_000
 const RETRY_DELAY_MS = 200
-/** A second read keeps a long scan for one watch from delaying all others. */
+/** The maximum number of concurrent reads. The second one keeps a long scan for one watch from delaying all others. */
 const READS_MAX = 2
 
 interface State {

@@ -5,7 +5,10 @@ import { ASYNCHRONOUS_COMMIT } from './schema/clients.ts'
 
 const CALL_MS = 5_000
 const RECONNECT_MS = 1_000
-/** The time until the next attempt if notifications cannot pass. A failover may lead to a server without a pooler. */
+/**
+ * The delay before reconnecting when a connection pooler blocks notifications. It is worth retrying, because a failover
+ * may lead to a server without a pooler.
+ */
 const POOLED_RECONNECT_MS = 300_000
 const SESSION_CHECKS = 6
 const PROBE = 'probe'
@@ -105,9 +108,10 @@ export class Listener {
     const marked = `select pg_backend_pid() as pid, '${this.channel}'`
     const pidNow = async (): Promise<number> => Number((await queryOn(call, client, marked))[0]!.pid)
     const pid = await pidNow()
-    // A pooler makes up the process id that it announces to its clients.
+    // A pooler announces a made-up process id to its clients, so a matching id proves a direct connection.
     if (pid === (client as { readonly processID?: number }).processID) return true
-    // In session mode, the session stays the same and runs no other client's statements.
+    // A pooler in session mode is acceptable too. In that mode the server session stays the same and runs no other
+    // client's statements.
     const text = 'select from pg_stat_activity where pid = $1 and query = $2'
     for (let check = 0; check < SESSION_CHECKS; check++) {
       const untouched = await this.#connections.query(call, { text, values: [pid, marked] })

@@ -82,7 +82,10 @@ export class PostgresWatch implements Watch {
     this.#onEnd(this)
   }
 
-  /** While the reader waits, it has found no change, so the consumer has also passed the commits that it has passed. */
+  /**
+   * Advances the consumer's position to the reader's. A waiting reader has found no changes up to its position, so the
+   * consumer misses nothing.
+   */
   #catchUp(): void {
     if (this.#reader?.waiting?.isFirst === false) this.#position = this.#reader.position
   }

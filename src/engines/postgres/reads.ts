@@ -42,7 +42,10 @@ export class Reads {
     return (await this.#batches.send(call, keys)).stored
   }
 
-  /** Reads inside the application's transaction. Its commit drains, and then compares what was read. */
+  /**
+   * Reads inside the application's transaction, without applying staged writes. The commit applies them
+   * first, and then compares the versions that were read.
+   */
   async getWithin(call: Call, keys: Keys, tx: SqlTransaction): Promise<Stored[]> {
     return (await this.#find(call, keys, serialized(tx, call)))(keys).stored
   }

@@ -63,7 +63,8 @@ export async function callInTransaction<Result>(
 ): Promise<{ readonly result: Result; readonly xid: string }> {
   const inTurn = serialized(tx, call)
   const current = 'select pg_current_xact_id()::text as xid'
-  // A client that reports its status has been checked. Any other has an open transaction only if two statements share an id.
+  // A client with `getTransactionStatus` has already been checked for an open transaction. For any other client, the
+  // proof is that two statements get the same transaction id.
   const [before] =
     'getTransactionStatus' in tx ? [] : await connections.query(call, { text: current }, inTurn)
   const text = `select xid, case when xid = coalesce($1::text, xid) then ${connections.schema}.${expression}::text end as result

@@ -12,7 +12,10 @@ import { columnTypes } from './column-types.ts'
 import type { EngineOptions } from './options.ts'
 
 const CONNECTIONS_MAX = 10
-/** Enough for a commit that waits for the lock, a read, a lease renewal and one more statement. */
+/**
+ * The size of the reserve pool: enough for a commit that waits for the lock, a read, a lease renewal and one more
+ * statement.
+ */
 const RESERVE_MAX = 4
 export const CONNECT_MS = 2_000
 

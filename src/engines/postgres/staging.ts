@@ -34,7 +34,7 @@ export class Staging {
     this.#writes = writes
   }
 
-  /** Returns false if a comparison of the fence fails already. */
+  /** Stages the commits in the application's transaction. Returns false if a comparison of the fence already fails. */
   async stage(call: Call, { commits, fence }: StagedCommits, tx: SqlTransaction): Promise<boolean> {
     const requests = commits.filter(({ operations }) => operations.length > 0).map(encodeRequest)
     const { result: isStaged, xid } = await callInTransaction<boolean>(this.#connections, call, tx, {

@@ -120,14 +120,16 @@ export class Writes {
     const text = `select ${this.#connections.schema}.submit($1, $2, $3::text::jsonb, $4, $5, $6)::text as result`
     const sent = requests.filter((request) => request !== NO_REQUEST)
     const json = `[${sent.map((request) => request.json).join(',')}]`
-    // Claims that move nothing need no record, unless it must stop a delayed copy of this batch or of an earlier one.
+    // The server need not record a batch of claims that move nothing, unless the record is needed to reject a delayed
+    // duplicate of this batch or of an earlier one.
     const mustRecord = this.#mayHaveStrayBatch || sent.some(({ isClaim }) => !isClaim)
     if (sent.length > 0) this.#mayHaveStrayBatch = true
     const number = ++this.#batchNumber
     for (let upTo: number | null = null; ; ) {
       const waitsMs = batch.calls.map(lockWaitMs).filter((ms) => ms > 0)
       const waitMs = Math.min(backoffMs(LOCK_WAITS, this.#blockedCount), ...waitsMs)
-      // Abandoning the statement would not end it, and the next batch would wait beside it on another connection.
+      // Wait for the statement even if its callers leave. Abandoning it would not end it, and the next batch would wait
+      // for the lock on a second connection.
       batch.keepFor(waitMs)
       const values: unknown[] = [this.#client, number, json, waitMs, upTo]
       const [row] = await this.#connections.query(call, {
@@ -150,7 +152,8 @@ export class Writes {
         continue
       }
       call.problem = blockedBy(result.holder)
-      // If an earlier attempt got no response, it may have been applied. Only this batch number can find that out.
+      // If an earlier attempt got no response, it may have been applied. Only resending the same batch number can find
+      // that out, so the batch is postponed only when its outcome is known.
       if (!call.isOutcomeUnknown) return { shouldResend: (caller) => lockWaitMs(caller) > 0 }
     }
   }

@@ -44,8 +44,8 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
 
   #return(): CommitEffect[] {
     if (isDecision(this.#stage)) return this.#toAll({ type: 'decision', decision: this.#stage })
-    // In two-phase commit only the coordinator can decide to commit. In three-phase commit the participants may have
-    // decided without it.
+    // In two-phase commit only the coordinator can decide to commit, so an undecided coordinator can safely abort. In
+    // three-phase commit the participants may have decided without it.
     if (this.#options.phases === 2) return this.#decide('aborted')
     return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]
   }

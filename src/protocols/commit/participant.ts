@@ -70,10 +70,10 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
       case 'decision':
         return isDecision(this.#stage) ? [] : [this.#save(message.decision)]
       case 'ask-stage': {
-        // After a crash it may have missed a turn, so its undecided state must not be counted.
+        // A restarted participant may have missed a turn, so it does not report an undecided state.
         if (message.turn < this.#turn || (this.#wasRestarted && !isDecision(this.#stage))) return []
         this.#turn = message.turn
-        // It has not voted yet, so it aborts and can never vote yes later.
+        // A participant that has not voted yet aborts, so that it can never vote yes later.
         const saved = this.#stage === 'working' ? [this.#save('aborted')] : []
         return [
           ...saved,
@@ -139,7 +139,7 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
   }
 
   #requestDecision(): CommitEffect[] {
-    // It crashed before voting, so no node can have committed.
+    // This participant crashed before voting, so no node can have committed.
     if (this.#stage === 'working') return [this.#save('aborted')]
     if (isDecision(this.#stage)) return []
     return [...this.#toAll({ type: 'ask-decision' }), this.#timeoutTimer()]

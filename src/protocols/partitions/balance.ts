@@ -55,7 +55,7 @@ function nextMove(what: Move['what'], all: readonly Placed[], nodes: readonly No
   for (const { node: from, own } of loads.toReversed()) {
     for (const { node: to, own: fewer } of loads) {
       if (own.length - fewer.length < 2) break
-      // A replica moves to a node that has none; leadership moves to a node that has one.
+      // A replica can move only to a node that does not hold the partition, and leadership only to a node that does.
       const found = own.find(
         ({ isPinned, members }) => !isPinned && members.includes(to) === (what === 'lead'),
       )

@@ -18,7 +18,10 @@ export interface Partition {
   readonly isPinned?: boolean
   /** Why Dure chose these members. Absent if it has never moved, or was moved manually. */
   readonly reason?: string
-  /** The partitions that it was split from, most recent first. Its state starts where that one was sealed. */
+  /**
+   * The partitions that it was split from, most recent first. Its initial state is that of the most recent one at its
+   * seal.
+   */
   readonly parents?: readonly Ancestor[]
 }
 

@@ -95,8 +95,8 @@ function replacementReason(
 }
 
 /**
- * Drained nodes are eligible only if the others are too few for all replicas. The most recently drained come first,
- * because they still hold theirs.
+ * The nodes that may hold partitions. Drained nodes are eligible only if the others are too few for all replicas. The
+ * most recently drained come first, because they still hold their replicas.
  */
 function eligibleNodes(nodes: readonly NodeId[], drained: readonly NodeId[]): readonly NodeId[] {
   const others = nodes.filter((node) => !drained.includes(node))

@@ -23,7 +23,10 @@ export function applyPlannedSplits({ planned = [], ...map }: PartitionMap, only?
   return { ...map, partitions, ...(left.length > 0 && { planned: left }) }
 }
 
-/** `wanted`, with the splits of `stored` partitions as plans. A planned successor that is split again cannot wait, so both splits happen at once. */
+/**
+ * Returns the map `wanted`, with each split of a `stored` partition turned into a planned split. If a planned successor
+ * is split again, both splits happen at once, because the second cannot wait.
+ */
 export function withSplitsAsPlans(stored: PartitionMap, wanted: PartitionMap): PartitionMap {
   const planned: Partition[] = []
   const partitions = stored.partitions.flatMap((partition) => {

@@ -39,7 +39,7 @@ export function isolatePrefix(
       `the prefix is ${JSON.stringify(beginning)}`,
       `pass the part of the key before the first ${until}, 1 to ${PREFIX_BYTES_MAX} bytes`,
     )
-  // No string sorts between these two.
+  // No string sorts between `from` and `from\0`, so the partition between these two cuts holds only this prefix.
   const cuts = [from, `${from}\0`].filter((cut) => before.partitions.every((found) => found.from !== cut))
   const map = cuts.length === 0 ? before : withSuccessors(before, partitionOf(before, key), cuts, lastId)
   return { map, partition: partitionOf(map, key) }
@@ -58,7 +58,7 @@ function withSuccessors(
 ): PartitionMap {
   const parents = [{ id: parent.id, founders: parent.founders }, ...(parent.parents ?? [])]
   const successors = [parent.from, ...cuts].map((from, i): Partition => {
-    // Give each successor a different leader, because the load was too much for one.
+    // Give each successor a different leader, because the parent's load was too much for one node.
     const members = [...parent.members.slice(i), ...parent.members.slice(0, i)]
     return { id: groupId(lastId + 1 + i), from, founders: members, members, parents }
   })

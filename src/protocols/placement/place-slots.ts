@@ -47,8 +47,8 @@ function choose(race: Race, chosen: SlotTable, first: number): void {
 }
 
 function evenOut(race: Race, chosen: SlotTable): SlotTable {
-  // If all eligible nodes of a slot were full, one of them exceeded its bound. It now hands over slots for which other
-  // nodes are eligible.
+  // If all eligible nodes of a slot were full, one of them had to exceed its bound. Each such node now gives up slots
+  // for which other nodes are eligible.
   for (let slot = 0; slot < SLOTS && race.room.some((left) => left < 0); slot++) {
     const holder = chosen[slot]!
     if (race.room[holder]! >= 0) continue

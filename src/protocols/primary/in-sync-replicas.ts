@@ -15,7 +15,7 @@ export interface ReplicaSetView {
   readonly isCaughtUp: (copy: NodeId) => boolean
 }
 
-/** A write that only one node holds would be lost with that node. */
+/** The minimum size of the in-sync set. A write that only one node holds would be lost with that node. */
 const IN_SYNC_MIN = 2
 
 /**

@@ -92,7 +92,7 @@ export function parseChanges(json: string): readonly ValueChange[] {
     if (Array.isArray(found) && found.every((change) => Array.isArray(change) && change.length === 2))
       return found
   } catch {
-    // Reported by the error below.
+    // Invalid JSON is reported by the error below.
   }
   throw new DureError('invalid', `changes must be a JSON array of changes; got ${described(json)}`)
 }

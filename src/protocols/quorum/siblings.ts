@@ -7,10 +7,16 @@ import type { Element, MergeableState } from '../crdt/state.ts'
  * Maximum number of siblings that one node accepts for a key. Each side of a network partition can reach it separately.
  */
 export const SIBLINGS_MAX = 32
-/** A key stores the dots of a context permanently. This limit suffices for a network partition with 32 sides. */
+/**
+ * The maximum number of dots in a context, because a key stores them permanently. It suffices for a network partition
+ * with 32 sides.
+ */
 const DOTS_MAX = 32 * SIBLINGS_MAX
 
-/** Enough for thousands of dots. A key stores the dots of a context, so their number must be bounded. */
+/**
+ * The maximum length of a context, which is enough for thousands of dots. A key stores these dots, so their number must
+ * be bounded.
+ */
 const CONTEXT_LENGTH_MAX = 65_536
 
 const TYPE = 'multi-value-register'

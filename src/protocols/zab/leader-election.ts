@@ -32,7 +32,7 @@ export class LeaderElection {
   onLeaderReport(from: NodeId, leader: NodeId): NodeId | undefined {
     this.#settled.set(from, leader)
     const followers = [...this.#settled.values()].filter((other) => other === leader).length
-    // This node would be one more follower.
+    // Add one for this node, which would follow that leader too.
     return followers + 1 >= this.#majority && this.#settled.has(leader) ? leader : undefined
   }
 

@@ -189,7 +189,8 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
       }
       case 'propose': {
         const { epoch, place, value } = message
-        // The leader of a later epoch relies on the history that came with the promise.
+        // Accept no proposal after promising a later epoch, because that epoch's leader relies on the history that was
+        // sent with the promise.
         if (epoch !== current || epoch !== accepted || place !== history.length) return []
         const saved = this.#save({ history: [...history, { epoch, value }] })
         return [saved, answer({ type: 'has', epoch, length: place + 1 })]

@@ -23,7 +23,10 @@ export interface ApiHost {
   readonly stopping?: AbortSignal | undefined
 }
 
-/** The limit of one router, and so of one user on a node. Each long poll holds a connection and a watch or a timer. */
+/**
+ * The maximum number of concurrent long polls per router, and so per user on a node. Each holds a connection and a
+ * watch or a timer.
+ */
 export const LONG_POLLS_MAX = 512
 
 /** The state that the requests of one router share. */

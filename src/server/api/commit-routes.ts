@@ -89,7 +89,7 @@ async function compare(
   )
 }
 
-/** The function of the transaction. */
+/** The body of the transaction, which performs the operations of the commit request. */
 async function stage(
   dure: Dure,
   tx: Tx,
@@ -118,7 +118,10 @@ async function stage(
   return { job_ids: await Promise.all(ids) }
 }
 
-/** The lists have no order among each other, so neither write could be said to come last. */
+/**
+ * Refuses a request that writes a key twice. The lists of puts and deletes have no order between them, so it
+ * would be undefined which write wins.
+ */
 function refuseRepeatedWrites({ puts, deletes }: CommitRequest): void {
   const written = new Set<string>()
   for (const { keyspace, key } of [...puts, ...deletes]) {

@@ -27,7 +27,7 @@ import { waitForEnd } from './wait-for-end.ts'
 const tag = 'queues'
 const BATCH_JOBS_MAX = 1_000
 const BULK_JOBS_MAX = 500
-/** Concurrent changes share commits. */
+/** The number of jobs that a bulk request changes at once. Concurrent changes are batched into shared commits. */
 const BULK_CONCURRENCY = 25
 
 const jobId = identifier('The id of the job.')
@@ -87,7 +87,10 @@ function changeJob(dure: Dure, { action, queue, id, reason }: Change, call: Call
   }
 }
 
-/** The error of one job does not hide what happened to the others. A missing role applies to all of them. */
+/**
+ * Changes one job of a bulk request. Its error is reported for that job alone, so that it does not hide the
+ * results of the others. A missing role fails the whole request.
+ */
 async function changeOneOfMany(
   dure: Dure,
   change: Change,

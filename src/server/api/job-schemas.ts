@@ -31,7 +31,10 @@ export const newJob = z.strictObject({
     .meta({ description: 'Merges this job with others of the same debounce key that have not started.' }),
 })
 
-/** A job among others in one request, where the `Idempotency-Key` header cannot identify it. */
+/**
+ * A new job in a request that adds several. It has its own idempotency key, because the `Idempotency-Key`
+ * header cannot identify one job among many.
+ */
 export const newJobWithKey = newJob.extend({
   idempotency_key: identifier('Deduplicates the job, and becomes its id.').optional(),
 })

@@ -2,7 +2,10 @@ import { documentText } from '../../foundation/bytes.ts'
 import { DureError } from '../../foundation/errors.ts'
 import { checkJsonDepth } from '../../foundation/json-depth.ts'
 
-/** Twice the size of a commit, because JSON escapes can be longer than the bytes that they stand for. */
+/**
+ * The maximum body size. It is twice the size of a commit, because JSON escapes can be longer than the bytes that they
+ * stand for.
+ */
 export const BODY_BYTES_MAX = 4 << 20
 
 /** Skips strings, and captures whole numbers of 16 digits or more. */

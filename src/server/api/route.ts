@@ -16,9 +16,12 @@ export type Access = 'view' | 'read' | 'write' | 'operate'
 /** A request that has passed validation. */
 export interface RouteRequest<Params, Query, Body> {
   readonly dure: Dure
-  /** For the server's own checks, which the caller's role need not cover. Never return data that it reads. */
+  /**
+   * A client for the server's own checks, which may read rows that the caller's role does not cover. Never
+   * return data that it reads.
+   */
   readonly overview: Dure
-  /** The user that `authorize` has named. On a node, `dure` itself belongs to the user. */
+  /** The user name that `authorize` returned. On a node, `dure` itself is already scoped to the user. */
   readonly user: string | undefined
   readonly params: Params
   readonly query: Query
@@ -49,7 +52,10 @@ export interface Route<
   readonly query?: Query
   /** A request without a body is validated as `{}`. */
   readonly body?: Body
-  /** Other routes refuse the header, because ignoring it would repeat a retried request. */
+  /**
+   * Whether the route accepts `Idempotency-Key`. Other routes refuse the header, because ignoring it would
+   * apply a retried request twice.
+   */
   readonly acceptsIdempotencyKey?: true
   readonly response: Result
   /** The error statuses beside those that every route can return. */

@@ -20,7 +20,7 @@ import {
 import { waitForEnd } from './wait-for-end.ts'
 
 const tag = 'sagas'
-/** Shared by the sagas of a page. */
+/** The maximum number of runs that are counted for all sagas of one page together. */
 const COUNTED_RUNS_MAX = 20_000
 const QUEUES_PER_SAGA_MAX = 20
 
@@ -108,7 +108,10 @@ export type RunSummary = z.output<typeof runSummary>
 export type RunStep = z.output<typeof step>
 export type RunDetails = z.output<typeof runDetails>
 
-/** A saga whose function is in other processes. Only a worker calls the function, and the API starts none. */
+/**
+ * A handle for a saga whose function is defined in other processes. The placeholder function never runs,
+ * because the API starts no worker.
+ */
 export const remoteSaga = (dure: Dure, name: string, version?: number): Saga =>
   dure.saga(name, () => assert(false, 'the API runs no saga'), { version })
 
@@ -229,7 +232,8 @@ export const sagaRoutes: readonly Route[] = [
     response: z.object({ sent: z.literal(true) }),
     async handle({ dure, user, params, body, call, idempotencyKey }) {
       const scope = ['signal', user, params.saga, params.id]
-      // The keys in the inbox of a run end with it, so the transaction records the key as well.
+      // A run's inbox forgets its idempotency keys when the run ends, so the transaction records the key as
+      // well.
       await transactOnce<null>({ idempotencyKey, scope, body }, (key, record) =>
         dure.transact(
           (tx) => {

@@ -16,7 +16,10 @@ const PAGE_QUEUES_MAX = 100
 /** The limit of `queue.schedules`, repeated for the OpenAPI document. */
 const ID_CHARACTERS_MAX = 100
 const RUNS_SHOWN = 10
-/** A declared schedule without a further occurrence is due after the latest `Date`. */
+/**
+ * The latest time that a `Date` can represent. A declared schedule without a further occurrence has a due
+ * time beyond it.
+ */
 const DATE_MS_MAX = 8.64e15
 
 const scheduleParams = queueParams.extend({ id: identifier('The id of the schedule.', ID_CHARACTERS_MAX) })

@@ -105,7 +105,7 @@ export type DeadEvent = z.output<typeof deadEvent>
 export const topicWithKey = (dure: Dure, name: string, key: string | undefined): Topic<unknown> =>
   dure.topic(name, key === undefined ? {} : { key: () => key })
 
-/** An event in the store would never reach the consumers of a topic in Kafka. */
+/** Refuses a topic that is stored in Kafka, because an event published to the store would never reach its consumers. */
 export async function refuseExternalTopic(dure: Dure, topic: string, call: CallOptions): Promise<void> {
   if (!(await isInExternalLog(dure.store, dure[internal].log, topic, call))) return
   throw new DureError(
@@ -131,7 +131,7 @@ async function isOtherEvent(
       !isDeepStrictEqual(first.data, JSON.parse(JSON.stringify(data)))
     )
   } catch (cause) {
-    // The first event has been trimmed, or the server itself may only publish.
+    // The first event cannot be compared: it has been trimmed, or the server itself may publish but not read the topic.
     if (hasCode(cause, 'compacted') || hasCode(cause, 'forbidden')) return false
     if (!(cause instanceof DureError)) throw cause
     const message = `the event was published unless its idempotency key was in use, which could not be checked: ${cause.message}`

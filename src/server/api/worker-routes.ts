@@ -99,7 +99,7 @@ function failureOf(job: z.output<typeof failBody>['jobs'][number]): JobFailure {
       `the job ${id} has more than one of retry_in_ms, snooze_ms and dead_letter`,
       'send one of them',
     )
-  // The library keeps the name only of an error that has a stack.
+  // Build a stack if there is none, because the library stores an error's name only if the error has a stack.
   const stack = error?.stack ?? (error?.name && `${error.name}: ${error.message}`)
   return { id, token, error: error && { ...error, stack }, action: actions[0] }
 }

@@ -4,7 +4,7 @@ import type { KeyValueStore, StoredRow } from '../../ports/key-value/key-value-s
 import type { VerdictRecord } from './contents-json.ts'
 
 export const VERDICTS = '+verdict\0'
-/** Longer than the history that a node's timeline keeps. */
+/** How long a verdict is kept, which is longer than the history that a node's timeline keeps. */
 const RETENTION_MS = 60 * 60_000
 const TIMEOUT_MS = 2_000
 const TIME_DIGITS = 15

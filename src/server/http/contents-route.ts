@@ -52,7 +52,7 @@ export const contentsQuery = z.strictObject({
  */
 const ownKinds: readonly ContentsKind[] = ['users', 'audit']
 
-/** Shorter than the dashboard's polling interval. */
+/** How long viewers share one response. It is shorter than the dashboard's polling interval. */
 const SHARED_MS = 2_000
 
 /**
@@ -80,7 +80,8 @@ export function contentsRoute({
     }
     const { body, tag, readAtMs } = await responses.get(JSON.stringify(query), read, { isFresh })
     c.header('etag', tag)
-    // The dashboard stops polling once it has a response that is newer than the last write.
+    // The dashboard needs the response's age, because it stops polling once it has a response that is newer than the
+    // last write.
     c.header('age', String(Math.ceil((askedAtMs - readAtMs) / 1_000)))
     if (c.req.header('if-none-match')?.includes(tag)) return c.body(null, 304)
     return c.body(body, 200, { 'content-type': 'application/json' })

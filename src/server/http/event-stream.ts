@@ -9,7 +9,7 @@ export interface EventStreamOptions {
   readonly reason: (error: unknown) => unknown
 }
 
-/** Well below the idle timeouts of proxies. */
+/** The interval of keep-alive comments, which is well below the idle timeouts of proxies. */
 const KEEP_ALIVE_INTERVAL_MS = 15_000
 /** Changes that are already available are sent together, up to this size. */
 const CHUNK_CHARACTERS_MAX = 64 << 10

@@ -109,7 +109,10 @@ function setHeaders(c: Context<NodeEnv>): void {
   c.header('x-accel-buffering', 'no')
 }
 
-/** A `closed` error here means that `begun` closed the watch after its timeout. */
+/**
+ * Converts a `closed` error to `unavailable`. Here it means that `begun` closed the watch because it did not start in
+ * time.
+ */
 function explained(error: unknown): unknown {
   if (!(error instanceof DureError) || error.code !== 'closed') return error
   const message = 'the watch could not be started in time: retry, or use another node'

@@ -4,7 +4,7 @@ import { absent, type Version } from '../../ports/key-value/version.ts'
 import type { NodeEnv } from './environment.ts'
 import { matchesEtag, parseEtag } from './parameters.ts'
 
-/** Gives up on a key that other clients keep changing between the read and the write. */
+/** The maximum number of attempts when other clients keep changing the key between the read and the write. */
 const ATTEMPTS_MAX = 20
 
 /**

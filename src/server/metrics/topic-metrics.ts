@@ -58,7 +58,7 @@ function toMetrics(sample: GroupSample, nowMs: number): Metric[] {
     gauge('dure_group_lag_seconds', AGE, Math.max(0, nowMs - oldestAtMs) / 1_000),
   ]
   return [
-    // A lag of 0 would hide the backlog of a topic in Kafka.
+    // Omit the lag for a topic in Kafka, because a value of 0 would hide its backlog.
     ...(sample.isExternal ? [] : lag),
     gauge('dure_group_dead_letters', DEAD_LETTERS, deadLetters),
     gauge('dure_group_members', MEMBERS, members),

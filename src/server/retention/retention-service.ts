@@ -7,7 +7,7 @@ import type { Log } from '../log/log.ts'
 
 interface RetentionDependencies {
   readonly store: KeyValueStore
-  /** It does no harm if two nodes serve a request during a change of leader. */
+  /** Only the leader trims topics. It is harmless if two nodes both do so during a change of leader. */
   readonly isLeading: () => boolean
   readonly log: Log
 }
@@ -28,7 +28,7 @@ export class RetentionService {
     this.#dependencies = parts
   }
 
-  /** A trim in progress ends when the node closes. Its publisher requests it again. */
+  /** Stops polling. A trim in progress ends when the node closes, and its publisher requests it again. */
   close(): void {
     this.#isClosed = true
     clearInterval(this.#timer)

@@ -10,7 +10,7 @@ import {
 
 const KEPT_MS = 15 * 60_000
 const BYTES_MAX = 2 << 20
-/** The limit of one packed list. The lists of one reading always fit the budget together. */
+/** The maximum size of one packed list, chosen so that all lists of one reading fit in `BYTES_MAX` together. */
 const LIST_BYTES_MAX = BYTES_MAX / keptKinds.length
 /**
  * How long a reading stays valid. A leader reads at least about once a minute, so a longer gap means that none was

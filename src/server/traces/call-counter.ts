@@ -1,7 +1,7 @@
 import type { CollectedSpan } from './otlp.ts'
 import { ServiceGraph } from './service-graph.ts'
 
-/** Exporters send every five seconds by default. */
+/** How long a call waits for the callee's span. Exporters send every five seconds by default. */
 const WAIT_MS = 15_000
 const WAITING_MAX = 10_000
 

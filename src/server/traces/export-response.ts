@@ -2,7 +2,7 @@ import { z } from 'zod'
 
 /** OTLP specification, "Retryable Response Codes": no other status may be retried. */
 const OTLP_RETRYABLE: ReadonlySet<number> = new Set([429, 502, 503, 504])
-/** A mistaken `Retry-After` must not stop the export for hours. */
+/** The longest `Retry-After` that is honored, so that a mistaken one cannot stop the export for hours. */
 const RETRY_AFTER_MS_MAX = 300_000
 const MESSAGE_LENGTH_MAX = 200
 
@@ -31,7 +31,7 @@ export async function readExportResponse(
   const text = await response.text().catch(() => '')
   if (ok) return readSuccess(text, count)
   const problem = `${status} ${text.slice(0, MESSAGE_LENGTH_MAX)}`
-  // Zipkin has no such list, so every server error may be transient.
+  // Zipkin does not specify which status codes are retryable, so every server error is treated as transient.
   const isRetryable = OTLP_RETRYABLE.has(status) || (format === 'zipkin' && (status >= 500 || status === 408))
   if (!isRetryable) return { kind: 'done', lost: count, problem }
   return { kind: 'retry', problem, afterMs: retryAfterMs(headers.get('retry-after')) }

@@ -17,7 +17,10 @@ export interface CollectedSpan {
   readonly details: Readonly<Record<string, string>>
   /** The original span, retained while it may still have to be exported. */
   sent?: SentSpan | undefined
-  /** It was exported before its parent arrived, and may have to be exported again with its caller. */
+  /**
+   * Whether the span was exported before its parent arrived. It may then have to be exported again with its caller's
+   * service.
+   */
   awaitsParent?: boolean
 }
 

@@ -4,13 +4,16 @@ import type { CollectedSpan, ReadSpan, SentSpan } from './otlp.ts'
 import type { ServiceGraph } from './service-graph.ts'
 import type { TraceExport } from './trace-export.ts'
 
-/** Each span takes about 1 kB. */
+/** The capacity of the buffer for failed and slow traces. Each span takes about 1 kB. */
 const NOTABLE_SPANS_MAX = 15_000
 const OTHER_SPANS_MAX = 15_000
 const OPEN_SPANS_MAX = 5_000
 /** Eviction continues until the buffer is down to this fraction of its capacity. */
 const LEFT = 0.9
-/** A trace with this many spans accepts only roots, errors and parents, up to `SPANS_OF_TRACE_MAX`. */
+/**
+ * A trace with this many spans accepts only root spans, failed spans and parents of its spans, up to
+ * `SPANS_OF_TRACE_MAX`.
+ */
 const ANY_SPANS_OF_TRACE_MAX = 1_000
 const SPANS_OF_TRACE_MAX = 1_200
 const ROUTES_MAX = 1_000
@@ -146,8 +149,8 @@ export class TraceCollector {
 }
 
 /**
- * A request ends after its children, so its span and its error arrive last. A long loop of reads must leave room for
- * them.
+ * Whether the trace can take this span. A request ends after its children, so its span and its error arrive last, and a
+ * long loop of child spans must leave room for them.
  */
 function hasRoom(trace: Trace, { spanId, parentId, error }: CollectedSpan): boolean {
   if (trace.size < ANY_SPANS_OF_TRACE_MAX) return true

@@ -38,7 +38,10 @@ const TIMEOUT_MS = 5_000
  */
 const FINISH_MS_MAX = 5_000
 const PAUSE_MS_MAX = 50
-/** A version that no key ever has. The keys were written in several groups, each at its own version. */
+/**
+ * The version reported for a cross-partition commit. No key ever has it: the keys were written in several
+ * groups, each at its own version.
+ */
 const NO_VERSION = versionFromNumber(Number.MAX_SAFE_INTEGER)
 
 /** A transaction together with the secret that only its client knows. */
@@ -221,8 +224,8 @@ export class CrossPartitionCommit {
   }
 
   /**
-   * Returns false if this transaction must release its keys and retry. Its age gives it priority only for
-   * keys that it writes.
+   * Tries to free a key that another transaction has locked. Returns false if this transaction must release
+   * its own keys and retry. An older transaction has priority, but only for keys that it writes.
    */
   #free(
     { id, home, startedMs }: OwnTransaction,
@@ -305,7 +308,7 @@ export class CrossPartitionCommit {
     }
   }
 
-  /** Afterwards the transaction cannot commit, even if one of its requests is still in flight. */
+  /** Aborts the transaction. Afterwards it cannot commit, even if one of its requests is still in flight. */
   async #abort(place: OwnTransaction, others: readonly Part[], options: CallOptions): Promise<void> {
     await this.#ask('abort', place, options)
     this.#release(place, others)
@@ -373,7 +376,8 @@ function partsOf(
       throw notOver('a list', 'list only keys of one partition; --by keeps related keys together')
     partOf(groups[0]!).ranges.push(range)
   }
-  // The system group is always the home, so it never holds intents: clients that predate partitions use it.
+  // If the system group takes part, it is always the home, so it never holds intents. This matters because
+  // clients that predate partitions use it.
   const inOrder = [...parts.values()].sort((a, b) => rankOf(a) - rankOf(b))
   for (const part of inOrder.slice(1)) {
     if (part.ranges.length > 0) throw notOver('lists in two partitions', 'list in one partition only')

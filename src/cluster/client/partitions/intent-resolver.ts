@@ -21,8 +21,8 @@ export class IntentResolver {
   }
 
   /**
-   * `intents` were found on the keys just read. Returns true if one of their transactions may have committed
-   * before the read without showing in its rows.
+   * Whether the keys that were just read must be read again. That is the case if the transaction of one of
+   * their `intents` may have committed before the read, without its writes appearing in the result.
    */
   async mustReadAgain(group: GroupId, intents: readonly StoredRow[], options: CallOptions): Promise<boolean> {
     const asked = intents.map(({ key: row, value, version }) => {

@@ -1,6 +1,6 @@
 import type { Runtime } from '../../../runtime/runtime.ts'
 
-/** A node releases a snapshot that has been unused for 30 seconds. */
+/** The renewal interval. A node releases a snapshot that has been unused for 30 seconds. */
 const RENEW_EVERY_MS = 10_000
 
 /**

@@ -52,7 +52,8 @@ export class PartitionMapCache {
    * may have caused the refusal.
    */
   async grewSince(revision: number, { signal, timeoutMs }: CallOptions): Promise<boolean> {
-    // A refresh in flight may have read the maps before the refusal.
+    // A refresh that is already in flight may have read the maps before the refusal, so start another one if
+    // it finds no change.
     if (revision === this.#revision && this.#refreshing !== undefined) await this.#refreshing
     if (revision !== this.#revision) return true
     this.#refreshing ??= this.#ask({ signal, timeoutMs }).finally(() => {

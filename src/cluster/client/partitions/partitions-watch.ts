@@ -167,7 +167,10 @@ export class PartitionsWatch implements Watch {
     }
   }
 
-  /** Delivers nothing until every partition's watch is ready, because a change would have no complete cursor. */
+  /**
+   * Delivers changes to waiting consumers. It waits until every partition's watch is ready, because a cursor needs a
+   * position for each partition.
+   */
   #serve(): void {
     if (this.#end !== undefined) return this.#serveEnd()
     const { cursor } = this

@@ -42,7 +42,7 @@ export function rangeParts(range: KeyRange, maps: ReadonlyMap<string, PartitionM
 
 export type BoundedRange = KeyRange & { readonly to: Uint8Array }
 
-/** The first byte of the keys of blocks, which are never split. */
+/** The first byte of the keys of building blocks. These keys are never partitioned. */
 const BLOCKS = 0x2b
 
 /**

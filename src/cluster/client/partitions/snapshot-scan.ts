@@ -14,7 +14,10 @@ const TIMEOUT_MS = 5_000
  */
 const FIRST_ROWS = 2_000
 const PAUSE_MS_MIN = 100
-/** One attempt for writes in flight, one for decided transactions, one that succeeds, and a spare. */
+/**
+ * The number of read attempts during one write pause: one may be invalidated by writes in flight, one by
+ * decided transactions, one succeeds, and one is spare.
+ */
 const ATTEMPTS_PER_PAUSE = 4
 
 /** Reads a range in several partitions from one consistent snapshot, taken during the call. See DESIGN.md. */
@@ -88,8 +91,8 @@ const isUnavailable = (error: unknown): error is DureError =>
   error instanceof DureError && ['not-leader', 'unavailable', 'timeout'].includes(error.code)
 
 /**
- * The node's error mentions a leader without naming the partition, which is misleading if the rest of the
- * cluster is healthy.
+ * The error for a scan to which not all partitions responded. It replaces the node's error, which mentions a
+ * leader without naming the partition and so is misleading if the rest of the cluster is healthy.
  */
 const notAllResponded = (count: number, cause: DureError): DureError =>
   new DureError(

@@ -43,7 +43,7 @@ const isAnswered = (): void => {}
 /** The server responds at the deadline, so its response gets this much extra time to arrive. */
 const GRACE_MS = 100
 const SWEEP_INTERVAL_MS = 25
-/** An outbox is flushed early at this size. */
+/** An outbox is flushed early when it reaches this size. */
 const MESSAGE_BYTES_MAX = 1 << 20
 
 /**
@@ -54,7 +54,9 @@ export class Connections {
   readonly watches: RemoteWatches
   readonly #runtime: Runtime
   readonly #lastProblem: () => DureError | undefined
-  /** A connection error that is outdated, because a node has responded since. */
+  /**
+   * The last connection error, once a node has responded after it. It is remembered so that it is no longer reported.
+   */
   #oldProblem: DureError | undefined
   readonly #requesters = new Set<Requester>()
   readonly #endpoints = new Map<string, Endpoint>()
@@ -120,7 +122,7 @@ export class Connections {
     if (!this.#isSweeping) this.#sweepLater()
   }
 
-  /** A node accepts a limited number of connections: the client closes those that nothing uses any more. */
+  /** Closes the connections that are no longer used, because a node accepts only a limited number. */
   closeUnused(): void {
     const used = new Set([...this.watches.endpoints, ...this.#outboxes.keys()])
     for (const requester of this.#requesters) for (const endpoint of requester.endpoints) used.add(endpoint)

@@ -97,7 +97,8 @@ export class RemoteWatches {
     const told = new Set<GroupId>()
     for (const [id, watch] of this.#open) {
       if (watch.endpoint !== endpoint) continue
-      // Report once per group, because a second report would skip the next node too.
+      // Report the failure once per group. Each report advances to the next node, so a second one would skip
+      // a node.
       if (!told.has(watch.group)) watch.failed(endpoint)
       told.add(watch.group)
       this.#open.delete(id)

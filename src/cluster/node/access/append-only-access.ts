@@ -30,7 +30,7 @@ function eventIdsIn(value: Uint8Array): string[] {
   try {
     heads = JSON.parse(text(value.subarray(0, Math.max(end, 0))))
   } catch {
-    // The caller refuses the append.
+    // The row is malformed. The empty list makes the caller refuse the append.
     return []
   }
   if (!Array.isArray(heads) || !heads.every(isHead)) return []
@@ -84,7 +84,10 @@ function publishedOnceTo(request: Request): { sequence: Uint8Array; markerKey: U
     : undefined
 }
 
-/** Binary search: versions grow with the numbers. For an event that was trimmed, it returns the last trimmed number. */
+/**
+ * Finds the sequence number of the event that was committed at a version, by binary search, because versions grow with
+ * sequence numbers. For an event that was trimmed, it returns the last trimmed number.
+ */
 function numberCommittedAt(
   { rowIn }: LocalRows,
   sequence: Uint8Array,

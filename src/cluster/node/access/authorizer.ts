@@ -98,7 +98,8 @@ export class Authorizer {
     const refusal = this.#refusalOf(caller, permissions, kind)
     if (refusal !== undefined) return refusal
     this.countBytes(caller, requestBytes(request))
-    // A group that accepts external sessions would otherwise start a session for a made-up id.
+    // Refuse a session id that cannot have been issued yet. A group that accepts external sessions would
+    // otherwise start a session for a made-up id.
     const isOpened = decrypted.session <= this.#dependencies.sessionsUpTo(group) + ENTRIES_BEHIND_MAX
     return isOpened ? decrypted.request : { status: 'command', result: { kind: 'session-expired' } }
   }
@@ -237,8 +238,8 @@ export class Authorizer {
   }
 
   /**
-   * A user with any write access may use the results of its own transactions, and the fencing rows of
-   * processes whose random names it knows.
+   * Whether the key is an internal bookkeeping row that this user may use. A user with any write access may
+   * use the results of its own transactions, and the fencing rows of processes whose random names it knows.
    */
   #isBookkeeping(key: Uint8Array, user: KnownUser): boolean {
     return (
@@ -253,7 +254,8 @@ export class Authorizer {
     switch (permission.kind) {
       case 'write':
         return (
-          // The range of a claim may begin at a bookkeeping row and end anywhere.
+          // The bookkeeping exemption does not apply to the range of a claim, which may begin at a
+          // bookkeeping row and end anywhere.
           ((permission.to === undefined || permission.append !== undefined) &&
             this.#isBookkeeping(permission.key, user)) ||
           covers(roles, permission.key, permission.to, 'write') ||
@@ -310,8 +312,8 @@ const isOneKey = ({ from, to }: { readonly from: Uint8Array; readonly to: Uint8A
   to.length === from.length + 1 && to.at(-1) === 0 && compareBytes(to.subarray(0, -1), from) === 0
 
 /**
- * Every user may read such a row if it knows the key. The row shows whether a worker is alive, and is the
- * probe of `dure.health()`.
+ * Whether the key is the fencing row of a process. Every user may read such a row if it knows the key. The
+ * row shows whether a worker is alive, and `dure.health()` reads one as its probe.
  */
 const isProcessGuard = (key: Uint8Array): boolean => key[0] === PLUS && /^\+session\0./s.test(text(key))
 
@@ -334,7 +336,10 @@ function mentionsSystemRow(command: Uint8Array): boolean {
   return false
 }
 const SYSTEM_ROW_NAMES = ['+user\0', '+keyspace\0', '+partitions\0'].map((name) => Buffer.from(name))
-/** The search of `Buffer` is quicker per byte, but slow to start. */
+/**
+ * Commands up to this size are searched with a loop, because `Buffer`'s native search is faster per byte but
+ * slow to start.
+ */
 const SHORT_COMMAND_BYTES = 512
 
 function standsAt(bytes: Uint8Array, at: number, part: Uint8Array): boolean {
@@ -371,7 +376,8 @@ function describePermission(permission: RequiredPermission): string {
 function adviceFor(user: string, permission: RequiredPermission): string {
   const role = roleFor(permission)
   if (role === undefined) return 'dure role list shows the role of each block'
-  // A block often reads before it writes.
+  // A block often reads before it writes, so a refused read may only be the first problem. Also name the role
+  // for running the block.
   const toRun = role.includes('reader:+')
     ? `; running the block requires ${role.replace('reader:+queue/', 'worker:').replace('reader:', 'writer:')}`
     : ''

@@ -40,7 +40,8 @@ export function requiredPermissions(request: Request): readonly RequiredPermissi
       if (request.name === DEPARTURES_NAME) return [{ kind: 'operate', operation: 'members' }]
       if (request.name === REMOVAL_NAME) return permissionsForRemoval(request.key, request.changes)
       if (request.action === 'resolve' || request.action === 'snapshot') {
-        // These actions address a partition. A name would route them to a leaderless keyspace.
+        // These actions address a partition, so the name must be empty. A name would route them to a leaderless
+        // keyspace.
         if (request.name !== '') return MALFORMED
         return request.action === 'resolve'
           ? permissionsToResolve(request.changes)
@@ -73,8 +74,8 @@ function permissionsForSnapshotRead(json: string): readonly RequiredPermission[]
   const asked = decodeSnapshotReadRequest(json)
   if (asked === undefined) return MALFORMED
   const list = { kind: 'list', from: bytesOf(asked.from), to: bytesOf(asked.to) } as const
-  // Every user may list an empty range, but a pause delays lease expiry in the partition, so it needs read
-  // access.
+  // Every user may list an empty range. Pausing writes also delays lease expiry in the partition, so a request with a
+  // pause needs read access as well.
   return asked.pauseMs === 0 ? [list] : [list, { kind: 'read', key: list.from }]
 }
 

@@ -43,7 +43,7 @@ export function permissionsToWrite(
   const key = keyOfIntent(row)
   if (key === undefined && !isRecordKey(row)) return undefined
   if (operation.kind !== 'put' || operation.ttlMs !== undefined) return NODES_ONLY
-  // An intent outlives its lease, and passes the lease on to the value that it writes.
+  // Only a write intent may have a lease: the intent outlives the lease, and passes it on to the value that it writes.
   if (operation.lease !== undefined && (key === undefined || isReadIntentRow(row))) return NODES_ONLY
   if (key === undefined) {
     const record = wellFormed(
@@ -52,10 +52,11 @@ export function permissionsToWrite(
     )
     const held = record?.state === 'committed' ? record.parts.flatMap(({ keys }) => keys) : []
     if (held.length === 0 || idOfRecord(row) !== own) return NODES_ONLY
-    // Every user may read some internal rows, and none of those is stored in a partition.
+    // Internal keys are refused: every user may read some of them, which would satisfy the check below, and none of
+    // those is stored in a partition.
     if (held.some((found) => found.startsWith('+'))) return NODES_ONLY
-    // A record never expires, so writing one requires a role. A real transaction has read access, because it
-    // compared each key that it holds.
+    // A transaction record never expires, so writing one requires read access to the keys that it lists. A genuine
+    // transaction has that access, because it compared each of these keys.
     return held.map((found) => ({ kind: 'read', key: bytesOf(found) }))
   }
   const intent = wellFormed(() => decodeIntent(row, operation.value), canBeFinished)
@@ -78,7 +79,8 @@ export function permissionsToCompare({
 export function permissionsToResolve(json: string): readonly RequiredPermission[] {
   const asked = wellFormed(() => decodeResolveRequest(json), Boolean)
   if (asked === undefined) return NODES_ONLY
-  // The secret names the transaction, so the request cannot reach another one.
+  // The other kinds need no permission: they identify the transaction by its secret, so they cannot affect another
+  // client's transaction.
   if (asked.kind !== 'read' && asked.kind !== 'free') return []
   const mayAbort = asked.kind === 'free' && asked.writer !== undefined
   return [{ kind: mayAbort ? 'write' : 'read', key: bytesOf(asked.key) }]

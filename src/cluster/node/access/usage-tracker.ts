@@ -67,7 +67,7 @@ export class UsageTracker {
       return this.#refuse(name, `read and write ${bytesPerSecond} bytes per second at each node`, bytesMs)
     const taken = this.#of(name)
     if (kind === 'watch' && watchesOf(taken.held) >= watches) {
-      // Waiting does not close a watch, so the client must report the refusal instead of retrying.
+      // This refusal is not retryable: waiting does not close any watch, so the client must report the error.
       const refusal = this.#refuse(name, `have ${watches} watches open at each node`, CONNECT_AGAIN_MS)
       return { ...refusal, retryable: false }
     }

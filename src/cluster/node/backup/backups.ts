@@ -41,7 +41,7 @@ export interface BackupDependencies {
   readonly request: (request: Request, timeoutMs: number, reply: Reply) => void
 }
 
-/** Each open snapshot keeps the table from reusing pages. */
+/** The maximum number of open snapshots. Each one keeps the table from reusing pages. */
 const OPEN_MAX = 2
 /** How often to check whether this node has applied the read point. */
 const POLL_MS = 5
@@ -97,7 +97,7 @@ export class Backups {
     const leftMs = Math.max(1, deadlineMs - this.#nowMs())
     this.#dependencies.request({ kind: 'cursor' }, leftMs, (response) => {
       if (response.status === 'cursor') {
-        // The current cursor points before the first change of the next entry.
+        // The current cursor points before the first change of the next entry, so the read point is one index earlier.
         return this.#whenDurable(logIndex(response.position.index - 1), deadlineMs, done)
       }
       if (response.status !== 'error') {
@@ -184,7 +184,7 @@ export class Backups {
   }
 }
 
-/** The log time is the table's first row. */
+/** Reads the log time from the first chunk of a snapshot, where it is the first row. */
 function logTimeIn(chunk: Uint8Array): number {
   const [row] = decodeChunk(chunk)
   return row?.key[0] === space.time ? viewOf(row.value).getFloat64(0) : 0

@@ -149,7 +149,8 @@ export class ClusterBackups {
     const opened =
       (silent: readonly GroupId[]): OpenCallback<readonly Part[]> =>
       (problem, parts) => {
-        // The snapshot of the system group followed a strong read, so the catalog is now current and can be compared.
+        // Opening the system group's snapshot involved a strong read, so this node's catalog is now current. Check that
+        // it has not changed.
         if (parts !== undefined && JSON.stringify(current()) === JSON.stringify(catalog)) {
           return done(undefined, { parts, silent, catalog })
         }
@@ -284,7 +285,7 @@ export class ClusterBackups {
 
   #openPart(id: GroupId, timeoutMs: number, done: OpenCallback<SnapshotSource>): void {
     const { runtime, nodeId, groups, nodesOf } = this.#dependencies
-    // A replica that was moved away may not know that yet.
+    // Check the map as well as the Raft membership, because a replica that was moved away may not know that yet.
     const isHere = groups.get(id)?.raft.membership.voters.includes(nodeId) && nodesOf(id).includes(nodeId)
     if (id === 0 || isHere) return this.#openHere({ group: id, timeoutMs, isConfirmed: true }, done)
     const nodes = nodesOf(id).filter((node) => runtime.network.isReachable(endpoint(node)))

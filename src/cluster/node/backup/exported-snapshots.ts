@@ -9,7 +9,10 @@ import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 /** An exported snapshot is closed after this long without use. Its reader sends several keepalives within that time. */
 export const EXPORTED_MS_MAX = 60_000
 
-/** In place of a snapshot's id in an `open` request: take what the replica has applied, without a read point. */
+/**
+ * Sent instead of a snapshot id in an `open` request. It asks for a snapshot of what the replica has applied, without a
+ * read point from the leader.
+ */
 export const UNCONFIRMED = 1
 
 type OpenSource = (asked: SnapshotRequest, done: OpenCallback<SnapshotSource>) => void

@@ -15,7 +15,7 @@ export interface PausedLink {
   readonly keyspace: string
   readonly own: string
   readonly other: string
-  /** Where the other cluster was when the backup was taken. */
+  /** The addresses of the other cluster at the time of the backup. */
   readonly addresses: readonly string[]
 }
 
@@ -26,15 +26,21 @@ export interface Paused {
   readonly twoPhase: boolean
 }
 
-/** A copy replaces its source. A restore may be a drill, during which the original keeps running. */
+/**
+ * Why a cluster is created from a backup. A copy replaces its source. A restore may be a recovery drill, during which
+ * the original cluster keeps running.
+ */
 export type Purpose = 'copy' | 'restore'
 
 /** The sequences of events that wait in the outbox. */
 const OUTBOX_SEQUENCES = '+topic\0+'
-/** Registrations name the original's running instances, which would receive the calls of the copy. */
+/**
+ * The key prefixes of rows that are not restored. Service registrations name the original's running instances, which
+ * would otherwise receive the calls of the new cluster.
+ */
 const DROPPED = ['+service\0']
 const PLUS = 0x2b
-/** A lease or a time precedes the key in the rows that index it. */
+/** The offset of the user key in a lease or expiry index row, where it follows a lease id or a time. */
 const INDEXED_KEY_AT = 9
 const outboxPauseRow = userRowKey(outboxPauseKey)
 
@@ -98,7 +104,7 @@ export class Isolation {
     if (inSpace !== space.user) return row
     if (key.startsWith(LINKS)) return this.#pausedLink(row)
     if (this.#purpose === 'copy') return row
-    // The pause of an earlier restore is written again in its place.
+    // Drop the outbox pause of an earlier restore. `#outboxPause` writes a new one under the same key.
     if (compareBytes(row.key, outboxPauseRow) === 0) return undefined
     this.#hasTwoPhase ||= key.startsWith(TWO_PHASE_NAME)
     return key === TWO_PHASE_NAME ? inheritedName(row) : row
@@ -120,8 +126,8 @@ export class Isolation {
 }
 
 /**
- * The restored cluster chooses its own name. Later names sort first, so the row stays before those of earlier restores
- * and key order is preserved.
+ * Moves the cluster's two-phase commit name to the list of inherited names, because the restored cluster chooses its
+ * own. Later names sort first, so the row stays before those of earlier restores and key order is preserved.
  */
 function inheritedName({ value }: Row): Row {
   const order = String(Number.MAX_SAFE_INTEGER - rowVersion(value)).padStart(16, '0')

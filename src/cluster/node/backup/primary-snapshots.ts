@@ -6,7 +6,10 @@ import type { SnapshotRequest, SnapshotSource } from './backups.ts'
 import { nodesString } from './missing-data.ts'
 
 const RETRY_MS = 100
-/** With `allowIncomplete`, the rest of the time is for a snapshot that no primary confirms. */
+/**
+ * With `allowIncomplete`, the share of the timeout that is spent on getting a snapshot that the primary confirms. The
+ * rest is left for an unconfirmed snapshot.
+ */
 const CONFIRMED_SHARE = 0.7
 /** The error with which older releases refuse to export a snapshot of a primary keyspace. */
 const OLD_REFUSAL = /^partition \d+ is not here$/

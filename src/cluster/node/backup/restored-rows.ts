@@ -31,8 +31,8 @@ const taken: Readonly<Record<keyof typeof space, boolean>> = {
   changeStart: false,
   // The new cluster has members of its own.
   member: false,
-  // Without it, split, leaderless and primary keyspaces would appear empty until all nodes have reported their protocol
-  // version.
+  // Without the protocol version row, split, leaderless and primary keyspaces would appear empty until all nodes have
+  // reported their version.
   protocol: true,
   refusal: true,
   refusalExpiry: true,
@@ -61,8 +61,8 @@ export const restoredRows = (rows: readonly Row[], nodes: readonly NodeId[]): Ro
     .map((row) => (isMap(row.key) ? withNewPlacement(row, nodes) : row))
 
 /**
- * A backup with partitions contains its own decision pause, and that pause's expiry row. They would block the new
- * cluster.
+ * Whether a row is the backup's own decision pause or the expiry row of that pause. A backup with partitions contains
+ * both, and they would block the new cluster.
  */
 const isPause = (key: Uint8Array): boolean =>
   (key[0] === space.user && isPauseKey(key.subarray(1))) ||

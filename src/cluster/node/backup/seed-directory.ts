@@ -49,7 +49,7 @@ export function restoredPositions(
   }
   for (const { id, name, copies, index, term } of header.keyspaces?.primary ?? []) {
     const voters = replicasOf(name, nodes, copies)
-    // Term 0 means "before the first entry". An unconfirmed snapshot can have it.
+    // An unconfirmed snapshot can have term 0, which means "before the first entry", so use at least term 1.
     if (voters.includes(node))
       places.set(id, restoredPosition({ index, term: termOf(Math.max(1, term)) }, voters))
   }

@@ -4,7 +4,7 @@ import type { MissingData } from '../../storage/snapshot/backup-format.ts'
 import type { RequestGroup } from './decision-pause.ts'
 import { forEachConcurrently } from './for-each-concurrently.ts'
 
-/** A healthy partition gets at least this long, however little time the backup has left. */
+/** The minimum timeout of a request to a partition, however little time the backup has left. */
 const REQUEST_MS_MIN = 500
 const NAMED_MAX = 10
 

@@ -110,7 +110,8 @@ export class DataHandover {
       return afterPartitions((lost) => (lost.length === 0 ? reply() : record(lost)))
     this.#step(node, reply, (progress) => {
       if (progress.state === 'blocked' && progress.atRisk.length > 0 && !force) {
-        // A node that stops in the middle of its handover was expected to leave without a loss.
+        // A loss is accepted without --force only for a dead node that had not started a handover. A node that stopped
+        // during its handover was expected to leave without a loss.
         const isExpected = progress.isDead && !this.#leavingMembers.leaving.includes(node)
         const advice = `${progress.advice}, or accept the loss with --force`
         if (!isExpected) return reply(wouldLose(`remove node ${node}`, { ...progress, advice }))
@@ -166,7 +167,7 @@ export class DataHandover {
       reply(json<Drain>({ moving, kept, weakened }))
     }
     const { protocolVersion } = this.#dependencies.system.stateMachine
-    // Members of an early version would not understand the survey.
+    // Members with an older protocol version would not understand the request for their handover progress.
     if (this.replicas.settings.length === 0 && protocolVersion < FORWARDED_CALLER_VERSION) return respond([])
     this.#step(node, reply, (progress) => {
       if (progress.state !== 'blocked') return respond(progress.state === 'moving' ? progress.keyspaces : [])

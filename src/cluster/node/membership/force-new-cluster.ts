@@ -111,7 +111,8 @@ export function forceNewCluster(options: ForceNewClusterOptions, done: Done<Dire
       const next = (): void => {
         const group = left.shift()
         if (group === undefined) return closeStopped(recovered, () => done(undefined, report))
-        // The main log includes the gaps of earlier recoveries, which an empty replica does not know.
+        // Start beyond the main log's last index, because it includes the index gaps of earlier recoveries, which an
+        // empty replica does not know of.
         group.becomeOnlyVoter(recovered.log, self, system.content.lastIndex, next)
       }
       next()
@@ -137,7 +138,7 @@ function updateMap(
   system.put(drainedKey, undefined)
   for (const { name, reason } of incomplete) {
     const lost: LostWrites = { count: 0, isComplete: false, writes: [], recovery: reason }
-    // No primary has epoch 0.
+    // The record uses epoch 0, which cannot collide with the epoch of any primary.
     system.put(lostKey(name, 0, self), JSON.stringify(lost))
   }
 }

@@ -17,7 +17,9 @@ import type { Versions } from './upgrade/request-versions.ts'
 const WAIT_MS_MAX = 500
 /** A learner that is this close to the leader's log may become a voter without delaying commits. */
 const LAG_ENTRIES_MAX = 1_000
-/** So may a learner that has everything the leader had this long ago, whatever the write rate. */
+/**
+ * A learner may also become a voter if it has every entry that the leader had this long ago, whatever the write rate.
+ */
 const LAG_MS_MAX = 1_000
 
 export interface MemberRequestDependencies {
@@ -188,7 +190,7 @@ export class MemberRequests {
   #waitOn(first: Waiting): void {
     const leftMs = first.sinceMs + WAIT_MS_MAX - this.#nowMs()
     if (leftMs > 0) {
-      // Applying an entry wakes us earlier.
+      // The timer is only a fallback, because applying an entry triggers an iteration earlier.
       this.#timer ??= this.#dependencies.runtime.timer(leftMs, () => {
         this.#timer = undefined
         this.#dependencies.wake()

@@ -34,7 +34,8 @@ export class ReplicaMap {
     const found = this.settings.map(([name, settings]) => {
       const assigned = this.#assignable(settings).length
       const placement = this.#keyspaces.primaries.placementOf(name)
-      // With `all`, a replica leaves and rejoins the in-step set as part of normal operation.
+      // With `acknowledge: 'all'`, the in-sync set is not counted, because replicas leave and rejoin it in normal
+      // operation.
       const counted =
         settings.copy === 'primary' && settings.acknowledge !== 'all' ? placement?.inStep : undefined
       const present = counted?.filter((node) => !this.isRemoved(node)).length ?? assigned
@@ -93,7 +94,8 @@ export class ReplicaMap {
     const isGone = (other: number): boolean => absent.includes(other) || this.isRemoved(other)
     if (settings.copy === 'primary') {
       const inStep = primaries.placementOf(name)?.inStep ?? []
-      // A leaving primary that crashed may have been dropped from the set before it could report its last writes.
+      // A leaving primary that crashed may have been dropped from the in-sync set before it could report its last
+      // writes.
       if (!inStep.includes(node)) {
         return isLossy(settings) && leavingMembers.leaving.includes(node) ? 'recent-writes' : undefined
       }
@@ -103,7 +105,8 @@ export class ReplicaMap {
     }
     const { voters } = this.#system.raft.membership
     if (!voters.includes(node)) return undefined
-    // The replicas were last complete on the settled ring, and writes have gone to the current one since.
+    // Check every ring that may hold data: the replicas were last complete on the stable members' ring, and writes have
+    // gone to the current ring since.
     const rings = [
       voters,
       staying(voters, leavingMembers),

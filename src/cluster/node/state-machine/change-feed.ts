@@ -34,7 +34,10 @@ const noLog: FeedLog = { base: { index: logIndex(0) }, entries: [] }
 
 /** The approximate overhead of a log entry besides its data, in memory and on disk. */
 const LOG_ENTRY_BYTES = 128
-/** When the feed would retain too much log, all but this fraction of the limit is copied into the table. */
+/**
+ * When the feed would retain more log than its limit, older entries are copied into the table until it
+ * retains only this fraction of the limit.
+ */
 const HELD_AFTER_SPILL = 1 / 4
 
 const startKey = new Uint8Array([space.changeStart])

@@ -12,8 +12,9 @@ import { overlap, type TrackedKeyspaces } from './tracked-keyspaces.ts'
 import type { Work } from './work.ts'
 
 /**
- * Rows that configure the cluster or belong to its protocols. Authorization and the audit log examine the key and value of each
- * write to them, and a claim command contains neither.
+ * The prefixes of rows that configure the cluster or belong to its protocols, which claims must not touch.
+ * Authorization and the audit log examine the key and value of each write to them, and a claim command contains
+ * neither.
  */
 const RESERVED_PREFIXES: readonly Uint8Array[] = [
   ...['+user', '+first-user', '+audit', '+keyspace', '+partitions', '+primary', '+copies'],
@@ -56,7 +57,10 @@ export function applyClaim(
   return claimed(version, counts, moves)
 }
 
-/** Returns the result as a session stores it: that of a claim has only the number of its rows. */
+/**
+ * Returns the result in the form that a session stores. For a claim, that form has only the number of rows, not the
+ * rows.
+ */
 export function withoutRows(result: CommandResult): CommandResult {
   if (result.kind !== 'claimed') return result
   const counts = result.selected.map(({ rows, mayHaveMore }) => ({ rowCount: rows.length, mayHaveMore }))
@@ -100,7 +104,7 @@ function refusalOfClaim(
 ): string | undefined {
   const isOrdinary = (prefix: Uint8Array): boolean => {
     if (RESERVED_PREFIXES.some((reserved) => overlap(reserved, prefix))) return false
-    // Only commits write change marks.
+    // Tracked keyspaces are excluded, because only commits write change marks and a claim would bypass them.
     if (tracked?.overlaps(prefix)) return false
     const range = prefixRange(prefix)
     return (keyspaces.splitWithin(range) ?? keyspaces.unwatchableWithin(range)) === undefined
@@ -109,6 +113,6 @@ function refusalOfClaim(
   const isAccepted =
     prefixes.every(isOrdinary) &&
     !command.comparisons.some(({ key }) => keyspaces.isStoredElsewhere(key) || keyspaces.refusal(key))
-  // Short, because the session stores it. Clients never show it.
+  // The message is short because the session stores it. Clients never show it.
   return isAccepted ? undefined : 'emulate this claim with range and commit'
 }

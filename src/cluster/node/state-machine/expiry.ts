@@ -156,7 +156,7 @@ export class Expiry {
     }
   }
 
-  /** The put that applies an intent inherits the intent's lease. */
+  /** The lease of the intent on this key, if any. The put that applies the intent inherits it. */
   intended(key: Uint8Array): Attachment | undefined {
     return this.shared && this.#held?.has(key) ? this.#attachmentAt(intentKey(key)) : undefined
   }

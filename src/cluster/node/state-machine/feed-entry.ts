@@ -23,7 +23,10 @@ export interface EntryChanges {
 /** The header of an entry in a row: size (4 bytes), index (6 bytes) and size of the extra data (4 bytes). */
 export const ENTRY_HEADER_BYTES = 14
 
-/** Added to the index of an operation that was marked, to distinguish it from a missed deletion. A commit has fewer operations. */
+/**
+ * Added to the index of an operation that caused a change mark, to distinguish it from the index of a deletion that
+ * found no row. It exceeds the maximum number of operations in a commit.
+ */
 const MARKED = 1_024
 const noValue = new Uint8Array(0)
 

@@ -176,7 +176,7 @@ export class Keyspaces implements OwnedKeyRange {
     return this.#settings.size === 0 ? undefined : this.all.get(nameOf(key))
   }
 
-  /** Grows whenever the maps of partitions may have changed. */
+  /** A counter that increases whenever the partition maps may have changed. */
   get revision(): number {
     return this.#revision
   }
@@ -248,8 +248,8 @@ export const stableMembersKey: Uint8Array = utf8('+copies\0members')
 const LEADERLESS_VERSION = 5
 const PRIMARY_VERSION = 7
 /**
- * Older nodes support neither planned splits nor transaction resolution, so no keyspace is partitioned while
- * one is a member.
+ * The first protocol version in which keyspaces are partitioned. Older nodes support neither planned splits nor
+ * transaction resolution.
  */
 const SPLITS_VERSION = 8
 const none: ReadonlyMap<string, KeyspaceSettings> = new Map()

@@ -52,7 +52,10 @@ export class LockedKeys {
     return undefined
   }
 
-  /** An additional check before `SHARED_LEASES_VERSION`, when expiry does not wait for intents. */
+  /**
+   * Refuses an intent on a key that has a TTL or lease. It applies only before `SHARED_LEASES_VERSION`, when
+   * expiry does not wait for intents.
+   */
   refusalOfExpiring(command: CommitCommand): CommandResult | undefined {
     for (const { kind, key } of command.operations) {
       const on = kind === 'put' ? keyOfIntent(key) : undefined

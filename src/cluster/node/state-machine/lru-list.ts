@@ -1,6 +1,6 @@
 /** The links that `LruList` stores in each item. */
 export interface Used<Item> {
-  /** Used just before this one. */
+  /** The item that was used just before this one. */
   older: Item | undefined
   newer: Item | undefined
 }

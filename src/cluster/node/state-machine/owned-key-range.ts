@@ -53,7 +53,8 @@ export class PartitionKeyRange implements OwnedKeyRange {
 
   refusal(key: Uint8Array): string | undefined {
     if (this.isSealed) return this.#sealedMessage()
-    // A transaction is decided in whatever partition its client has chosen.
+    // Every partition accepts transaction records and the pause and seal rows, because a transaction is
+    // decided in whichever partition its client has chosen.
     if (isRecordKey(key) || isPauseKey(key) || isSealKey(key)) return undefined
     const own = keyOfIntent(key) ?? key
     const place = this.#isInKeyspace(own) ? routingKey(this.#map.rule, own, this.#prefix.length) : undefined

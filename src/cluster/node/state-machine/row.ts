@@ -26,7 +26,7 @@ export const space = {
   changeStart: 0x08,
   /** The members' addresses, and the ids of removed members. */
   member: 0x09,
-  /** One row: the protocol version that the cluster uses; none for `PROTOCOL_VERSION_MIN`. */
+  /** One row: the protocol version that the cluster uses. It is absent for `PROTOCOL_VERSION_MIN`. */
   protocol: 0x0a,
   /** Requests under an idempotency key that were refused: by key and request, and by time. */
   refusal: 0x0b,

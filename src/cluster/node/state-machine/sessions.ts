@@ -19,14 +19,17 @@ const EVICTION_GRACE_MS = 60_000
 const MAKES_WAY = 3
 /** Responses that one session may have waiting for acknowledgement: more than a client has in flight. */
 const RESPONSES_PER_SESSION_MAX = 16_384
-/** A session is stored as one row, which must fit in one snapshot message. */
+/**
+ * The maximum size of a session's responses. A session is stored as one row, which must fit in one snapshot
+ * message.
+ */
 const RESPONSE_BYTES_PER_SESSION_MAX = 2 << 20
 
 interface Session extends Used<Session> {
   readonly id: SessionId
   /** Log time of the last command. */
   usedMs: number
-  /** All sequences below were acknowledged. */
+  /** The responses to all lower sequence numbers were acknowledged. */
   lowWater: number
   /** Encoded lazily: nearly every response is acknowledged and forgotten before a flush. */
   readonly responses: Map<number, CommandResult>
@@ -74,7 +77,7 @@ export class Sessions {
     const to = new Uint8Array([space.session + 1])
     for (const row of table.scan(from, to)) {
       const session = decodeSession(row.key, row.value)
-      // No session has the id 0.
+      // No session has the id 0, so that row is used to store `#lastForgotten`.
       if (session.id === 0) this.#lastForgotten = sessionId(session.lowWater)
       else this.#sessions.set(session.id, session)
     }
@@ -92,8 +95,8 @@ export class Sessions {
     if (this.#sessions.size >= SESSIONS_MAX) {
       const { usedMs } = this.#byUse.oldest!
       if (protocolVersion < MAKES_WAY || logTimeMs - usedMs <= EVICTION_GRACE_MS) return false
-      // Evict all sessions with this timestamp: a restarted node has lost their order, and must evict the
-      // same ones.
+      // Evict all sessions with this timestamp. A restarted node no longer knows the order among them, and
+      // every node must evict the same sessions.
       while (this.#byUse.oldest?.usedMs === usedMs) this.#remove(this.#byUse.oldest)
     }
     assert(!this.#sessions.has(id), 'an entry opens one session')
@@ -169,8 +172,8 @@ export class Sessions {
   }
 
   /**
-   * A removed session must not start again, or a retry would be applied twice. Its client opens a new one,
-   * with a higher id.
+   * Starts a session that was opened in another log. A removed session must not start again, or a retry would
+   * be applied twice. Its client opens a new session, with a higher id.
    */
   #begin(id: SessionId, logTimeMs: number): void {
     if (!this.#sessions.has(id) && id > this.#lastForgotten) this.open(id, logTimeMs, MAKES_WAY)

@@ -81,14 +81,17 @@ export class TrackedKeyspaces {
       if (keys === undefined || isAccountedFor(keys, key, operations)) continue
       if (!this.#exists(keys.definitions)) continue
       const mark = markOf(key)
-      // Long keys share the mark for every row.
+      // Avoid duplicates: all keys that are too long for their own mark share one mark, which stands for every row.
       if (marks?.some((other) => equalBytes(other.key, mark))) continue
       ;(marks ??= []).push({ operation, key: mark })
     }
     return marks
   }
 
-  /** Refuses a commit after which a tracked keyspace would be stored outside the system group, where nothing marks. */
+  /**
+   * Refuses a commit after which a tracked keyspace would be stored outside the system group, because only the system
+   * group writes change marks.
+   */
   refusalOf(operations: readonly RowOperation[]): CommandResult | undefined {
     if (!this.isInUse) return undefined
     for (const { kind, key } of operations) {

@@ -12,8 +12,8 @@ interface WatchedGroup {
 }
 
 /**
- * The last entry that a group's watches deliver. A partition's successors start after its seal, whatever its own log
- * holds beyond that.
+ * The index of the last entry that a group's watches deliver. For a split partition this is its seal, even if its log
+ * has later entries, because its successors start from there.
  */
 export const lastVisibleIndex = ({ stateMachine, appliedIndex }: WatchedGroup): LogIndex =>
   stateMachine.ownedRange.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex

@@ -38,7 +38,7 @@ const WINDOW_BYTES_MAX = 16 << 20
 const ITERATION_WORK_MAX = 1_024
 const ITERATION_BYTES_MAX = 4 << 20
 const WATCHER_WORK = 1
-/** The number of watchers that can be checked for the cost of one change. */
+/** This many watcher checks cost as much as reading one change, so they count as one unit of `ITERATION_WORK_MAX`. */
 const CHECKS_PER_WORK = 512
 const SWEEP_INTERVAL_MS = 500
 /** A watch that has received nothing for this many sweeps is sent its position, as a heartbeat. */
@@ -191,7 +191,7 @@ export class WatchHub {
     if (this.#caughtUp === 0) return
     const feed = this.#dependencies.feed()
     if (feed.compactedIndex > before) {
-      // A snapshot has moved this node past the start of its feed.
+      // This node has installed a snapshot, and its feed no longer has the changes that these watchers need next.
       const position = { index: logIndex(before + 1), ordinal: 0 }
       for (const watcher of this.#watchers) {
         if (watcher.state === 'caught-up') this.#endCompacted(watcher, position)
@@ -236,7 +236,7 @@ export class WatchHub {
         return
       }
       this.#send(watcher, batch)
-      // The receiver may have ended it.
+      // The receiver of the batch may have ended the watch.
       if (watcher.state !== 'caught-up') return
       position = batch.upTo
     }
@@ -427,8 +427,8 @@ export class WatchHub {
   }
 
   /**
-   * Watchers are sent their position first. One that has reached the end is refused when it reopens the watch, and one
-   * that has missed changes is sent them.
+   * Ends the watches whose keys have moved to other groups, after first sending each its position. A watcher that has
+   * reached the end is refused when it reopens the watch, and one that has missed changes then receives them.
    */
   #endFinished(progress: ChangeBatch): void {
     for (const watcher of this.#watchers) {
@@ -446,7 +446,8 @@ export class WatchHub {
    * reached belongs to a lost history: directories were copied back, or machines rolled back.
    */
   #requestLogEnd(): void {
-    // Only the current watchers: a later one may refer to an entry committed after the leader responded.
+    // Check only the watchers that exist now, because a later one may refer to an entry committed after the leader
+    // responded.
     const asked: Watcher[] = []
     for (const watcher of this.#ahead) if (++watcher.aheadSweeps >= AHEAD_SWEEPS) asked.push(watcher)
     if (asked.length === 0 || this.#isFindingEnd) return

@@ -24,7 +24,7 @@ export type WatcherState = 'caught-up' | 'behind' | 'blocked' | 'ahead' | 'ended
 export class WatchedRange {
   readonly from: Uint8Array
   readonly to: Uint8Array | undefined
-  /** Increases with each new range. */
+  /** The range's serial number, which increases with each new range. */
   readonly number: number
   /** The watchers that have all changes of the range up to the hub's position. */
   readonly caughtUp = new Set<Watcher>()

@@ -66,8 +66,8 @@ export function claimDirectory(
         case 'refuse':
           return done(judged.error)
         case 'use':
-          // The name may exist only in the page cache, if a process was killed between the rename and the directory
-          // sync.
+          // Sync the directory, because the identity file's name may exist only in the page cache if a process was
+          // killed between the rename and the directory sync.
           return disk.syncDirectory('.', (error) => {
             if (error !== undefined) return failed(error)
             done(undefined, found.kind === 'valid' ? found.identity : undefined)

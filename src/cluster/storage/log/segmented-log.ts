@@ -51,9 +51,9 @@ export class SegmentedLog implements Log {
   #active: ActiveSegment | undefined
   #nextSegment: number
   #nextBatch: number
-  /** A batch that is written or in flight states that the segments before this one are released. */
+  /** The segments before this one are released according to the latest batch, which may still be in flight. */
   #statedOldest: number
-  /** A durable batch states that the segments before this one are released. */
+  /** The segments before this one are released according to a batch that is already durable. */
   #releasedBefore: number
 
   #gathering = new BatchBuffer()

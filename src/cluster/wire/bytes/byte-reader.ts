@@ -1,6 +1,6 @@
 import { DureError } from '../../../foundation/errors.ts'
 
-/** `ignoreBOM` keeps a byte order mark as the character that it is. */
+/** With `ignoreBOM`, a leading byte order mark is kept as a character instead of being stripped. */
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const SHORT_STRING_BYTES_MAX = 32
 
@@ -74,7 +74,7 @@ export class ByteReader {
     const length = this.#checkedLength()
     const offset = this.#offset
     this.#offset = offset + length
-    // Not `subarray`, which on a Node Buffer takes a slower path and creates another Buffer.
+    // Avoid `subarray`, which on a Node Buffer takes a slower path and creates another Buffer.
     this.#buffer ??= this.#bytes.buffer
     return new Uint8Array(this.#buffer, this.#bytes.byteOffset + offset, length)
   }

@@ -7,7 +7,7 @@ import type { ClaimCommand, SelectedCount } from './command.ts'
 
 /** The longest varint. */
 const NUMBER_BYTES_MAX = 8
-/** The length of a key, bound, label or marker, and a flag. */
+/** The maximum bytes for the length prefix of a key, bound, label or marker, together with one flag. */
 const LENGTH_BYTES_MAX = 3
 
 export function writeClaim(writer: ByteWriter, command: ClaimCommand): void {
@@ -97,7 +97,7 @@ function writeList<Item>(writer: ByteWriter, items: readonly Item[], write: (ite
   for (const item of items) write(item)
 }
 
-/** Every item has at least two bytes. */
+/** Reads a count and then that many items, each of which takes at least two bytes. */
 function readList<Item>(reader: ByteReader, read: () => Item): Item[] {
   const items: Item[] = []
   for (let left = reader.count(2); left > 0; left--) items.push(read())

@@ -103,8 +103,8 @@ export function encodeCommand(command: Command): Uint8Array {
 }
 
 /**
- * Keys and values are views of `bytes`. Throws `protocol` for malformed bytes, and its subclass
- * `UnknownCommandError` for a command from a newer version. Does not check limits.
+ * Decodes a command. Its keys and values are views of `bytes`. Throws `protocol` for malformed bytes, and its
+ * subclass `UnknownCommandError` for a command from a newer version. Does not check limits.
  */
 export function decodeCommand(bytes: Uint8Array): Command {
   const reader = new ByteReader(bytes, 'command')
@@ -231,7 +231,7 @@ function readCommit(reader: ByteReader, logTimeMs: number, hasRanges: boolean): 
 
   const ranges = hasRanges ? readRanges(reader) : undefined
   const operations = readOperations(reader)
-  // Without a spread: V8 defines each property that follows one by a call into its runtime.
+  // Object spread is avoided here, because V8 defines each property after a spread with a slow runtime call.
   const kind = 'commit'
   return ranges === undefined
     ? { kind, logTimeMs, session, sequence, lowWater, idempotencyKey, comparisons, operations }

@@ -59,7 +59,7 @@ export function writeCommandResult(writer: ByteWriter, result: CommandResult): v
       writer.byte(result.numbers === undefined ? COMMITTED : COMMITTED_WITH_NUMBERS)
       writer.varint(result.version)
       writeFlags(writer, result.existed)
-      // One for each operation.
+      // There is one number for each operation, so no count is written.
       for (const number of result.numbers ?? []) writer.varint(number)
       return
     case 'claimed':

@@ -189,7 +189,10 @@ export interface KeyspaceRequest {
 export interface BackupRequest {
   readonly kind: 'backup'
   readonly action: 'open' | 'next' | 'keep' | 'close'
-  /** 0 to open one; 1 to open one of a primary keyspace without a read point. */
+  /**
+   * The snapshot id. With `open`, it is 0 for an ordinary snapshot, or 1 for a snapshot of a primary keyspace without a
+   * read point.
+   */
   readonly snapshot: number
 }
 

@@ -3,10 +3,12 @@ import { checksum } from '../../../foundation/checksum.ts'
 /** `[u32 payload bytes][u32 checksum][payload]`, little-endian. The checksum starts from the length, so covers both. */
 export const HEADER_BYTES = 8
 
-/** Holds the largest commit with room to spare. A larger message is a bug or an attack. */
+/**
+ * The maximum payload size. It holds the largest commit with room to spare, so a larger message is a bug or an attack.
+ */
 export const PAYLOAD_BYTES_MAX = 8 << 20
 
-/** Mixed into the start of each checksum: a stream of zeros is not a stream of empty frames. */
+/** Mixed into the start of each checksum, so that a stream of zeros is not mistaken for a stream of empty frames. */
 const CHECKSUM_SALT = 0x44757265
 
 export function frameChecksum(payload: Uint8Array): number {

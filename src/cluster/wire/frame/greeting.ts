@@ -119,7 +119,7 @@ function decodeRefusal(payload: Uint8Array, view: DataView): Refusal | DureError
   if (payload.length < 8) return malformed(`it ends after ${payload.length} bytes`)
   const length = view.getUint16(6, true)
   if (payload.length < 8 + length) return malformed(`it ends after ${payload.length} bytes`)
-  // A reason that a newer version added is still a refusal.
+  // A refusal reason that a newer version added is still treated as a refusal.
   const reason = REFUSAL_REASONS[payload[5]!] ?? 'malformed'
   return { kind: 'refusal', reason, message: text(payload.subarray(8, 8 + length)) }
 }

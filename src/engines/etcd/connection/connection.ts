@@ -5,8 +5,8 @@ import { FrameSplitter } from './frame-splitter.ts'
 import { type CallResult, grpc } from './grpc-status.ts'
 
 /**
- * Large enough that etcd normally never waits for them. The stream window applies backpressure for a slow
- * watcher.
+ * The HTTP/2 flow-control windows. They are large enough that etcd normally never waits for them. The stream
+ * window applies backpressure for a slow watcher.
  */
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 16 << 20

@@ -249,7 +249,7 @@ export class Connections {
     password: string,
   ): Promise<void> {
     const message = encodeAuthenticate(username, password)
-    // Send no token: etcd refuses any request with a forgotten token, even a login.
+    // Send no token, because etcd refuses any request with a token that it has forgotten, even a login.
     const ended = await this.#request(
       connection,
       timeoutMs,

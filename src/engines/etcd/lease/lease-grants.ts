@@ -12,8 +12,8 @@ export interface Grant {
 }
 
 /**
- * Below 2^48, so that it fits in a number. With 0, etcd would choose the id, and a retry could not be
- * recognized.
+ * A random lease id below 2^48, so that it fits in a number. It is never 0, because etcd would then choose
+ * the id, and a retry could not be recognized.
  */
 const randomId = (): number => randomBytes(6).readUIntBE(0, 6) || 1
 

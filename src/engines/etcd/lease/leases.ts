@@ -113,7 +113,7 @@ export class Leases {
     this.#held.delete(lease)
   }
 
-  /** A store that was closed has released its leases already, or let them expire. */
+  /** Revokes a lease. Does nothing on a closed store, which has already released its leases or left them to expire. */
   async #revoke(id: number, options: CallOptions | undefined): Promise<void> {
     if (this.#calls.isClosed) return
     try {

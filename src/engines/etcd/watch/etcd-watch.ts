@@ -225,8 +225,8 @@ export class EtcdWatch implements Watch {
   #onRejected(ended: CallResult, connection: Connection, token: string | undefined): void {
     const { connections } = this.#source
     this.#stop()
-    // Most 3.4 releases also report a forgotten token this way (etcd-io/etcd#12385). One login distinguishes
-    // the two.
+    // Most etcd 3.4 releases also report a forgotten token as "permission denied" (etcd-io/etcd#12385). One new login
+    // shows whether the token was the cause.
     const isToken = ended.status === grpc.permissionDenied && token !== undefined && this.#logIns === 0
     const verdict = isToken ? 'log-in' : classifyResult(ended)
     if (verdict === 'final') return this.#end(toDureError(ended))

@@ -65,7 +65,8 @@ export class WatchSource implements WatchHost {
     const asked = await this.connections.connect()
     if (position.history !== historyNumber(this.connections.identity!)) throw compacted()
     const isExact = await this.#calls.run(undefined, async (call) => {
-      // etcd would wait for a future revision, but this one may belong to writes that were lost.
+      // etcd would wait for a revision that it has not reached. But the cursor's revision may belong to
+      // writes that were lost, so check that it exists.
       if (position.revision > this.connections.revision) {
         const now = await this.now(call)
         if (position.revision > now.revision) throw compacted()
@@ -126,8 +127,8 @@ export class WatchSource implements WatchHost {
         await this.#rpc.request(call, '/etcdserverpb.Maintenance/Status', encodeStatus()),
       )
     } catch (error) {
-      // Only versions from 3.6.0 and 3.5.28 require the root role for the status, and their progress is
-      // exact.
+      // Only etcd 3.6.0, 3.5.28 and later require the root role for the status request, and all of these
+      // versions report progress exactly.
       if (error instanceof RequestRejected && error.ended.status === grpc.permissionDenied) return true
       if (error instanceof DureError && !error.retryable) return false
       throw error

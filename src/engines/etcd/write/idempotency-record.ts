@@ -9,7 +9,7 @@ const NUMBERS = 0xfe
 const FAILED = 1
 const VERSION_BYTES = 8
 const NUMBER_BYTES = 8
-/** Marks the start of an older refusal. A version would start with 0. */
+/** Marks the start of an older refusal. It cannot be confused with a version, whose first byte is 0. */
 const OLDER = 0xff
 const OLDER_HEAD_BYTES = 2
 /** The limit per idempotency key. Beyond it, the oldest failure is dropped. */

@@ -233,8 +233,8 @@ export class Writes {
       if (record.committed !== undefined && equalBytes(record.committed, fingerprint)) {
         return this.#committedBefore(call, plan, there.modRevision, record.numbers)
       }
-      // No earlier attempt was applied or can be: the record would then be its own, or the one that it
-      // expected.
+      // No earlier attempt of this call was applied, or still can be. Otherwise the record would be the one that the
+      // attempt wrote, or the one that it expected to find.
       call.isOutcomeUnknown = false
       const refusal = record.refusals.find((request) => equalBytes(request.fingerprint, fingerprint))
       if (refusal !== undefined) return { committed: false, found: refusal.found }

@@ -10,8 +10,9 @@ import { openServers, type Row, type Server } from '../server.ts'
 const PAGE_ROWS = 2_000
 const PAGE_BYTES = 4 << 20
 /**
- * A copy may take long, and its snapshot is idle while the other store is written. A table that was just filled has no
- * statistics, and the planner would sort all of it for each page.
+ * The session settings for a copy. Timeouts are off, because a copy may take long and its snapshot is idle while the
+ * other store is written. The planner is constrained because a table that was just filled has no statistics, and would
+ * be sorted whole for each page.
  */
 const SETTINGS = `set statement_timeout = 0; set idle_in_transaction_session_timeout = 0;
   set enable_seqscan = off; set enable_bitmapscan = off; set enable_sort = off; set jit = off`

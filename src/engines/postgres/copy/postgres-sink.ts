@@ -8,7 +8,10 @@ import { FORMAT } from '../schema/schema-sql.ts'
 import { CopySession, type SchemaAddress, serverError } from './copy-session.ts'
 import { UNFINISHED_FORMAT } from './unfinished-copy.ts'
 
-/** A client that has just closed keeps its rank as the expirer for up to 3 seconds. */
+/**
+ * How long to wait for other clients to disconnect. A client that has just closed stays registered as the expirer for
+ * up to 3 seconds.
+ */
 const DISCONNECT_MS = 4_000
 const POLL_MS = 100
 

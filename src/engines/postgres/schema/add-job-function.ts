@@ -10,7 +10,10 @@ const KEY_CHARACTERS_MAX = 256
 const PRIORITY_MAX = 9
 const DELAY_DAYS_MAX = 1_000 * 365
 
-/** One client is enough to drain. The second covers a registration whose process has died. */
+/**
+ * The number of clients that are notified of a staged job. One is enough to apply it. The second covers a
+ * registration whose process has died.
+ */
 const NOTIFIED_CLIENTS = 2
 
 /** `add_job`, which adds a job from SQL. Its signature is public. `schema` is a quoted identifier. */

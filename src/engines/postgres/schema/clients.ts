@@ -4,7 +4,10 @@ export const REGISTRATION_TTL_MS = 180_000
 export const STAGED_NOTIFICATION = 'staged'
 /** The term of the expirer and of its standby. Each renews it when half has passed. */
 const TERM_MS = 3_000
-/** Even a transaction that writes only unlogged tables waits for synchronous replicas if it prunes a page that it reads. */
+/**
+ * Turns off synchronous commit for one transaction. Otherwise even a transaction that writes only unlogged tables waits
+ * for synchronous replicas if it prunes a page that it reads.
+ */
 export const ASYNCHRONOUS_COMMIT = "set_config('synchronous_commit', 'off', true)"
 
 /**

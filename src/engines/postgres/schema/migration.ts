@@ -107,7 +107,7 @@ async function findBlocker(run: RunSql, name: string): Promise<string> {
         or (locktype = 'advisory' and (classid::bigint << 32 | objid::bigint) = ${lockKey(name)}))
     order by locktype = 'advisory' desc, xact_start nulls first limit 1`)
   if (row === undefined) return 'a lock that another session held'
-  // The state and the age of another role's session are hidden.
+  // PostgreSQL hides the state and the age of another role's session, so they may be missing.
   const details = [row.application_name, row.state, row.seconds && `open for ${row.seconds} s`].filter(
     Boolean,
   )

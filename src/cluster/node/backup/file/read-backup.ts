@@ -17,7 +17,7 @@ export interface BackupSummary {
 
 const READ_BYTES = 1 << 20
 
-/** An environment variable, because other users can see the command line. */
+/** The environment variable with the passphrase. It is not a flag, because other users can see the command line. */
 export const PASSPHRASE = 'DURE_BACKUP_PASSPHRASE'
 
 /**

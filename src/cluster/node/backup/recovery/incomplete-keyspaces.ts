@@ -57,7 +57,7 @@ export function rankForRecovery<Node extends NodeInventory>(nodes: readonly Node
   const ranked = byLog.map((node) => ({
     node,
     wasOffline: byLog[0]!.lastIndex - node.lastIndex > LAG_ENTRIES_MAX,
-    // In whole percent: the shares of a ring differ slightly by chance.
+    // Round to whole percent, because the nodes' shares of a ring differ slightly by chance.
     share: node.keyspaces.reduce((sum, { share }) => sum + Math.round(share * 100), 0),
     incomplete: incompleteKeyspaces(node, nodes).length,
   }))

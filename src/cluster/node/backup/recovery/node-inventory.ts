@@ -62,7 +62,7 @@ export function takeInventory(node: SurveyedNode): Inventory {
   for (const name of keyspaces.primaries.settings.keys()) {
     const placement = keyspaces.primaries.placementOf(name)
     if (placement !== undefined) addPrimary(inventory, node, name, placement)
-    // It was still being created, so it has no writes.
+    // The keyspace was still being created, so it has no writes.
     else inventory.keyspaces.push({ name, kind: 'primary', share: 1, progress: {} })
   }
   if (keyspaces.all.size > 0) {
@@ -124,7 +124,7 @@ function addPrimary(
   const group = new StoppedGroup(recovered.restore(groupId(placement.group), [self]), ownedRangeOf(name))
   const lastWrite = group.stateMachine.feed.lastIndex
   const { lastIndex } = group.content
-  // A replica that is being rebuilt after a failover is still listed as in step.
+  // A replica that is being rebuilt after a failover is still listed as in sync, although it lacks writes.
   const isRebuilding = lastIndex < (placement.beginnings.at(-1)?.index ?? 0)
   const isCurrent =
     placement.inStep.includes(self) && !isRebuilding && (lastIndex > 0 || placement.epoch === 0)

@@ -93,7 +93,7 @@ export class StoppedGroup {
         const hardState = { term, vote: self, commitIndex: index }
         log.append({ group: id, hardState, reset: { index, term } }, done)
       },
-      // The log is reset, so the feed must not refer to it.
+      // The log is about to be reset, so the change feed is stored without references to it.
       () => void stateMachine.prepareFlush(0),
     )
   }

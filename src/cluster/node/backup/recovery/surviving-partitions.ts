@@ -39,8 +39,9 @@ function nearestAncestor(recovered: Recovered, found: LocatedPartition): Located
 }
 
 /**
- * A seal names voters that are gone, and the node may never have received the map that it belongs to. If its map has
- * the successors, the node seals the partition again when it starts.
+ * Removes the seal of a split partition during a recovery. The seal names voters that are gone, and the node may never
+ * have received the map with the split. If its map does have the successors, the node seals the partition again when it
+ * starts.
  */
 export function removeSeal(table: Table): void {
   table.commit([{ key: userRowKey(sealKey), value: undefined }], table.position)

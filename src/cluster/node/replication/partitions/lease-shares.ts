@@ -17,7 +17,7 @@ import type { TransactionResolver } from './transaction-resolver.ts'
 
 const POLL_INTERVAL_MS = 200
 const REQUEST_MS_MAX = 1_000
-/** Each poll continues where the last one ended. */
+/** The number of share records read per poll. Each poll continues where the last one ended. */
 const RECORDS_PER_POLL = 256
 const BACKGROUND_TASKS_MAX = 1_024
 /**
@@ -120,7 +120,10 @@ export class LeaseShares {
     })
   }
 
-  /** An ID beyond the system group's log must not be ended in a partition, because a later lease may get it. */
+  /**
+   * Throws if the lease ID lies beyond the system group's log. Such a lease must not be ended in a partition, because a
+   * lease that is granted later may get that ID.
+   */
   async #requireGranted(lease: LeaseId): Promise<void> {
     const response = await this.#request(groupId(0), { kind: 'cursor' })
     if (response.status !== 'cursor') throw silent(groupId(0))

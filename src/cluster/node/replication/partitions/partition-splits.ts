@@ -23,7 +23,10 @@ const SLOW_POLL_INTERVAL_MS = 500
  * be a leader.
  */
 const WAIT_MS_MAX = 30_000
-/** A node that left the parent before the split has a stale replica, and will never receive the seal. */
+/**
+ * The shorter wait for a node that left the parent before the split. Its replica is stale, and will never receive the
+ * seal.
+ */
 const OUTSIDER_WAIT_MS_MAX = 2_000
 const SEAL_MS_MAX = 2_000
 
@@ -32,7 +35,7 @@ export interface PartitionSplitsDependencies {
   readonly self: NodeId
   readonly groups: HostedGroups
   readonly tableOf: (id: GroupId) => Table
-  /** Whether the log or the tables held anything of a group when the node started. */
+  /** Whether the log or the tables held any data of a group when the node started. */
   readonly isKnown: (id: GroupId) => boolean
   readonly requestGroup: (
     id: GroupId,
@@ -61,7 +64,10 @@ interface Waiting {
 export class PartitionSplits {
   readonly #dependencies: InternalDependencies
   readonly #waiting = new Map<GroupId, Waiting>()
-  /** Marked from the moment of the request, so that a partition starts only once. */
+  /**
+   * The partitions that are being started. Each is added as soon as its start is requested, so that it starts only
+   * once.
+   */
   readonly #beginning = new Set<GroupId>()
   readonly #sealing = new Set<GroupId>()
   #isPolling = false
@@ -81,7 +87,9 @@ export class PartitionSplits {
     return parents.length === 0 || this.#dependencies.tableOf(id).position.index > 0
   }
 
-  /** Called when a partition is gone. If it started here afterwards, it would never be removed. */
+  /**
+   * Cancels the pending start of a partition that is gone. If it started here afterwards, it would never be removed.
+   */
   forget(id: GroupId): void {
     this.#waiting.delete(id)
     this.#dependencies.copies.forget(id)
@@ -122,8 +130,9 @@ export class PartitionSplits {
   }
 
   /**
-   * Hosts the parent if this node has it, and keeps it hosted, because clients ask for the outcomes of their writes. A
-   * parent that was split before it started here is started first. Returns false if the node has nothing of it.
+   * Hosts the parent partition if this node has it, and keeps it hosted, because clients ask it for the outcomes of
+   * their writes. If the parent was itself created by a split and has not started here, it is started first. Returns
+   * false if the node has no data of the parent.
    */
   #findParent({ keyspace, map, partition }: LocatedPartition): boolean {
     const { groups, isKnown, begun } = this.#dependencies

@@ -174,9 +174,10 @@ export class Partitions {
   /** The error for a request to a partition that is not hosted here and cannot be forwarded. */
   notHostedError(id: GroupId): ErrorResponse {
     if (this.#isDeleted(id)) return partitionDeleted(id)
-    // The client must reload the map.
+    // The code `unsupported` makes the client reload the partition map.
     if (this.#ancestor(id) !== undefined) return errorResponse('unsupported', `partition ${id} was split`)
-    // Other nodes may know a recently created partition that this one does not. This code makes clients try them.
+    // Other nodes may know a recently created partition that this one does not. The code `not-leader` makes clients try
+    // them.
     const message = `asked for group ${id}, which this node does not have`
     return errorResponse('not-leader', message, { retryable: true, retryAfterMs: 20 })
   }
@@ -244,7 +245,7 @@ export class Partitions {
       return true
     }
     if (id !== this.#dependencies.system.id) {
-      // The authorizer checked the request by its action, so no other action may be answered with a count.
+      // The authorizer checked the request by its action, so only `distribution` may return the partition's size.
       if (request.action === 'distribution') this.#inspection.count(id, reply)
       else
         reply(
@@ -291,7 +292,10 @@ export class Partitions {
     return isRefused
   }
 
-  /** A write to a split partition may be a retry, and only the nodes that still hold the parent know its outcome. */
+  /**
+   * Whether a request to a split partition must be forwarded. A write may be a retry, and only the nodes that still
+   * hold that partition know its outcome.
+   */
   #mayBeRemembered(id: GroupId, { kind }: Request): boolean {
     return kind === 'command' && this.#ancestor(id)?.isGone !== true && this.#forwarder.canReach(id)
   }

@@ -63,8 +63,8 @@ export class ReplicaReconciler {
   }
 
   /**
-   * A leader that removed itself would leave the partition leaderless for an election timeout. So it first attempts a
-   * transfer, once per term.
+   * Transfers leadership if this leader is to be removed, once per term, and returns whether it did. A leader that
+   * removed itself would leave the partition leaderless for an election timeout.
    */
   #handsOver(group: Group, members: readonly NodeId[]): boolean {
     const { id, raft } = group
@@ -79,7 +79,8 @@ export class ReplicaReconciler {
   #checkLeader(group: Group, should: NodeId, healthyPolls: Map<GroupId, number>): void {
     if (should === this.#dependencies.self || !this.#isHealthy(group.raft, should)) return
     const polls = (this.#healthyPolls.get(group.id) ?? 0) + 1
-    // A move does not wait for the healthy polls that a returning node needs.
+    // If the map names a new preferred leader, transfer at once. Only a node that returns after a failure must first
+    // pass the health polls.
     const isMove = this.#offered.get(group.id) !== should
     this.#offered.set(group.id, should)
     if (polls < HEALTHY_POLLS_MIN && !isMove) healthyPolls.set(group.id, polls)

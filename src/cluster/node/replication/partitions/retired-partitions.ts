@@ -117,7 +117,7 @@ export class RetiredPartitions {
     this.#removed.add(id)
     const group = groups.get(id)
     if (group === undefined && !isKnown(id)) return
-    // A watcher that has not reached the end by now loses the rest.
+    // A watcher that has not reached the end of the partition's feed by now loses the remaining changes.
     group?.watches.close(partitionGone(id))
     group?.close()
     groups.remove(id)

@@ -91,8 +91,8 @@ export class TransactionResolver {
       await this.#endAt(group, key, place, record)
       return true
     }
-    // A commit record is deleted after its intents, and a late abort may then replace it. So the write has not happened
-    // only if its intent is still there.
+    // A commit record is deleted after its intents, and a late abort may then write an abort record in its place. So
+    // the transaction's write is certain not to have happened only if its intent is still there.
     const now = await this.#intentOn(group, key)
     if (record !== undefined) inBackground(this.#endAt(group, key, place, record))
     return now?.version !== version

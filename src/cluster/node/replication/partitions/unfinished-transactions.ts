@@ -30,7 +30,7 @@ export class UnfinishedTransactions {
   poll(): void {
     const polls = new Map<string, number>()
     for (const { id, raft, stateMachine } of this.#groups.all) {
-      // The successors of a sealed partition have its intents.
+      // Skip a sealed partition, because its successors have taken over its intents.
       if (raft.role !== 'leader' || stateMachine.ownedRange.isSealed) continue
       for (const row of stateMachine.lockedKeys?.intentsWithin(new Uint8Array(0), undefined) ?? []) {
         const name = `${id} ${storedRow(row).version}`

@@ -7,8 +7,8 @@ import type { SendRequest } from './write-placement.ts'
 const WRITE_MS_MAX = 2_000
 
 /**
- * Deletes the placement of each keyspace whose in-step replicas were all removed from the cluster, so that it is founded again, empty.
- * The removal has reported the loss. Done by the leader of the system group.
+ * Deletes the placement of each keyspace whose in-sync replicas were all removed from the cluster, so that it is
+ * recreated empty. The removal has already reported the loss. Runs on the leader of the system group.
  */
 export function releaseOrphanedKeyspaces(dependencies: {
   readonly system: Group

@@ -50,7 +50,10 @@ export class Primaries {
   readonly #abandoned: AbandonedGroups
   /** Keyspaces that are not hosted until their placement names their old group again. */
   readonly #reclaiming = new Set<string>()
-  /** Keyspaces that lost a replica here since the start. A group is hosted once, so these are not reclaimed. */
+  /**
+   * The keyspaces whose replica was dropped here since the node started. A process can host a group only once, so these
+   * are not reclaimed.
+   */
   readonly #dropped = new Set<string>()
   #revision = -1
   #timer: Timer | undefined
@@ -176,7 +179,10 @@ export class Primaries {
     this.#byGroup.set(id, replica)
   }
 
-  /** Undefined also for a row of the cluster that this one was restored or recovered from: the leader replaces it. */
+  /**
+   * The keyspace's placement row. Undefined if there is none, or if it belongs to the cluster that this one was
+   * restored or recovered from. The leader replaces such a row.
+   */
   #row(name: string): PlacementRow | undefined {
     const row = this.#dependencies.system.stateMachine.get(placementKey(name))
     const placement = row.exists ? decodePlacement(row.value) : undefined

@@ -219,7 +219,7 @@ export class PrimaryReplica {
     }
   }
 
-  /** An acknowledged write may be lost with the primary. */
+  /** Whether an acknowledged write may be lost when the primary fails. */
   get #isLossy(): boolean {
     return this.#settings.acknowledge === 1
   }
@@ -240,7 +240,7 @@ export class PrimaryReplica {
     const { groups, options } = this.#dependencies
     const dependencies = {
       ...this.#dependencies,
-      // The simulator's observer is not passed on, because its invariants assume majority quorums.
+      // The simulator's observer is not passed to this group, because its invariants assume majority quorums.
       observer: { stepped: () => this.#awaited.poll() },
       wake: () => groups.wake(found.id),
       wantsTerm: () => this.#claim(),
@@ -302,7 +302,7 @@ export class PrimaryReplica {
   #recordEpochStart(): void {
     const { raft } = this.#group
     const { placement, version } = this.#row
-    // The first entry of its term starts its epoch.
+    // The primary's epoch starts with the first entry of its Raft term.
     const first = firstOfTerm(this.#group)
     if (first === undefined || placement.epoch !== raft.term) return
     const beginning = {
@@ -413,11 +413,15 @@ export class PrimaryReplica {
       this.#change = { inStep, version }
       this.#setMembers(betweenSets(placement, inStep))
     }
-    // Repeated after a lost response too: only a changed row proves that no earlier attempt can still commit.
+    // The write is also repeated after a lost response, because only a changed row proves that no earlier attempt can
+    // still commit.
     this.#write({ ...placement, inStep: this.#change.inStep }, version, () => {})
   }
 
-  /** Replaces the row if it has this version. If that fails, the map will show the result. */
+  /**
+   * Replaces the placement row if it still has this version. If the write fails or its outcome is unknown, the result
+   * becomes visible when the map is next applied.
+   */
   #write(placement: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return
     this.#isWriting = true

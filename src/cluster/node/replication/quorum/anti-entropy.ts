@@ -185,7 +185,7 @@ export class AntiEntropy {
     const beganMs = runtime.clock.monotonicMs()
     peers.ask(to, replicaRequest('write', rows), (response) => {
       if (response.rows === undefined) return done(false)
-      // Pause for as long as the message took, which leaves half of the time to clients.
+      // Pause for as long as the exchange took, so that anti-entropy leaves half of the node's time to clients.
       const tookMs = runtime.clock.monotonicMs() - beganMs
       runtime.timer(tookMs, () => this.#send(to, keys.slice(count), done))
     })

@@ -144,7 +144,8 @@ export class Coordinator {
     try {
       const copy = this.#dependencies.changes.next(key, mergingTypeOf(settings)!, changes)
       const { homes, substitutes, needed } = this.#planOf(key, settings, settings.write, acknowledge)
-      // This node must store the changes that it makes as an actor, so it is always a home of the write.
+      // This node must store the changes that it makes as a CRDT actor, so it is always among the home nodes of the
+      // write.
       const plan = {
         homes: [self, ...homes.filter((node) => node !== self)],
         substitutes: substitutes.filter((node) => node !== self),
@@ -193,7 +194,8 @@ export class Coordinator {
       homes,
       substitutes,
       after: settings.conflicts === 'newest' ? after : Number.POSITIVE_INFINITY,
-      // A member that left may have taken one of the replicas with it.
+      // While replicas move, every node must respond, because a member that left may have held one of the write's
+      // replicas.
       silentMax: isMoving ? 0 : Math.min(settings.write, staying.length) - 1,
     }
     this.#dependencies.rounds.readInSession(key, plan, ended)

@@ -47,14 +47,17 @@ export class CrdtUpdater {
   }
 
   /**
-   * Called when this node has dropped replicas. It may no longer know its actor's earlier changes, so it takes a new
-   * name.
+   * Called when this node has dropped replicas. It may no longer know the earlier changes that it made as an actor, so
+   * it takes a new actor name.
    */
   forgot(): void {
     this.#actor = this.#newActor()
   }
 
-  /** A new name after each restart, because a crash may have lost changes that other nodes have seen. */
+  /**
+   * Creates an actor name. Each restart needs a new one, because a crash may have lost changes that other nodes have
+   * seen.
+   */
   #newActor(): string {
     return `${this.#dependencies.self}.${this.#dependencies.random.id().toString(36)}`
   }

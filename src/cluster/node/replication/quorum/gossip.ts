@@ -91,7 +91,7 @@ function decodeMessage(bytes: Uint8Array): SwimMessage {
     if (message.kind === 'ping' || message.kind === 'ack') numbers.push(message.probe.sequence)
     if (numbers.every(Number.isSafeInteger)) return message
   } catch {
-    // Reported below.
+    // Invalid JSON is reported by the error below.
   }
   throw new DureError('protocol', 'a node sent a malformed gossip message')
 }

@@ -95,7 +95,10 @@ export class PreferenceLists {
     return staying(this.members, this.#dependencies.keyspaces.leavingMembers)
   }
 
-  /** Whether a leaving member is on none of the rings that count. From then on it accepts no replicas. */
+  /**
+   * Whether a leaving member is on neither the current ring nor an earlier ring that is still in use. From then on it
+   * accepts no replicas.
+   */
   isRetired(node: NodeId): boolean {
     const { leaving } = this.#dependencies.keyspaces.leavingMembers
     return leaving.includes(node) && !this.staying.includes(node) && !this.isMoving

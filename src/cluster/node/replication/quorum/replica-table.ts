@@ -157,7 +157,7 @@ export class ReplicaTable {
 
   /** Drops the first replicas of a keyspace, including tombstones, and reports whether there were any. */
   dropSome(keyspace: string, done: (hadRows: boolean) => void): void {
-    // The empty entry waits for the writes that are on their way to the disk.
+    // First write an empty log entry, which completes only after the writes that are already in flight to the disk.
     this.drop([], () => {
       const from = utf8(`${keyspace}\0`)
       const rows: StoredRow[] = []

@@ -22,7 +22,7 @@ interface TombstoneCollectorDependencies {
   readonly preferenceLists: PreferenceLists
   readonly peers: Peers
   readonly clock: ClusterClock
-  /** Must exceed the longest message delay. */
+  /** How long a tombstone is kept. It must exceed the longest message delay. */
   readonly forgetAfterMs: number
 }
 
@@ -72,7 +72,7 @@ export class TombstoneCollector {
         this.#isBusy = false
         return
       }
-      // Pause for as long as the batch took, which leaves half of the time to clients.
+      // Pause for as long as the batch took, so that the collection leaves half of the node's time to clients.
       runtime.timer(runtime.clock.monotonicMs() - beganMs, () => this.#next(last))
     })
   }

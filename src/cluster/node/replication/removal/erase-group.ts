@@ -28,7 +28,8 @@ export function eraseGroup(
     if (error !== undefined) runtime.abort(error)
     return error === undefined && !isClosed()
   }
-  // After a crash, an older map may name the group again. Without members, it then neither serves nor votes.
+  // The empty snapshot has no members, so if an older map names the group again after a crash, the group neither serves
+  // nor votes.
   const receiver = table.receiveSnapshot({ index, term, membership: noMembers })
   receiver.write(0, encodeChunk([]), (error) => {
     if (!mayContinue(error)) return

@@ -28,7 +28,10 @@ import { eraseGroup } from './erase-group.ts'
 import { nextCommit, startCommit } from './removal-commits.ts'
 
 const POLL_INTERVAL_MS = 100
-/** Shorter than a client's attempt, so that the client learns which members are silent instead of timing out. */
+/**
+ * The timeout of a request to one member. It is shorter than a client's attempt, so that the client learns which
+ * members are silent instead of timing out.
+ */
 const MEMBER_MS_MAX = 700
 const COMMIT_MS_MAX = 2_000
 /** After this time, a leaderless write or repair that started before its node knew of the removal has ended. */
@@ -147,7 +150,7 @@ export class KeyspaceRemovals {
     const end = (): void => {
       progress.isBusy = false
     }
-    // A restart must not take this node back to before the stage.
+    // Make the removal record durable first, so that a restart cannot take this node back to an earlier stage.
     if (system.table.durablePosition.index < version) return system.flush(end)
     if (progress.isDone && system.raft.role !== 'leader') return end()
     this.#askMembers(name, (reports, unreachable) => {
@@ -179,7 +182,7 @@ export class KeyspaceRemovals {
     if (map === undefined) return false
     const doomed = groupsOfMap(map)
     for (const { id, raft, stateMachine } of groups.all) {
-      // A replica that was moved away keeps its last intents forever, and so does a sealed one.
+      // Skip replicas that were moved away or sealed, because they keep their last intents forever.
       const isMovedAway = !membersOf(raft.membership).includes(raft.id) || !this.#mayHold(id)
       if (doomed.includes(id) || stateMachine.ownedRange.isSealed || isMovedAway) continue
       for (const row of stateMachine.lockedKeys?.intentsWithin(new Uint8Array(0), undefined) ?? []) {
@@ -208,7 +211,7 @@ export class KeyspaceRemovals {
     const nextGroup = (): void => {
       const id = left.pop()
       if (id === undefined) return done(true)
-      // The flush waits for one that the group may have started.
+      // Flush first, in order to wait for any flush that the group had already started.
       tableOf(id).flush(() => isClosed() || eraseGroup({ ...this.#dependencies, isClosed }, id, nextGroup))
     }
     if (removal.copy !== 'quorum') return nextGroup()
@@ -216,7 +219,8 @@ export class KeyspaceRemovals {
       if (!this.#isCurrent(name, removal)) return done(false)
       dropReplicas(name, (hadRows) => (hadRows ? nextRows() : done(true)))
     }
-    // After a restart, this node may see the record of a finished removal, and hold rows that were written since.
+    // Confirm the removal record with a strong read. After a restart, this node may see the record of a finished
+    // removal, and hold rows that were written since.
     ask({ kind: 'get', key: removalKey(name), consistency: 'strong' }, COMMIT_MS_MAX, (response) =>
       response.status === 'value' && response.version === removal.version ? nextRows() : done(false),
     )

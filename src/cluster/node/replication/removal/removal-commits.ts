@@ -74,7 +74,7 @@ export function nextCommit(system: Group, name: string, { version, ...record }: 
   return commit(operations, [...rows, reservedIdsKey])
 }
 
-/** The records of lost writes hold keys and values of the keyspace, so they go with it. */
+/** The records of the keyspace's lost writes. They hold its keys and values, so they are deleted with it. */
 function lostRecords({ table }: Group, name: string): Uint8Array[] {
   const { from, to } = prefixRange(lostKey(name))
   const keys: Uint8Array[] = []

@@ -40,7 +40,7 @@ export function removalRefusal(
       : [...removals.keys()].find((found) => decidesIn(keyspaces, found, to, request))
   if (name === undefined) return undefined
   const message = describeRemoval(name, removals.get(name)!)
-  // A coordinator would take `unavailable` for a failure of this node.
+  // Respond with `unsupported`, because a coordinator would interpret `unavailable` as a failure of this node.
   if (request.kind === 'replica') return errorResponse('unsupported', message)
   return errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 })
 }
@@ -52,7 +52,10 @@ function operationsOf(request: Request): readonly CommandOperation[] {
   return command?.kind === 'commit' ? command.operations : []
 }
 
-/** A client of an earlier release does not know that the IDs of deleted partitions are reserved. */
+/**
+ * Whether the request writes a partition map that reuses the ID of a deleted partition. A client of an earlier release
+ * does not know that these IDs are reserved.
+ */
 function reusesPartitionId(keyspaces: Keyspaces, request: Request): boolean {
   if (request.kind !== 'command') return false
   const { buffer, byteOffset, length } = request.command
@@ -60,7 +63,7 @@ function reusesPartitionId(keyspaces: Keyspaces, request: Request): boolean {
   if (!Buffer.from(buffer, byteOffset, length).includes(MAPS_PREFIX)) return false
   return operationsOf(request).some((operation) => {
     const name = keyspaceOfPartitionMap(operation.key)
-    // A map for a keyspace that has none is either new, or outdated and about to fail its comparison.
+    // Skip a keyspace that has no map yet: the written map is either new, or outdated and about to fail its comparison.
     if (operation.kind !== 'put' || name === undefined || !keyspaces.maps.has(name)) return false
     const map = decodeMap(operation.value)
     return map !== undefined && groupsOfMap(map).some((id) => keyspaces.isDeletedPartition(id))

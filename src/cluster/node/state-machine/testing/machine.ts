@@ -212,7 +212,7 @@ export const end = (lease: number, logTimeMs = 0): Command => ({
   lease: leaseId(lease),
 })
 export const advance = (logTimeMs: number): Command => ({ kind: 'advance-time', logTimeMs })
-/** Two numbers at a time. */
+/** An append that takes two sequence numbers. */
 export const append = (key: string, value: string) => ({
   ...put(key, value),
   kind: 'append' as const,

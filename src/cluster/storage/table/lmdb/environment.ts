@@ -10,8 +10,8 @@ import { FORMAT_KEY } from './key.ts'
 export type Database = RootDatabase<Uint8Array, Uint8Array>
 
 /**
- * Address space, not disk space: the file is only as large as its rows need. LMDB can grow the map only while no thread
- * has a transaction, so it starts large.
+ * The size of LMDB's memory map. It takes address space, not disk space: the file is only as large as its rows need.
+ * LMDB can grow the map only while no thread has a transaction, so it starts large.
  */
 const MAP_BYTES = 256 * 2 ** 30
 
@@ -114,7 +114,7 @@ export function tableError(
 }
 
 function syncName(directory: string): void {
-  // Windows has no such call; its file system journals names automatically.
+  // Windows cannot sync a directory. Its file system journals names automatically.
   if (process.platform === 'win32') return
   const descriptor = openSync(directory, 'r')
   try {

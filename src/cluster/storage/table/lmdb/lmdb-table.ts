@@ -115,7 +115,7 @@ export class LmdbTable implements Table {
 
   scan(from: Uint8Array, to: Uint8Array | undefined, reverse = false): Iterable<Row> {
     const overlays = this.#flushing === undefined ? [this.#active] : [this.#active, this.#flushing]
-    // Acquiring a lock scans a range that is usually empty.
+    // A fast path for empty ranges, because acquiring a lock scans a range that is usually empty.
     const isEmpty =
       to !== undefined &&
       this.#stored.knownRows(from, to)?.length === 0 &&
@@ -237,7 +237,7 @@ export class LmdbTable implements Table {
         this.#warm = flushing
         this.#dependencies.warm.flushed(this, flushing.sizeBytes)
         this.#flushing = undefined
-        // Most of their tombstones are gone, and each range slows puts down.
+        // Forget the empty ranges: the flush has removed most of their tombstones, and each range slows down puts.
         this.#emptyRanges.clear()
         // The table is idle, so release the pooled memory.
         if (this.#active.isEmpty) this.#pool.clear()

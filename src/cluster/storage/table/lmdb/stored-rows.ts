@@ -24,7 +24,8 @@ export class StoredRows {
   readonly #end: Uint8Array
   readonly #transaction: { readonly transaction: ReadTransaction } | undefined
   /**
-   * Empty or nearly empty ranges, by their start. Acquiring a lock compares such a range, and opening a cursor is slow.
+   * A cache of empty or nearly empty ranges, keyed by their start. Acquiring a lock compares such a range, and opening
+   * an LMDB cursor is slow.
    */
   readonly #shortRanges = new Map<
     string,

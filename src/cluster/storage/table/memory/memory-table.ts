@@ -17,7 +17,10 @@ import type { DurableTables } from './durable-tables.ts'
 import { SortedRows } from './sorted-rows.ts'
 import type { TableFaults } from './table-faults.ts'
 
-/** A slow disk takes about 100 ms per chunk, and a cluster may have to wait for the node that needs them all. */
+/**
+ * The maximum number of chunks in a snapshot. A slow simulated disk takes about 100 ms per chunk, and a cluster may
+ * have to wait for a node that needs them all.
+ */
 const CHUNKS_MAX = 100
 
 /**
