@@ -71,6 +71,7 @@ export const markNames = [
 /** Paths that fewer than one seed in five reaches. They are required only of runs with many seeds. */
 export const rareMarks: ReadonlySet<string> = new Set([
   'node/restored-with-reset-log',
+  'raft/hung-disk-step-down',
   'raft/snapshot-overtaken',
   'raft/vote-of-old-term-ignored',
   'storage/damage-refused',
