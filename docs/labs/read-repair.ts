@@ -7,6 +7,8 @@ async function valueOnNode5({ quorumRead }: { readonly quorumRead: boolean }): P
   const viaNode3 = await cluster.open({ node: 3 })
   const viaNode5 = await cluster.open({ node: 5 })
   await viaNode3.createKeyspace('carts', { copies: 3, write: 2, read: 2 })
+  // Followers learn of the new keyspace with the leader's next heartbeat.
+  await cluster.sleep(200)
   const carts = viaNode3.keyspace<string>('carts')
   await carts.put('alice', 'old', { acknowledge: 3 })
 

@@ -1,9 +1,12 @@
 import { type ELDHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Metric } from './metric.ts'
 
+/** How often the event-loop delay is sampled. Each sample wakes the process, which is most of an idle node's CPU time. */
+const DELAY_INTERVAL_MS = 100
+
 /** Process metrics: memory, CPU and event-loop delay. */
 export class ProcessMetrics {
-  readonly #delay: ELDHistogram = monitorEventLoopDelay({ resolution: 10 })
+  readonly #delay: ELDHistogram = monitorEventLoopDelay({ resolution: DELAY_INTERVAL_MS })
 
   constructor() {
     this.#delay.enable()
@@ -13,7 +16,9 @@ export class ProcessMetrics {
   read(): Metric[] {
     const { rss, heapUsed, external } = process.memoryUsage()
     const { user, system } = process.cpuUsage()
-    const delaySeconds = (quantile: number) => this.#delay.percentile(quantile) / 1e9
+    // Node records the time between two samples, which includes the interval.
+    const delaySeconds = (quantile: number) =>
+      Math.max(0, this.#delay.percentile(quantile) - DELAY_INTERVAL_MS * 1e6) / 1e9
     const metrics: Metric[] = [
       {
         name: 'dure_process_uptime_seconds',
@@ -39,7 +44,7 @@ export class ProcessMetrics {
       ...[50, 99, 100].map(
         (quantile): Metric => ({
           name: 'dure_event_loop_delay_seconds',
-          help: 'Event-loop delay since the last scrape.',
+          help: 'Event-loop delay since the last scrape, sampled ten times a second.',
           kind: 'gauge',
           value: delaySeconds(quantile),
           labels: { quantile: quantile / 100 },

@@ -7,8 +7,8 @@ import { ExpiringRecords } from './expiring-records.ts'
 import { putNumber, space, viewOf } from './row.ts'
 
 /** From this protocol version on, a refused request does not use up its key, and records are not counted. */
-const REFUSALS_APART = 3
-/** The record limit before `REFUSALS_APART`. */
+const SEPARATE_REFUSALS_VERSION = 3
+/** The record limit before `SEPARATE_REFUSALS_VERSION`. */
 const RECORDS_MAX = 100_000
 const FINGERPRINT_BYTES = 4
 
@@ -17,7 +17,7 @@ const FINGERPRINT_BYTES = 4
  * the same response, and at most one request commits under each key. No record is dropped before it expires.
  */
 export class IdempotencyRecords {
-  /** The committed request for each idempotency key. Before `REFUSALS_APART` it is the first request, whatever its result. */
+  /** The committed request for each idempotency key. Before `SEPARATE_REFUSALS_VERSION` it is the first request, whatever its result. */
   readonly #first: ExpiringRecords
   /** By key and fingerprint: requests that were refused. */
   readonly #refused: ExpiringRecords
@@ -28,7 +28,7 @@ export class IdempotencyRecords {
     this.#refused = new ExpiringRecords(table, space.refusal, space.refusalExpiry)
   }
 
-  /** Records that are kept, expired ones that were not dropped yet included. Not counted from `REFUSALS_APART` on. */
+  /** Records that are kept, expired ones that were not dropped yet included. Not counted from `SEPARATE_REFUSALS_VERSION` on. */
   get size(): number {
     return this.#count
   }
@@ -36,7 +36,7 @@ export class IdempotencyRecords {
   load(protocolVersion: number): void {
     this.#first.reload()
     this.#refused.reload()
-    this.#count = protocolVersion < REFUSALS_APART ? this.#first.count() : 0
+    this.#count = protocolVersion < SEPARATE_REFUSALS_VERSION ? this.#first.count() : 0
   }
 
   /**
@@ -48,13 +48,13 @@ export class IdempotencyRecords {
     const print = fingerprint(command)
     const first = this.#first.get(name, logTimeMs)
     if (first !== undefined && viewOf(first).getUint32(0) === print) return resultOf(first)
-    if (protocolVersion >= REFUSALS_APART) {
+    if (protocolVersion >= SEPARATE_REFUSALS_VERSION) {
       const refused = this.#refused.get(refusalName(name, print), logTimeMs)
       if (refused !== undefined) return resultOf(refused)
     }
     if (first !== undefined) return { kind: 'token-reused' }
     const isFull =
-      protocolVersion < REFUSALS_APART &&
+      protocolVersion < SEPARATE_REFUSALS_VERSION &&
       this.#count >= RECORDS_MAX &&
       !this.#first.has(name) &&
       !this.#first.oldestIsExpired(logTimeMs)
@@ -72,7 +72,7 @@ export class IdempotencyRecords {
     const print = fingerprint(command)
     const record = recordOf(print, result)
     const dropped = (): void => void this.#count--
-    if (protocolVersion >= REFUSALS_APART && result.kind !== 'committed') {
+    if (protocolVersion >= SEPARATE_REFUSALS_VERSION && result.kind !== 'committed') {
       const refusal = refusalName(name, print)
       return [
         ...this.#first.dropExpired(logTimeMs, undefined, dropped),
@@ -81,7 +81,7 @@ export class IdempotencyRecords {
       ]
     }
     const changes = this.#first.dropExpired(logTimeMs, name, dropped)
-    if (protocolVersion >= REFUSALS_APART) {
+    if (protocolVersion >= SEPARATE_REFUSALS_VERSION) {
       changes.push(...this.#refused.dropExpired(logTimeMs, undefined, () => {}))
     }
     if (!this.#first.has(name)) this.#count++

@@ -16,7 +16,7 @@ const SESSIONS_MAX = 100_000
  */
 const EVICTION_GRACE_MS = 60_000
 /** The first protocol version that evicts sessions. */
-const MAKES_WAY = 3
+const EVICTION_VERSION = 3
 /** Responses that one session may have waiting for acknowledgement: more than a client has in flight. */
 const RESPONSES_PER_SESSION_MAX = 16_384
 /**
@@ -55,12 +55,12 @@ export class Sessions {
   #lastForgotten = sessionId(0)
 
   /**
-   * `idleMsMax`: the log time after which an idle session expires. `takesOthers`: sessions are opened in
+   * `idleMsMax`: the log time after which an idle session expires. `acceptsExternal`: sessions are opened in
    * another log, and start here with their first command.
    */
-  constructor(idleMsMax = SESSION_IDLE_MS_MAX, takesOthers = false) {
+  constructor(idleMsMax = SESSION_IDLE_MS_MAX, acceptsExternal = false) {
     this.#idleMsMax = idleMsMax
-    this.#acceptsExternal = takesOthers
+    this.#acceptsExternal = acceptsExternal
   }
 
   get size(): number {
@@ -94,7 +94,7 @@ export class Sessions {
     }
     if (this.#sessions.size >= SESSIONS_MAX) {
       const { usedMs } = this.#byUse.oldest!
-      if (protocolVersion < MAKES_WAY || logTimeMs - usedMs <= EVICTION_GRACE_MS) return false
+      if (protocolVersion < EVICTION_VERSION || logTimeMs - usedMs <= EVICTION_GRACE_MS) return false
       // Evict all sessions with this timestamp. A restarted node no longer knows the order among them, and
       // every node must evict the same sessions.
       while (this.#byUse.oldest?.usedMs === usedMs) this.#remove(this.#byUse.oldest)
@@ -176,7 +176,7 @@ export class Sessions {
    * be applied twice. Its client opens a new session, with a higher id.
    */
   #begin(id: SessionId, logTimeMs: number): void {
-    if (!this.#sessions.has(id) && id > this.#lastForgotten) this.open(id, logTimeMs, MAKES_WAY)
+    if (!this.#sessions.has(id) && id > this.#lastForgotten) this.open(id, logTimeMs, EVICTION_VERSION)
   }
 
   #isExpired(session: Session, logTimeMs: number): boolean {

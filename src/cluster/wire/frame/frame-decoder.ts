@@ -71,7 +71,7 @@ export class StreamFrameDecoder implements FrameDecoder {
 
   #tooLarge(length: number): DureError {
     const found =
-      strangerOf(length) ??
+      describeOtherProtocol(length) ??
       `a frame declares a length of ${length} bytes, and at most ${this.#payloadBytesMax} are allowed here; is the other side a Dure node or client?`
     return (this.#error = new DureError('protocol', found))
   }
@@ -85,7 +85,7 @@ export class StreamFrameDecoder implements FrameDecoder {
 }
 
 /** Recognizes another protocol by its first four bytes, which were read as a frame length. */
-function strangerOf(length: number): string | undefined {
+function describeOtherProtocol(length: number): string | undefined {
   const first = Buffer.alloc(4)
   first.writeUInt32LE(length)
   const word = first.toString('latin1')

@@ -115,7 +115,7 @@ test('a node without a copy of a partition passes the user on as well', async ()
  * the leader's queue.
  */
 function servedBesideNoise(limits: UserLimits): number {
-  const cluster = new ScenarioCluster(1, { nodes: 3, raft: { uncommittedBytesMax: 32 << 10 } })
+  const cluster = new ScenarioCluster(1, { nodes: 3, raft: { uncommittedBytesMax: 32 << 10, lingerMs: 0 } })
   cluster.becomeQuiet()
   const [noisy, quiet] = [addUser(cluster, 'noisy', limits), addUser(cluster, 'quiet')]
   const leader = cluster.leader()
