@@ -38,7 +38,7 @@ export class BackupReader {
   readonly #digest: Digest
   #pending: Uint8Array = new Uint8Array(0)
   /** Bytes received after `#pending`. They are concatenated once the record that starts there is complete. */
-  #chunks: Uint8Array[] = []
+  #received: Uint8Array[] = []
   #partBytes = 0
   #wantedBytes = PREAMBLE_BYTES
   /** The file offset of the first pending byte. */
@@ -63,7 +63,7 @@ export class BackupReader {
 
   /** Returns the chunks of rows that these bytes complete. The rows are views of `bytes` or of earlier input. */
   push(bytes: Uint8Array): Row[][] {
-    this.#chunks.push(bytes)
+    this.#received.push(bytes)
     this.#partBytes += bytes.length
     if (this.#pending.length + this.#partBytes < this.#wantedBytes) return []
     this.#gather()
@@ -90,9 +90,9 @@ export class BackupReader {
   }
 
   #gather(): void {
-    const isOne = this.#pending.length === 0 && this.#chunks.length === 1
-    this.#pending = isOne ? this.#chunks[0]! : concatBytes([this.#pending, ...this.#chunks])
-    this.#chunks = []
+    const isOne = this.#pending.length === 0 && this.#received.length === 1
+    this.#pending = isOne ? this.#received[0]! : concatBytes([this.#pending, ...this.#received])
+    this.#received = []
     this.#partBytes = 0
   }
 
