@@ -19,7 +19,7 @@ import type { Figures } from './row.ts'
 
 const LENGTHS = {
   quick: { kills: 2, stallSeconds: 5, partitionRounds: 1, partitionWarmUpSeconds: 1 },
-  normal: { kills: 7, stallSeconds: 20, partitionRounds: 4, partitionWarmUpSeconds: 8 },
+  normal: { kills: 7, stallSeconds: 20, partitionRounds: 4, partitionWarmUpSeconds: 15 },
   full: { kills: 20, stallSeconds: 600, partitionRounds: 9, partitionWarmUpSeconds: 15 },
 } as const
 
