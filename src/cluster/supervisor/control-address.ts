@@ -31,7 +31,7 @@ export function forgetControlAddress(directory: string): void {
   rmSync(join(directory, RECORD), { force: true })
 }
 
-/** Undefined if no supervisor has recorded an address. */
+/** Reads the control socket address that the directory's supervisor recorded; undefined if none has. */
 export function findControlAddress(directory: string): string | undefined {
   try {
     return readFileSync(join(directory, RECORD), 'utf8').trim()

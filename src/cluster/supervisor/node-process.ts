@@ -78,7 +78,7 @@ export class NodeProcess {
     // A write to a dead node is reported through its exit, so this error is ignored.
     child.stdin!.on('error', () => {})
     this.#exited = new Promise((resolve) => {
-      // By `close`, all of its output has been read.
+      // Wait for `close` rather than `exit`, because only then has all of the child's output been read.
       child.once('close', (code, signal) => {
         if (this.#child === child) this.#ended(code, signal, resolve)
       })
@@ -88,8 +88,8 @@ export class NodeProcess {
   }
 
   /**
-   * Throws `unavailable` if the node exits within this time, which happens when the cause of its last failure is still
-   * present.
+   * Waits for `timeMs`, and throws `unavailable` if the node exits meanwhile. A restarted node does that when the cause
+   * of its last failure is still present.
    */
   async requireToStay(timeMs: number): Promise<void> {
     let timer: NodeJS.Timeout | undefined

@@ -6,7 +6,7 @@ import { listenForControl } from './control-server.ts'
 import { type NodeCommand, NodeProcess } from './node-process.ts'
 
 export interface SupervisorOptions {
-  /** Must exist, and be locked by the caller. */
+  /** The cluster's directory. It must exist, and the caller must have locked it. */
   readonly directory: string
   readonly nodes: readonly number[]
   readonly command: (node: number) => NodeCommand

@@ -34,7 +34,10 @@ export const FORWARDED_CALLER_VERSION = 9
 export const SHARED_LEASES_VERSION = 9
 /** The first version with the claim command, and with `valueBytesMax` and `isLastPage` in range requests. */
 export const CLAIMS_VERSION = 10
-/** The first version whose state machine marks foreign writes to keyspaces with secondary indexes. */
+/**
+ * The first version whose state machine flags rows for reindexing when a commit writes them without maintaining their
+ * secondary indexes.
+ */
 export const CHANGE_TRACKING_VERSION = 11
 /** The first version in which keyspaces that were created with settings can be deleted. */
 export const KEYSPACE_REMOVAL_VERSION = 11

@@ -2,7 +2,7 @@
 export interface Capabilities {
   /** The engine's name, as in `store.guarantees.engine`. */
   readonly engine: string
-  /** Every change is refused. */
+  /** Whether the server refuses every request that would change data. */
   readonly read_only: boolean
   /** The server observes the nodes of a Dure cluster. */
   readonly has_cluster: boolean

@@ -51,16 +51,22 @@ export interface ObserverOptions {
 /** The polling interval while a dashboard is open. */
 const ROUND_MS_MIN = 500
 const RESPONSE_TIMEOUT_MS = 1_000
-/** A slower response is reported in the next round, so that it does not delay the other nodes. */
+/**
+ * How long a polling round waits for a node. A slower response is reported in the next round, so that it does not delay
+ * the data of the other nodes.
+ */
 const PATIENCE_MS = 250
 const SHARED_MS = 2_000
-/** A node counts as silent only after this long, so that a brief stall is not reported. */
+/**
+ * A node is shown as unresponsive (`silent`) only after this long without a response, so that a brief stall is not
+ * reported.
+ */
 const SILENT_AFTER_MS = 1_500
 /** Clock differences below this are ignored, because they may be network latency. */
 const CLOCKS_AGREE_MS = 100
 const KEPT = { seconds: 15 * 60, blocks: 180, states: 1_000, lives: 1_000 } as const
 
-/** A fact, with the polling round in which it was learned. */
+/** An item of a node's timeline, with the number of the polling round in which it was received. */
 interface Learned<Fact> {
   readonly round: number
   readonly fact: Fact
@@ -91,8 +97,8 @@ export class ClusterObserver {
   readonly #beganMs = nowMs()
   readonly #cache = new ResponseCache(SHARED_MS)
   /**
-   * Incremented for each response of a node. Dashboards with the same data have the same round, so they can share the
-   * next update.
+   * The version of the observed state, incremented for each response from a node. Dashboards that have the same data
+   * are at the same round, so they can share the next update.
    */
   #round = 0
   #polledAtMs = Number.NEGATIVE_INFINITY
@@ -103,7 +109,7 @@ export class ClusterObserver {
     this.#options = options
   }
 
-  /** Returns what was learned after the round `after`. 0 returns everything. */
+  /** Returns the cluster data received since polling round `after`. With 0, returns everything. */
   async readState(after: number): Promise<DashboardState> {
     await this.observe()
     const statuses = [...this.#nodes.values()].flatMap(({ status }) => status ?? [])
@@ -138,8 +144,8 @@ export class ClusterObserver {
   }
 
   /**
-   * A background round. It is skipped while dashboards trigger rounds, so that it does not keep the nodes' streams
-   * open after they close.
+   * Polls the nodes in the background. Does nothing while an open dashboard is driving the polling, so that background
+   * polls do not keep the nodes' streams open after the dashboard closes.
    */
   async observeUnwatched(): Promise<void> {
     if (!this.#isWatched()) await this.observe()
@@ -236,7 +242,7 @@ export class ClusterObserver {
     const { process } = node
     const mayAnswer = process === undefined || process.life === 'running'
     const fed = memory.feed?.take() ?? []
-    // This includes what a node sent just before it died.
+    // Process the updates that the node's stream has delivered, including any sent just before the node died.
     for (const response of fed) learn(memory, response, ++this.#round)
     const isFed = memory.feed?.state === 'open' && nowMs() - memory.answeredAtMs <= SILENT_AFTER_MS
     if (mayAnswer && isFed && isWatched) return
@@ -245,14 +251,16 @@ export class ClusterObserver {
     const response = read === 'stalled' ? undefined : read
     const round = ++this.#round
     if (response !== undefined) learn(memory, response, round)
-    // Keep only a feed that a responding node has refused. A node that was down may come back with a newer version,
-    // which supports streaming.
+    // Forget the closed stream, so that it is reopened. The exception is a responding node that has refused to stream.
+    // A node that was down is tried again, because it may come back with a newer version that supports streaming.
     if (response?.timeline === undefined || memory.feed?.state !== 'refused') memory.feed = undefined
     if (isWatched && response?.timeline !== undefined && node.self === undefined)
       memory.feed ??= new TimelineFeed({ ...node, tls: this.#options.tls }, memory.askedToMs, nowMs)
-    // A paused node keeps its connections open, so what other members infer about it is misleading.
+    // Fall back on what other members report about the node, unless its request stalled. A paused node keeps its
+    // connections open, so their reports about it are misleading.
     const byOthers = read === 'stalled' ? undefined : node.heard
-    // A node of an older version has no timeline.
+    // Without a timeline from the node, use the other members' report if it did not respond, or its plain status if it
+    // runs an older version that has no timeline.
     const heard =
       response === undefined ? byOthers : response.timeline === undefined ? response.status : undefined
     if (heard !== undefined) hear(memory, heard, round)
@@ -261,7 +269,7 @@ export class ClusterObserver {
     const life = mayAnswer ? (isSilent ? 'silent' : 'running') : process.life
     const last = memory.lives.last?.fact
     if (life === last?.life || (life === 'running' && !isHeard)) return
-    // A node's own timeline proves that it was running since its first entry.
+    // When a node is first seen running, date that back to the first entry of its own timeline.
     const begun = life === 'running' && last === undefined ? memory.states.first?.fact.at_ms : undefined
     const at_ms = (life === 'silent' ? this.#silentSinceMs(node.node, memory) : begun) ?? nowMs()
     const { ending } = process ?? {}
@@ -293,7 +301,7 @@ export class ClusterObserver {
         `/v1/timeline?from=${fromMs}`,
       )
       const atMs = nowMs()
-      // A node of an older version needs a second request.
+      // Nodes of older versions do not include their status in the timeline response, so request it separately.
       const status = timeline?.status ?? (await this.#get<NodeStatus>(node, '/status'))
       // A loopback address reaches a different node on each machine, so check the id.
       if (status?.node_id !== node.node) return undefined

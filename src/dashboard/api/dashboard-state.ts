@@ -2,7 +2,7 @@ import type { NodeStatus } from '../../cluster/node/host/status.ts'
 import type { Guarantees } from '../../ports/key-value/guarantees.ts'
 import type { BlockStatistics, SecondStatistics, StateChange } from '../../server/timeline/timeline-json.ts'
 
-/** `silent` means that the node does not respond, although it was not stopped. */
+/** The state of a node's process. `silent` means that the node does not respond, although it was not stopped. */
 export type ProcessState = 'starting' | 'running' | 'paused' | 'dead' | 'silent'
 
 export interface ProcessStateChange {

@@ -35,12 +35,15 @@ const KEY_OPERATIONS = [
   ['DELETE', 'deleteKey', 'write'],
 ] as const
 
-/** The kinds of contents that hold more than names and counts. */
+/**
+ * The kinds of `contents` lists that expose more than names and counts: dead letters, saga steps, users and the audit
+ * log.
+ */
 const SENSITIVE_KINDS = ['letters', 'steps', 'users', 'audit']
 
 /**
- * The routes that need only a client: the API of the blocks, keys, ranges, contents, and their OpenAPI document. The
- * dashboard and `adminApp` serve them.
+ * The routes that need only a Dure client and no node: the API for queues and the other building blocks, keys, ranges,
+ * contents lists, and their OpenAPI document. The dashboard and `adminApp` serve them.
  */
 export function dataRoutes({ dure, capabilities, guard, stopping }: DataRoutesOptions): Hono<NodeEnv> {
   const routes = new Hono<NodeEnv>()

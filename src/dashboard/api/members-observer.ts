@@ -2,8 +2,8 @@ import type { RouteDependencies, ServedNode } from '../../server/http/environmen
 import { ClusterObserver, type ObservedNode } from './cluster-observer.ts'
 
 /**
- * Slower than the default, because the node itself bears the cost and its read-only dashboard has no actions to
- * confirm.
+ * The polling interval of a dashboard that a node serves. It is longer than the default, because the node itself bears
+ * the cost, and this read-only dashboard has no buttons whose effect must show quickly.
  */
 const ROUND_MS = 1_000
 

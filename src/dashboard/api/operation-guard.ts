@@ -2,7 +2,7 @@ import type { Context, MiddlewareHandler } from 'hono'
 import { DureError } from '../../foundation/errors.ts'
 import { detailsOf, isChange, noteUser, type Operation } from '../../server/api/operation.ts'
 
-/** A change that was allowed, after it has ended. */
+/** An authorized request that changes data, as reported to the audit log after it has finished. */
 export interface Change {
   readonly operation: Operation
   /** The fields of the body that say what an operator changed, such as `action` and `ids`. */

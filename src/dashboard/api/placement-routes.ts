@@ -20,7 +20,10 @@ export const placementQuery = z.strictObject({
 export type KeyspaceRequester = MembersClient['keyspace']
 
 const TIMEOUT_MS = 10_000
-/** Cache TTLs. A distribution counts all keys, so the more keys there are, the longer it is cached. */
+/**
+ * The minimum and maximum time for which a placement response is cached. Computing the key distribution counts all
+ * keys, so the more keys there are, the longer it is cached.
+ */
 const [SHARED_MS, SHARED_MS_MAX] = [2_000, 10 * 60_000]
 
 /** Serves the replica placement of keyspaces that were created with settings. */

@@ -30,11 +30,14 @@ import { requirePageToken } from './require-page-token.ts'
 import { type PlayStory, storyRoutes } from './story-routes.ts'
 
 export interface DashboardOptions extends ObserverOptions {
-  /** If it is in use, a free port is chosen. */
+  /** The port to listen on. If it is in use, a free port is chosen. */
   readonly port: number
   /** Performs a button's action. Resolves to a note for the user, if there is one. */
   readonly act: (action: ClusterAction) => Promise<string | undefined>
-  /** Called when the dashboard is first opened or data is first requested, and again after a failure. */
+  /**
+   * Connects to the store. Called when the dashboard is first opened or data is first requested, and again after a
+   * failure.
+   */
   readonly connect: () => Promise<KeyValueStore | Dure>
   /** The engine of a store that is not a Dure cluster. */
   readonly engine?: string
@@ -55,7 +58,10 @@ export interface RunningDashboard {
 const ACTIONS = '/v1/dashboard/actions'
 const CLOSE_GRACE_MS = 100
 const HOST = '127.0.0.1'
-/** Nodes are polled even while no dashboard is open, so that their history survives their death. */
+/**
+ * The polling interval while no dashboard is open. Polling continues so that a node's history is still available after
+ * the node dies.
+ */
 const IDLE_ROUND_MS = 5_000
 
 const nodeAction = z.strictObject({
@@ -169,7 +175,7 @@ export async function startDashboard(
       // Long polls get a moment to respond, and to return the jobs that they have claimed.
       await Promise.race([closed, delay(CLOSE_GRACE_MS, undefined, { ref: false })])
       server.closeAllConnections()
-      // A failure to connect was reported to the request that caused it.
+      // Ignore a failure to connect here. It was already reported to the request that triggered the connection.
       const client = await connected?.catch(() => undefined)
       await client?.close({ timeoutMs: isCluster ? 0 : undefined })
     },

@@ -12,7 +12,7 @@ export interface FeedResponse {
   readonly atMs: number
 }
 
-/** If rounds are further apart than this, no dashboard is open. */
+/** If the nodes have not been polled for this long, the server assumes that no dashboard is open. */
 export const UNWATCHED_MS = 3_000
 
 /**
@@ -24,7 +24,7 @@ export class TimelineFeed {
   readonly #nowMs: () => number
   #arrived: FeedResponse[] = []
   #takenAtMs: number
-  /** `refused` means that the node did not respond with a stream, as older versions do not. */
+  /** The state of the stream. `refused` means that the node responded without a stream, as older versions do. */
   state: 'open' | 'ended' | 'refused' = 'open'
 
   constructor(node: Pick<NodeRequest, 'node' | 'http' | 'tls'>, fromMs: number, nowMs: () => number) {

@@ -6,7 +6,7 @@ import { numberAt, putNumber, space } from './row.ts'
 
 /** The sequence numbers assigned to the appends of one commit. */
 export interface Numbering {
-  /** For each operation, the last number of an append, else 0. */
+  /** One entry per operation of the commit: the last sequence number assigned to it if it is an append, else 0. */
   readonly numbers: readonly number[]
   /** The rows that hold the last number of each sequence. */
   readonly changes: readonly RowChange[]

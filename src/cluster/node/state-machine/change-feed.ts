@@ -8,15 +8,15 @@ import { type EntryChanges, entrySizeBytes } from './feed-entry.ts'
 import { numberAt, putNumber, space, systemRowKey } from './row.ts'
 
 /**
- * The feed keeps the newest entries within both limits. A node may keep less for a partition
- * (`memory-budget.ts`).
+ * Retention limits of the change feed, which keeps the newest entries that fit both the size and the count limit. A
+ * node may keep less for a partition (`memory-budget.ts`).
  */
 export interface FeedBounds {
   readonly bytesMax: number
   readonly entriesMax: number
   /**
-   * The size of a block, which is one table row and is sent in snapshots. It is well below the message limit,
-   * unless a single entry is larger.
+   * Target size of a block: a run of feed entries that is stored as one table row and sent in snapshots. A block stays
+   * well below the message size limit, unless a single entry is larger.
    */
   readonly blockBytes: number
 }
@@ -35,8 +35,8 @@ const noLog: FeedLog = { base: { index: logIndex(0) }, entries: [] }
 /** The approximate overhead of a log entry besides its data, in memory and on disk. */
 const LOG_ENTRY_BYTES = 128
 /**
- * When the feed would retain more log than its limit, older entries are copied into the table until it
- * retains only this fraction of the limit.
+ * When the change feed would keep more of the Raft log than its limit allows, older entries are copied into the table
+ * until the log that it still needs is only this fraction of the limit.
  */
 const HELD_AFTER_SPILL = 1 / 4
 
@@ -50,7 +50,7 @@ const startKey = new Uint8Array([space.changeStart])
  */
 export class ChangeFeed {
   readonly #bounds: FeedBounds
-  /** Oldest first. New entries go into the last block. */
+  /** The feed's entries, grouped into blocks, oldest first. New entries go into the last block. */
   #blocks: FeedBlock[] = []
   /** The number of entries dropped from the first block. */
   #head = 0
@@ -89,8 +89,8 @@ export class ChangeFeed {
   }
 
   /**
-   * The feed needs the log only after this index; undefined if it needs none. Valid once the last
-   * `writeDirty` is durable.
+   * The Raft log must be retained after this index, because the feed refers to those entries; undefined if it refers to
+   * none. Valid once the rows from the last `writeDirty` are durable.
    */
   get logNeededAfter(): LogIndex | undefined {
     const at = this.#firstReference
@@ -128,7 +128,9 @@ export class ChangeFeed {
     while (this.#entryCount > entriesMax || this.#sizeBytes > bytesMax) this.#dropOldest(changes)
   }
 
-  /** Drops the changes up to an earlier `lastIndex`, on this node alone. */
+  /**
+   * Discards the feed's changes up to `index`, which must be an earlier value of `lastIndex`. Affects only this node.
+   */
   dropUpTo(index: LogIndex): RowChange[] {
     const changes: RowChange[] = []
     while (this.#entryCount > 0 && this.#compactedIndex < index) this.#dropOldest(changes)
@@ -165,7 +167,7 @@ export class ChangeFeed {
    */
   load(table: Table, log: FeedLog = noLog): void {
     const start = table.get(startKey)
-    // A table from a release without a feed has no history.
+    // A table without a start row was written by a release that had no change feed, so its feed starts empty.
     this.#compactedIndex = start === undefined ? table.position.index : logIndex(numberAt(start, 0))
     this.#lastIndex = this.#compactedIndex
     this.#blocks = []
@@ -227,7 +229,10 @@ export class ChangeFeed {
     }
   }
 
-  /** The first block whose row refers to the log. All earlier blocks are self-contained. */
+  /**
+   * The position of the first block whose stored row refers to Raft log entries. All earlier rows contain their changes
+   * in full.
+   */
   get #firstReference(): number {
     return this.#blocks.findIndex(({ isWhole }) => !isWhole)
   }

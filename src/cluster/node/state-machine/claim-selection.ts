@@ -7,22 +7,23 @@ import type { ClaimCommand, SelectedCount } from '../../wire/command/command.ts'
 import { rowContent, userRowKey, userSpaceEnd } from './row.ts'
 
 /**
- * A claim stops after it has skipped this many rows or bytes, which bounds the work of one entry. Like the port's claim limits,
- * these numbers determine what an entry does, so changing one requires a new protocol version.
+ * A claim (an operation that selects rows and moves them to new keys) stops after skipping this many rows or bytes,
+ * which bounds the work of one log entry. Like the claim limits of the key-value port, these numbers affect the
+ * replicated result, so changing one requires a new protocol version.
  */
 export const SKIPPED_ROWS_MAX = 4_096
 const SKIPPED_BYTES_MAX = 8 << 20
 
-/** A row that a claim moves, with the key and value that it had before. */
+/** A row that a claim operation moves to a new key, with the key and value that it had before. */
 export interface Move {
   readonly key: Uint8Array
   readonly value: Uint8Array
-  /** The index of the row's source, counted over all selections. */
+  /** The index of the key range (source) that the row came from, counted across all selections of the claim command. */
   readonly source: number
 }
 
 export interface ClaimSelection {
-  /** The rows of all selections, in order. */
+  /** The rows that the claim command moves, in the order of its selections. */
   readonly moves: readonly Move[]
   readonly counts: readonly SelectedCount[]
 }
@@ -33,14 +34,19 @@ export const sourcesOf = ({ selections }: ClaimCommand): readonly ClaimSource[] 
 export const destinationOf = (key: Uint8Array, { prefix, into }: ClaimSource): Uint8Array =>
   concatBytes([into, bytesFrom(key, prefix.length)])
 
-/** Chooses the rows that a claim moves, and changes nothing. The result depends only on the live rows, so all replicas agree. */
+/**
+ * Chooses the rows that a claim command moves to new keys, without changing anything. The result depends only on the
+ * live rows, so all replicas choose the same ones.
+ */
 export function selectRows(table: Table, { selections, label, skipMarker }: ClaimCommand): ClaimSelection {
   const moves: Move[] = []
   let movedBytes = 0
   let skippedRows = 0
   let skippedBytes = 0
 
-  /** Returns true if it stopped before the end of the source. */
+  /**
+   * Adds the eligible rows of one key range to `moves`. Returns true if a limit stopped it before the end of the range.
+   */
   const takeFrom = (source: ClaimSource, index: number, movesMax: number): boolean => {
     const { from, to } = rangeOfSource(source)
     const keyBytesMax = limits.keyBytesMax - source.into.length + source.prefix.length

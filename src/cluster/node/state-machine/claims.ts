@@ -23,14 +23,17 @@ const RESERVED_PREFIXES: readonly Uint8Array[] = [
 
 interface ClaimDependencies {
   readonly table: Table
-  /** Undefined in any group but the system group. */
+  /** The map of all keyspaces. Only the system group has it; undefined in other groups. */
   readonly keyspaces: Keyspaces | undefined
   readonly tracked: TrackedKeyspaces | undefined
   /** Applies a put or delete in the same way as an operation of a commit. */
   readonly operate: (operation: RowOperation, version: Version, work: Work) => void
 }
 
-/** Applies a claim command. The result `elsewhere` tells the client to emulate the claim with a range read and a commit. */
+/**
+ * Applies a claim command, which atomically selects rows and moves them to new keys. The result `elsewhere` tells the
+ * client to emulate the claim with a range read and a commit.
+ */
 export function applyClaim(
   { table, keyspaces, tracked, operate }: ClaimDependencies,
   command: ClaimCommand,
@@ -58,8 +61,8 @@ export function applyClaim(
 }
 
 /**
- * Returns the result in the form that a session stores. For a claim, that form has only the number of rows, not the
- * rows.
+ * Returns a command's result in the form that its client session stores for retries. For a claim, that keeps only the
+ * number of claimed rows, not their keys and values.
  */
 export function withoutRows(result: CommandResult): CommandResult {
   if (result.kind !== 'claimed') return result
@@ -67,7 +70,10 @@ export function withoutRows(result: CommandResult): CommandResult {
   return { kind: 'claim-applied', version: result.version, counts }
 }
 
-/** Restores the rows of a stored result from the change feed, for a retry. If the feed has dropped them, the result is unchanged. */
+/**
+ * Rebuilds the full result of a retried claim command by reading the claimed rows from the change feed. If the feed has
+ * already dropped them, the result is returned unchanged.
+ */
 export function withRows(result: CommandResult, { label }: ClaimCommand, feed: ChangeFeed): CommandResult {
   if (result.kind !== 'claim-applied') return result
   const { version, counts } = result
@@ -76,7 +82,7 @@ export function withRows(result: CommandResult, { label }: ClaimCommand, feed: C
   const index: number = version
   const [entry] = index > feed.compactedIndex ? feed.after(index - 1) : []
   if (entry?.index !== index) return result
-  // The entry ends with a delete and a put for each row. Expired keys come before them.
+  // The feed entry ends with a delete and a put for each claimed row. Deletions of expired keys come before those.
   const { changes } = entry
   const rows: ClaimedRow[] = []
   for (let at = changes.length - 2 * rowCount; at < changes.length; at += 2)
@@ -104,7 +110,8 @@ function refusalOfClaim(
 ): string | undefined {
   const isOrdinary = (prefix: Uint8Array): boolean => {
     if (RESERVED_PREFIXES.some((reserved) => overlap(reserved, prefix))) return false
-    // Tracked keyspaces are excluded, because only commits write change marks and a claim would bypass them.
+    // Refuse claims in keyspaces with secondary indexes. Only commits write the change marks that flag rows for
+    // reindexing, and a claim would bypass them.
     if (tracked?.overlaps(prefix)) return false
     const range = prefixRange(prefix)
     return (keyspaces.splitWithin(range) ?? keyspaces.unwatchableWithin(range)) === undefined

@@ -8,7 +8,7 @@ import { ROW_HEAD_BYTES, rowVersion, userRowKey } from './row.ts'
 export interface RowBefore {
   readonly key: Uint8Array
   readonly rowKey: Uint8Array
-  /** Undefined if there is no row. */
+  /** The leading bytes of the row, with its version and its lease or expiry time. Undefined if the key has no row. */
   readonly head: Uint8Array | undefined
 }
 
@@ -39,7 +39,10 @@ export class ComparedRows {
     }
   }
 
-  /** Returns the row for the commit's next operation. */
+  /**
+   * Returns the row that `key` had before the commit: from the cache if it is the next compared key, else from the
+   * table.
+   */
   before(key: Uint8Array): RowBefore {
     const row = this.#rows[this.#next]
     if (row === undefined || !equalBytes(row.key, key)) return rowBefore(this.#table, key)

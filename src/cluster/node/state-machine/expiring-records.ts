@@ -2,7 +2,7 @@ import { compareBytes } from '../../../foundation/bytes.ts'
 import type { RowChange, Table } from '../../storage/table/table.ts'
 import { numberAt, putNumber, systemRowKey } from './row.ts'
 
-/** How long a record is kept, in log time. */
+/** How long an idempotency record is kept, measured in log time (the replicated clock that log entries advance). */
 export const IDEMPOTENCY_RETENTION_MS = 60 * 60_000
 /** Expired records removed per new record. It is more than one, so that the backlog shrinks. */
 const REMOVED_AT_ONCE_MAX = 4
@@ -12,8 +12,8 @@ const isOver = (writtenMs: number, logTimeMs: number): boolean =>
   logTimeMs - writtenMs > IDEMPOTENCY_RETENTION_MS
 
 /**
- * Named records that expire. They are long-lived, so they are written straight to the table. A second row
- * space indexes them by time.
+ * Stores named records that expire, such as idempotency records. They are long-lived, so they are written straight to
+ * the table instead of being kept in memory. A second set of rows indexes them by time.
  */
 export class ExpiringRecords {
   readonly #table: Table
@@ -32,7 +32,7 @@ export class ExpiringRecords {
     this.#oldest = new Uint8Array([expirySpace])
   }
 
-  /** Resets the cached bound, because the table may have been replaced. */
+  /** Resets the cached start position of expiry scans. Call it when the table's contents may have been replaced. */
   reload(): void {
     this.#oldest = new Uint8Array([this.#expirySpace])
   }
@@ -57,7 +57,7 @@ export class ExpiringRecords {
     return row.subarray(TIME_BYTES)
   }
 
-  /** The rows of a new record. */
+  /** Returns the row changes that store a new record and its entry in the expiry index. */
   put(name: Uint8Array, record: Uint8Array, logTimeMs: number): RowChange[] {
     const value = new Uint8Array(TIME_BYTES + record.length)
     putNumber(value, 0, logTimeMs)

@@ -11,14 +11,14 @@ const end = new Uint8Array([space.expiry + 1])
 export class ExpiryIndex {
   readonly #table: Table
   /**
-   * A lower bound at which scans start. It is a row key rather than a time: removed rows stay as tombstones
-   * until a flush, and keys with equal expiry times would otherwise be searched behind all earlier
-   * tombstones.
+   * The index key at which expiry scans start; no live index row precedes it. It is a row key rather than a time
+   * because removed rows stay as tombstones until a flush. Starting at a time would rescan the tombstones of all
+   * removed keys with that same expiry time.
    */
   #from = rowAt(0)
-  /** The time of `#from`. No key expires earlier. `Infinity` if there is none. */
+  /** A lower bound on the expiry time of all keys; `Infinity` if no key has a TTL. */
   #earliestMs = 0
-  /** Whether a key expires at exactly `#earliestMs`. */
+  /** Whether `#earliestMs` is the actual expiry time of some key, and not only a lower bound. */
   #isExact = false
 
   constructor(table: Table) {
@@ -40,8 +40,8 @@ export class ExpiryIndex {
   }
 
   /**
-   * Scans immediately, because a later scan would make the table maintain a sort order that is otherwise
-   * unneeded.
+   * Finds the earliest expiry in the table. It scans now rather than on first use: a scan after new writes would make
+   * the table sort its in-memory rows, which is otherwise unnecessary.
    */
   load(): void {
     this.#beginAt(rowAt(0))

@@ -15,7 +15,9 @@ import { SharedLeases } from './shared-leases.ts'
 
 const empty = new Uint8Array(0)
 
-/** The index of the entry that removes keys, and the lists that collect the removals. */
+/**
+ * The log index of the entry being applied, and the lists that collect its row changes and the keys that it removes.
+ */
 interface Removal {
   readonly index: number
   readonly changes: RowChange[]
@@ -23,13 +25,15 @@ interface Removal {
 }
 
 /**
- * Expires leases with their keys, and keys with a TTL. Each such key has an index row by lease or by expiry
- * time, which drives its removal. A key that a cross-partition transaction holds stays until its intent is
- * removed.
+ * Expires leases with their keys, and keys with a TTL. Each such key has an index row by lease or by expiry time, which
+ * drives its removal. A key locked by a cross-partition transaction stays until that transaction releases it.
  */
 export class Expiry {
   readonly leases: Leases
-  /** Set in a partition, once the protocol version supports shared leases. */
+  /**
+   * The leases that the system group granted and that keys of this partition use. Set only in partitions, once the
+   * cluster's protocol version supports this.
+   */
   shared: SharedLeases | undefined
   readonly #held: LockedKeys | undefined
   readonly #table: Table
@@ -60,10 +64,10 @@ export class Expiry {
     this.shared.load(this.#table)
   }
 
-  /** The log time of the next expiry; undefined if nothing can expire. */
+  /** The earliest log time (the replicated clock) at which a lease or key expires; undefined if nothing can expire. */
   get nextDueMs(): number | undefined {
     const nextMs = Math.min(this.leases.nextExpiryMs, this.#index.nextExpiryMs)
-    // An item is still live at its expiry time.
+    // Add 1 ms, because a lease or key is still live at its expiry time and expires only after it.
     return nextMs === Number.POSITIVE_INFINITY ? undefined : nextMs + 1
   }
 
@@ -78,14 +82,19 @@ export class Expiry {
     else this.#index.added(row, attachment.expiresAtMs)
   }
 
-  /** The row of `key` is about to be overwritten or removed. */
+  /**
+   * Removes `key` from the index of its lease or expiry time. Call it before the key's row is overwritten or deleted.
+   */
   detach(key: Uint8Array, attachment: Attachment, changes: RowChange[]): void {
     changes.push({ key: indexRowKey(key, attachment), value: undefined })
     if (attachment.kind === 'lease') (this.shared ?? this.leases).countKeys(attachment.lease, -1)
     else this.#index.removed(attachment.expiresAtMs)
   }
 
-  /** Removes what is due, up to the bound: leases in the order in which they expire, then keys. Adds their keys to `removed`. */
+  /**
+   * Removes expired leases in expiry order, then expired keys, up to the limit per log entry. Adds the removed keys to
+   * `removed`.
+   */
   expire(logTimeMs: number, changes: RowChange[], removed: Uint8Array[]): void {
     let left = this.#perEntryMax
     for (
@@ -121,7 +130,10 @@ export class Expiry {
     return { kind: 'lease-ended', existed }
   }
 
-  /** Returns `key-held` while a transaction holds a key of the lease, or is about to write one. */
+  /**
+   * Ends a lease of the system group in this partition, and removes its keys. Keys that a cross-partition transaction
+   * has locked or is about to write are kept, and the result is then `key-held`.
+   */
   #endShared(shared: SharedLeases, lease: LeaseId, { index, changes, removed }: Removal): CommandResult {
     shared.end(lease, index, changes)
     const rows = [...this.keysOf(lease)]
@@ -137,14 +149,17 @@ export class Expiry {
     return held ? { kind: 'key-held', key: held } : { kind: 'lease-ended', existed: rows.length > 0 }
   }
 
-  /** Whether a key still exists although its TTL or its shared lease has ended. */
+  /** Whether a key still exists although its TTL has passed, or its lease from the system group has ended. */
   isOverdue(key: Uint8Array, logTimeMs: number): boolean {
     const found = this.#attachmentAt(key)
     if (found?.kind === 'lease') return this.shared?.hasEnded(found.lease) === true
     return found !== undefined && logTimeMs > found.expiresAtMs
   }
 
-  /** Removes the overdue keys whose intents a commit deletes, unless the commit writes them. */
+  /**
+   * Removes keys that expired while a cross-partition transaction had them locked, when this commit releases the lock
+   * (deletes the intent). Keys that the commit writes are kept.
+   */
   removeFreed(operations: readonly RowOperation[], logTimeMs: number, { changes, removed }: Removal): void {
     if (this.shared === undefined) return
     for (const { kind, key: row } of operations) {
@@ -156,7 +171,10 @@ export class Expiry {
     }
   }
 
-  /** The lease of the intent on this key, if any. The put that applies the intent inherits it. */
+  /**
+   * The lease of a transaction's provisional write (intent) on this key, if any. The put that commits the write
+   * inherits it.
+   */
   intended(key: Uint8Array): Attachment | undefined {
     return this.shared && this.#held?.has(key) ? this.#attachmentAt(intentKey(key)) : undefined
   }

@@ -13,15 +13,15 @@ import {
 import { viewOf } from './row.ts'
 
 /**
- * The first byte of a row of references. A row of entries starts with 0, because every entry is smaller than
- * 16 MiB.
+ * The first byte of a stored feed block that holds references to Raft log entries. A block that holds the entries in
+ * full starts with 0 instead: it begins with a 32-bit entry size, and every entry is smaller than 16 MiB.
  */
 const REFERENCES = 0xff
 const ENTRY_BYTES_MAX = 0xff_ffff
 
 /**
- * The item kinds in a row of references: a run of consecutive entries without extra data, or one entry with
- * extra data.
+ * The item kinds in a stored feed block that refers to the Raft log. `RUN` stands for consecutive entries that their
+ * commands fully describe. The other kinds stand for one entry with extra data, such as expired keys.
  */
 const RUN = 0
 const EXTRA_ALONE = 1
@@ -47,19 +47,25 @@ export class FeedBlock {
   readonly logBytes: number
   readonly #indexes: number[] = []
   /**
-   * The buffer of each command. Undefined if the extra data is sufficient, or the command was compacted
-   * before the block was loaded.
+   * The buffer that holds each entry's command. Undefined if the entry's changes can be derived without the command, or
+   * if the command was compacted out of the log before this block was loaded.
    */
   readonly #buffers: (ArrayBufferLike | undefined)[] = []
   readonly #offsets: number[] = []
   readonly #lengths: number[] = []
   readonly #sizes: number[] = []
-  /** Keyed by position in the block. */
+  /**
+   * The extra data of entries (effects that their commands do not show, such as expired keys), by position in the
+   * block.
+   */
   #extras: Map<number, Uint8Array> | undefined
   #sizeBytes = 0
   /** The number of entries in the block's stored row; 0 if it has no row. */
   storedCount = 0
-  /** Whether the block is closed and its row holds full entries, from the next flush at the latest. */
+  /**
+   * Whether the block takes no more entries, and is stored with its entries in full instead of references to the Raft
+   * log. The stored row may be rewritten only at the next flush.
+   */
   isWhole = false
 
   constructor(firstIndex: number, logBytes: number) {
@@ -75,7 +81,7 @@ export class FeedBlock {
     return this.#indexes[this.#indexes.length - 1]!
   }
 
-  /** The size of the block as a row of entries. */
+  /** The encoded size of the block with its entries stored in full. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -103,7 +109,10 @@ export class FeedBlock {
     return decodeChanges(this.#indexes[at]!, this.#extraAt(at), this.#commandAt(at))
   }
 
-  /** Switches the row to full entries. Once that is durable, the log may discard them. */
+  /**
+   * Makes the block store its entries in full instead of references to the Raft log. Once that row is durable, the log
+   * may discard the entries.
+   */
   makeWhole(): void {
     this.isWhole = true
     this.storedCount = 0
@@ -115,7 +124,10 @@ export class FeedBlock {
     return this.isWhole ? this.#encodeEntries() : this.#encodeReferences()
   }
 
-  /** Marks the block as loaded from a row of either form. */
+  /**
+   * Marks the block as already stored in the table. `isWhole` says whether its row holds the entries in full, or only
+   * references to the Raft log.
+   */
   wasStored(isWhole: boolean, sizeBytes = this.#sizeBytes): this {
     this.isWhole = isWhole
     this.storedCount = this.count
@@ -147,7 +159,7 @@ export class FeedBlock {
       if (command !== undefined) bytes.set(command, offset + ENTRY_HEADER_BYTES + extra.length)
       offset += sizeBytes
     }
-    // Shorter than counted if commands were compacted before the block was loaded.
+    // Trim the buffer. It was sized for all commands, but those compacted out of the log before loading are missing.
     return bytes.subarray(0, offset)
   }
 
@@ -176,10 +188,10 @@ export class FeedBlock {
   }
 }
 
-/** Whether the log has to keep the entries of a block with this row. */
+/** Whether a stored feed block holds only references to Raft log entries, which the log must then retain. */
 export const isReferences = (row: Uint8Array): boolean => row[0] === REFERENCES
 
-/** Decodes a copy of a row of entries. */
+/** Decodes a stored feed block that holds its entries in full. The row's bytes are copied. */
 export function decodeEntries(row: Uint8Array): FeedBlock {
   const bytes = new Uint8Array(row)
   const view = viewOf(bytes)
@@ -197,8 +209,8 @@ export function decodeEntries(row: Uint8Array): FeedBlock {
 }
 
 /**
- * Decodes a row of references. For entries up to `compactedIndex`, only the index is known. Throws `corrupt`
- * if the log lacks a later entry.
+ * Decodes a stored feed block that holds references to Raft log entries, and looks their commands up in the log. For
+ * entries up to `compactedIndex`, only the index is restored. Throws `corrupt` if the log lacks a later entry.
  */
 export function decodeReferences(
   row: Uint8Array,

@@ -24,8 +24,9 @@ export interface EntryChanges {
 export const ENTRY_HEADER_BYTES = 14
 
 /**
- * Added to the index of an operation that caused a change mark, to distinguish it from the index of a deletion that
- * found no row. It exceeds the maximum number of operations in a commit.
+ * Offset that lets one encoded list hold two kinds of operation index. A delete that found no row is stored as its
+ * index. An operation that wrote a change mark (a flag for reindexing) is stored as its index plus this offset, which
+ * exceeds the maximum number of operations in a commit.
  */
 const MARKED = 1_024
 const noValue = new Uint8Array(0)
@@ -41,7 +42,7 @@ export const entrySizeBytes = (extra: Uint8Array, command: Uint8Array | undefine
 export interface Extra {
   /** Keys that expired before the operations ran. */
   readonly removed: readonly Uint8Array[]
-  /** Operations, by number from 0, that found nothing to delete. */
+  /** The zero-based indexes of the delete operations whose key did not exist. */
   readonly missed: readonly number[] | undefined
   /** For each operation, the sequence number of its append, or 0. Undefined if nothing was appended. */
   readonly numbers: readonly number[] | undefined
@@ -49,13 +50,18 @@ export interface Extra {
   readonly marks?: readonly Mark[] | undefined
 }
 
-/** The rows that a claim moved. The log does not contain them, so the feed stores them. */
+/**
+ * The rows that a claim command moved to new keys. The Raft log holds only the command, so the feed stores the rows.
+ */
 export interface Moved {
   readonly moves: readonly Move[]
   readonly sources: readonly ClaimSource[]
 }
 
-/** Encodes the removed keys, then one number for each append in the command, the missed deletions, and the marked operations. */
+/**
+ * Encodes the effects of a log entry that its command does not show: the expired keys, each append's sequence number,
+ * the deletes that found no row, and the operations that wrote a change mark.
+ */
 export function encodeExtra({ removed, missed, numbers, moved, marks }: Extra): Uint8Array {
   if (moved !== undefined) return encodeMoves(removed, moved)
   if (removed.length === 0 && missed === undefined && numbers === undefined && marks === undefined)
@@ -70,7 +76,10 @@ export function encodeExtra({ removed, missed, numbers, moved, marks }: Extra): 
   return writer.take()
 }
 
-/** The removed keys, then for each moved row the index of its source, the suffix of its key, and its value without the label. */
+/**
+ * Encodes the effects of a claim command: the expired keys, then for each moved row the index of its source range, its
+ * key without the source's prefix, and its value without the claim's label.
+ */
 function encodeMoves(removed: readonly Uint8Array[], { moves, sources }: Moved): Uint8Array {
   // The feed retains the whole buffer, so it is allocated close to its final size.
   let sizeBytes = 16

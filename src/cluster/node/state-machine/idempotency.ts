@@ -6,9 +6,12 @@ import { decodeCommandResult, encodeCommandResult } from '../../wire/command/res
 import { ExpiringRecords } from './expiring-records.ts'
 import { putNumber, space, viewOf } from './row.ts'
 
-/** From this protocol version on, a refused request does not use up its key, and records are not counted. */
+/**
+ * From this protocol version on, a refused request does not use up its idempotency key, and the number of idempotency
+ * records is no longer limited.
+ */
 const SEPARATE_REFUSALS_VERSION = 3
-/** The record limit before `SEPARATE_REFUSALS_VERSION`. */
+/** Maximum number of idempotency records. Applies only to protocol versions below `SEPARATE_REFUSALS_VERSION`. */
 const RECORDS_MAX = 100_000
 const FINGERPRINT_BYTES = 4
 
@@ -19,7 +22,7 @@ const FINGERPRINT_BYTES = 4
 export class IdempotencyRecords {
   /** The committed request for each idempotency key. Before `SEPARATE_REFUSALS_VERSION` it is the first request, whatever its result. */
   readonly #first: ExpiringRecords
-  /** By key and fingerprint: requests that were refused. */
+  /** The responses to refused requests, by idempotency key and request fingerprint. */
   readonly #refused: ExpiringRecords
   #count = 0
 
@@ -28,7 +31,10 @@ export class IdempotencyRecords {
     this.#refused = new ExpiringRecords(table, space.refusal, space.refusalExpiry)
   }
 
-  /** Records that are kept, expired ones that were not dropped yet included. Not counted from `SEPARATE_REFUSALS_VERSION` on. */
+  /**
+   * The number of stored idempotency records, including expired ones not dropped yet. Maintained only for protocol
+   * versions below `SEPARATE_REFUSALS_VERSION`.
+   */
   get size(): number {
     return this.#count
   }
@@ -40,8 +46,8 @@ export class IdempotencyRecords {
   }
 
   /**
-   * Returns the response if the command must not run. Otherwise returns undefined: run it, then call
-   * `remember`.
+   * Checks a commit's idempotency key before the commit runs. Returns the response to send if it must not run, as for a
+   * retry. Otherwise returns undefined: run the commit, then call `remember`.
    */
   before(command: CommitCommand, logTimeMs: number, protocolVersion: number): CommandResult | undefined {
     const name = utf8(command.idempotencyKey)
@@ -100,7 +106,10 @@ function recordOf(print: number, result: CommandResult): Uint8Array {
 
 const resultOf = (record: Uint8Array): CommandResult => decodeCommandResult(record.slice(FINGERPRINT_BYTES))
 
-/** Unique per key and request, because all fingerprints have the same length. */
+/**
+ * The name of the record of a refused request: its idempotency key followed by its fingerprint. Fingerprints have a
+ * fixed length, so different pairs never get the same name.
+ */
 function refusalName(name: Uint8Array, print: number): Uint8Array {
   const refusal = new Uint8Array(name.length + FINGERPRINT_BYTES)
   refusal.set(name)
@@ -108,7 +117,10 @@ function refusalName(name: Uint8Array, print: number): Uint8Array {
   return refusal
 }
 
-/** Distinguishes a retry from a different request with the same key. */
+/**
+ * A checksum of the commit's content, which distinguishes a retry from a different request with the same idempotency
+ * key.
+ */
 function fingerprint(command: CommitCommand): number {
   let sum = 0
   const number = new Uint8Array(8)

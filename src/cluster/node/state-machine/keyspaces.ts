@@ -54,7 +54,7 @@ export class Keyspaces implements OwnedKeyRange {
   readonly #removals = new Map<string, PendingRemoval>()
   #reservedIds = 0
   #revision = 0
-  /** The last recorded membership for which all replicas were complete. */
+  /** The last membership for which every member was recorded to have all its replicas of leaderless keyspaces. */
   #stableMembers: StableMembers | undefined
   #leavingMembers = noLeavingMembers
   /** Called when the members or the leaderless keyspaces change. */
@@ -103,7 +103,7 @@ export class Keyspaces implements OwnedKeyRange {
     this.#revision++
   }
 
-  /** Called when a user row is written or deleted. */
+  /** Updates the keyspace map if the written or deleted row is part of it. Called for every change of a user row. */
   changed(key: Uint8Array, value: Uint8Array | undefined, version: Version): void {
     if (equalBytes(key, stableMembersKey)) {
       this.#stableMembers = value && { names: text(value), version }
@@ -172,7 +172,7 @@ export class Keyspaces implements OwnedKeyRange {
 
   /** The settings of the key's keyspace if it is leaderless, and otherwise undefined. */
   of(key: Uint8Array): KeyspaceSettings | undefined {
-    // Fast path: most clusters have no such keyspace.
+    // Fast path: most clusters have no leaderless keyspace.
     return this.#settings.size === 0 ? undefined : this.all.get(nameOf(key))
   }
 
@@ -207,7 +207,10 @@ export class Keyspaces implements OwnedKeyRange {
     return name && liesInPartitions(name)
   }
 
-  /** A split keyspace that a range overlaps; with `index`, one whose map was written before that entry. */
+  /**
+   * Returns the name of a partitioned keyspace that overlaps the range, if any. With `index`, considers only keyspaces
+   * whose partition map was written before that log index.
+   */
   splitWithin(range: KeyRange, index?: number): string | undefined {
     if (this.#maps.size === 0) return undefined
     return firstWithin(this.maps.keys(), this.#splitRanges, range, index)
@@ -230,18 +233,21 @@ export class Keyspaces implements OwnedKeyRange {
   }
 }
 
-/** A removal record with its version, which identifies the stage. */
+/** The record of a keyspace removal in progress, with its row version, which identifies the removal's current stage. */
 export type PendingRemoval = RemovalRecord & { readonly version: Version }
 
-/** The last membership whose replicas were complete, as one string, and the version of the row that records it. */
+/**
+ * The last membership in which every member had all its replicas of leaderless keyspaces: the member IDs as one string,
+ * and the version of the row that records them.
+ */
 export interface StableMembers {
   readonly names: string
   readonly version: Version
 }
 
 /**
- * Stored in the system group, so that a starting or joining node knows which former members may have data that
- * the current ones lack.
+ * Key of the system group's row that records the last fully replicated membership. From it, a starting or joining node
+ * learns which former members may have data that the current ones lack.
  */
 export const stableMembersKey: Uint8Array = utf8('+copies\0members')
 
@@ -255,7 +261,7 @@ const SPLITS_VERSION = 8
 const none: ReadonlyMap<string, KeyspaceSettings> = new Map()
 const noMaps: ReadonlyMap<string, PartitionMap> = new Map()
 
-/** The first part of a key. */
+/** The keyspace name of a key: the text before its first zero byte. */
 const nameOf = (key: Uint8Array): string => text(key.subarray(0, Math.max(0, key.indexOf(0))))
 
 type VersionedRange = KeyRange & { readonly version: Version }

@@ -4,7 +4,7 @@ import type { LeaseId } from '../../../foundation/ids.ts'
 export interface Lease {
   readonly id: LeaseId
   readonly ttlMs: number
-  /** The lease expires once log time exceeds this. */
+  /** The lease expires once log time (the replicated clock that log entries advance) exceeds this. */
   expiresAtMs: number
   /** The number of keys attached to the lease. */
   keyCount: number

@@ -39,7 +39,7 @@ export class Leases {
     return this.#heap.first()?.expiresAtMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** Reads all rows: after a start, and after a snapshot was installed. */
+  /** Loads the leases from the table. Called at startup and after a snapshot is installed. */
   load(table: Table): void {
     this.#leases.clear()
     this.#heap.clear()
@@ -101,7 +101,7 @@ export class Leases {
     this.#dirty.add(lease.id)
   }
 
-  /** Rows of the leases that changed since the last call. */
+  /** Returns the row changes that persist the leases modified since the last call. */
   writeDirty(): RowChange[] {
     const changes: RowChange[] = []
     for (const id of this.#dirty) {

@@ -8,7 +8,7 @@ export interface LeavingMembers {
   readonly leaving: readonly NodeId[]
   /** The leaving nodes that were verified to hold nothing that the cluster needs. */
   readonly handedOver: readonly NodeId[]
-  /** What was lost with each of the latest removed nodes, oldest first. */
+  /** For each recently removed node, oldest first: the keyspaces that lost data with it. */
   readonly removals: readonly { readonly node: NodeId; readonly lost: readonly KeyspaceLoss[] }[]
 }
 
@@ -26,7 +26,7 @@ export function decodeLeavingMembers(value: Uint8Array | undefined): LeavingMemb
     const found = JSON.parse(text(value)) as LeavingMembers
     return [found.leaving, found.handedOver, found.removals].every(Array.isArray) ? found : noLeavingMembers
   } catch {
-    // A row that cannot be parsed drains no node.
+    // Treat a row that cannot be parsed as listing no leaving members.
     return noLeavingMembers
   }
 }

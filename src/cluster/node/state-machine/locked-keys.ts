@@ -7,12 +7,12 @@ import type { CommandResult, CommitCommand } from '../../wire/command/command.ts
 import { ROW_HEAD_BYTES, rowAttachment, storedRow, userRowKey } from './row.ts'
 
 /**
- * The keys of a partition that cross-partition transactions hold through intents. No other commit can write
- * or depend on such a key until the transaction is decided.
+ * Tracks the keys of a partition that cross-partition transactions have locked with intents (provisional writes or read
+ * locks). No other commit can write or depend on such a key until the transaction is decided.
  */
 export class LockedKeys {
   readonly #table: Table
-  /** Keyed by the key as a string with one character per byte. */
+  /** The locked keys and the keys of their intent rows, indexed by the locked key as a Latin-1 string. */
   readonly #held = new Map<string, { readonly key: Uint8Array; readonly row: Uint8Array }>()
 
   constructor(table: Table) {
@@ -28,7 +28,9 @@ export class LockedKeys {
     }
   }
 
-  /** Called when a row is written or deleted. */
+  /**
+   * Updates the set of locked keys if `row` is a transaction's intent. Called for each row that is written or deleted.
+   */
   changed(row: Uint8Array, exists: boolean): void {
     const key = keyOfIntent(row)
     if (key === undefined) return
@@ -45,7 +47,7 @@ export class LockedKeys {
     return [...this.#held.values()].map(({ key }) => key)
   }
 
-  /** Returns the refusal of a commit, or undefined if it may proceed. */
+  /** Returns the result `key-held` if the commit touches a key that another transaction has locked, else undefined. */
   refusalOf(command: CommitCommand): CommandResult | undefined {
     const held = this.#heldFrom(command)
     if (held !== undefined) return { kind: 'key-held', key: held }
@@ -53,8 +55,8 @@ export class LockedKeys {
   }
 
   /**
-   * Refuses an intent on a key that has a TTL or lease. It applies only before `SHARED_LEASES_VERSION`, when
-   * expiry does not wait for intents.
+   * Refuses a commit that would lock a key with a TTL or lease for a cross-partition transaction. Used only below
+   * protocol version `SHARED_LEASES_VERSION`, where such a key could expire while it is locked.
    */
   refusalOfExpiring(command: CommitCommand): CommandResult | undefined {
     for (const { kind, key } of command.operations) {
@@ -67,8 +69,8 @@ export class LockedKeys {
   }
 
   /**
-   * Finds a key of the commit that another transaction holds. A commit that compares the intent is aware of
-   * it, and may remove it.
+   * Finds a key that the commit writes or compares and that another transaction has locked. A lock is ignored if the
+   * commit compares the version of the lock's row (the intent): such a commit knows of it, and may remove it.
    */
   #heldFrom({ comparisons, ranges = [], operations }: CommitCommand): Uint8Array | undefined {
     if (this.#held.size === 0) return undefined
@@ -87,7 +89,7 @@ export class LockedKeys {
     return undefined
   }
 
-  /** The intents on keys that are read, as rows of the table. */
+  /** Returns the intent rows (provisional writes and read locks of cross-partition transactions) on any of `keys`. */
   intentsOn(keys: readonly Uint8Array[]): Row[] {
     if (this.#held.size === 0) return []
     return this.#rowsOf(keys.filter((key) => this.#held.has(characters(key))))

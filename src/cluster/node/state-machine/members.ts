@@ -29,7 +29,7 @@ export interface MemberRecord extends MemberAddresses {
 export class Members {
   readonly #records = new Map<NodeId, MemberRecord>()
 
-  /** Reads all rows: after a start, and after a snapshot was installed. */
+  /** Loads the member records from the table. Called at startup and after a snapshot is installed. */
   load(table: Table): void {
     this.#records.clear()
     for (const row of table.scan(new Uint8Array([space.member]), new Uint8Array([space.member + 1]))) {
@@ -46,7 +46,7 @@ export class Members {
     return [...this.#records.values()]
   }
 
-  /** Rows that change when the entry at `index` is applied. */
+  /** Applies the membership change at log index `index`, and returns the row changes that persist it. */
   apply(change: MembershipChange, index: LogIndex): RowChange[] {
     const told = new Map(decodeAddresses(change.context).map((addresses) => [addresses.node, addresses]))
     const changes: RowChange[] = []

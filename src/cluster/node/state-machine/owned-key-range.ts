@@ -9,11 +9,14 @@ import { routingKey } from '../../../protocols/partitions/split-rule.ts'
 import type { Command } from '../../wire/command/command.ts'
 
 /**
- * The user keys that a group owns. Other keys are refused when a request arrives, and again when its entry is
- * applied, because the map may have changed in between.
+ * The user keys that a replication group owns. Other keys are refused when a request arrives, and again when its log
+ * entry is applied, because the keyspace map may have changed in between.
  */
 export interface OwnedKeyRange {
-  /** Whether commits must be checked before they are proposed. In most clusters one group owns every key. */
+  /**
+   * Whether some keys belong to other groups, so that a commit's keys must be checked before it is proposed. In most
+   * clusters one group owns every key.
+   */
   readonly isDivided: boolean
   /** Set for a partition. Omitted for the system group, and for a keyspace with a primary. */
   readonly isPartition?: true
@@ -36,7 +39,7 @@ export class PartitionKeyRange implements OwnedKeyRange {
   readonly #map: PartitionMap
   readonly #prefix: Uint8Array
   readonly #end: Uint8Array
-  /** The bounds of its routing keys. The last partition has no upper bound. */
+  /** The range of routing keys that this partition owns. The last partition has no upper bound. */
   readonly #from: string
   readonly #to: string | undefined
 
@@ -53,8 +56,9 @@ export class PartitionKeyRange implements OwnedKeyRange {
 
   refusal(key: Uint8Array): string | undefined {
     if (this.isSealed) return this.#sealedMessage()
-    // Every partition accepts transaction records and the pause and seal rows, because a transaction is
-    // decided in whichever partition its client has chosen.
+    // Accept three kinds of internal rows in every partition, whatever their keys: transaction records (a client may
+    // choose any partition to record the outcome), the row that pauses for a backup, and the row that seals a partition
+    // for a split.
     if (isRecordKey(key) || isPauseKey(key) || isSealKey(key)) return undefined
     const own = keyOfIntent(key) ?? key
     const place = this.#isInKeyspace(own) ? routingKey(this.#map.rule, own, this.#prefix.length) : undefined
@@ -96,7 +100,9 @@ export class PartitionKeyRange implements OwnedKeyRange {
   }
 }
 
-/** Throws `unsupported` when there is a reason. */
+/**
+ * Throws `unsupported` with `reason`, which says why a key belongs to another group. Does nothing if it is undefined.
+ */
 export function refuseElsewhere(reason: string | undefined): void {
   if (reason !== undefined) throw new DureError('unsupported', reason)
 }

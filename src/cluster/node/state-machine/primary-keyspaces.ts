@@ -15,7 +15,7 @@ export class PrimaryKeyspaces {
   /** A counter that increases with each change. */
   revision = 0
 
-  /** Sets whether every member supports such keyspaces. */
+  /** Enables or disables keyspaces with a primary. They take effect only once every member supports them. */
   use(isInUse: boolean): void {
     this.#isInUse = isInUse
     this.revision++
@@ -31,7 +31,7 @@ export class PrimaryKeyspaces {
 
   /** The name of the key's keyspace if it has a primary, and otherwise undefined. */
   nameOf(key: Uint8Array): string | undefined {
-    // Fast path: most clusters have no such keyspace.
+    // Fast path: most clusters have no keyspace with a primary.
     const { settings } = this
     if (settings.size === 0) return undefined
     const name = text(key.subarray(0, Math.max(0, key.indexOf(0))))

@@ -10,30 +10,30 @@ import type { Row } from '../../storage/table/table.ts'
  * one ordered set of rows that one snapshot carries.
  */
 export const space = {
-  /** One row: the log time. */
+  /** Key prefix of the single row that stores the log time (the replicated clock that log entries advance). */
   time: 0x00,
   session: 0x01,
   idempotency: 0x02,
   idempotencyExpiry: 0x03,
   lease: 0x04,
-  /** By lease and key: the keys attached to each lease. */
+  /** Key prefix of the index of the keys attached to each lease, ordered by lease and key. */
   leaseKey: 0x05,
-  /** By expiry time and key: the keys with a TTL. */
+  /** Key prefix of the index of the keys with a TTL, ordered by expiry time and key. */
   expiry: 0x06,
-  /** By index: blocks of the change feed. */
+  /** Key prefix of the change feed's blocks, ordered by log index. */
   change: 0x07,
-  /** One row: where the change feed begins. */
+  /** Key prefix of the single row that stores the log index at which the change feed begins. */
   changeStart: 0x08,
   /** The members' addresses, and the ids of removed members. */
   member: 0x09,
   /** One row: the protocol version that the cluster uses. It is absent for `PROTOCOL_VERSION_MIN`. */
   protocol: 0x0a,
-  /** Requests under an idempotency key that were refused: by key and request, and by time. */
+  /** Key prefixes of the records of refused requests with an idempotency key, and of their index by expiry time. */
   refusal: 0x0b,
   refusalExpiry: 0x0c,
-  /** By the name of a sequence: the last number that an append was given. */
+  /** Key prefix of the rows that store the last number that each sequence assigned to an append. */
   sequence: 0x0d,
-  /** Used in partitions: the time at which each lease was ended there. */
+  /** Key prefix of the rows that record when a partition ended each lease. Used only in partitions. */
   endedLease: 0x0e,
   /** User keys. This is the last space, so that a range to the end needs no upper bound. */
   user: 0x10,
@@ -44,8 +44,8 @@ export const userSpaceEnd: Uint8Array = new Uint8Array([space.user + 1])
 
 const VERSION_BYTES = 8
 /**
- * A version is positive, so its sign bit is free. If set, an attachment is stored between the version and the
- * value.
+ * Flag in the first byte of a row's version: if set, a lease or expiry time is stored between the version and the
+ * value. It uses the sign bit, which is free because versions are positive.
  */
 const ATTACHED = 0x80
 const ATTACHED_BYTES = VERSION_BYTES + 1 + 8
@@ -55,7 +55,7 @@ const BY_TIME = 2
 /** The lease or expiry time that removes a value automatically. */
 export type Attachment =
   | { readonly kind: 'lease'; readonly lease: LeaseId }
-  /** The value expires once log time exceeds this. */
+  /** The value expires once log time (the replicated clock that log entries advance) exceeds this. */
   | { readonly kind: 'expiry'; readonly expiresAtMs: number }
 
 /** The table's key of a user's key. */
@@ -67,8 +67,9 @@ export function userRowKey(key: Uint8Array): Uint8Array {
 }
 
 /**
- * Version (8 bytes, big endian double, negative with an attachment), then the attachment (its kind, one byte, and a lease
- * or a time, 8 bytes), then the value. One copy of the value: it must not pin a network buffer.
+ * Encodes the row of a user key. Layout: the version (8 bytes, big-endian double, negated if the key has a lease or
+ * TTL), then any such attachment (1 byte for its kind, 8 for the lease ID or expiry time), then the value. The value is
+ * copied once, so that the row does not keep a network buffer alive.
  */
 export function userRowValue(
   version: Version,
@@ -118,7 +119,9 @@ export function storedRow(row: Row): StoredRow {
   return { key: bytesFrom(row.key, 1), value: rowContent(row.value), version: rowVersion(row.value) }
 }
 
-/** A key of a space that orders by number, then by bytes. */
+/**
+ * Builds the key of an internal row from its prefix `inSpace`, a number and optional bytes. Keys sort in that order.
+ */
 export function systemRowKey(inSpace: number, number: number, bytes?: Uint8Array): Uint8Array {
   const rowKey = new Uint8Array(9 + (bytes?.length ?? 0))
   rowKey[0] = inSpace
@@ -129,8 +132,8 @@ export function systemRowKey(inSpace: number, number: number, bytes?: Uint8Array
 }
 
 /**
- * A scratch buffer for numbers, because a view of a small row costs more than the row itself
- * (`IN_HEAP_BYTES_MAX`).
+ * A shared scratch buffer for encoding and decoding numbers. Creating a `DataView` on a small row would make V8 move
+ * its bytes off the heap, which costs more than the row itself (see `IN_HEAP_BYTES_MAX`).
  */
 const numberBytes = new Uint8Array(8)
 const numberView = new DataView(numberBytes.buffer)

@@ -7,7 +7,7 @@ import { decodeCommandResult, encodeCommandResult } from '../../wire/command/res
 import { LruList, type Used } from './lru-list.ts'
 import { space, systemRowKey, viewOf } from './row.ts'
 
-/** An idle session expires after this much log time. */
+/** An idle client session expires after this much log time (the replicated clock that log entries advance). */
 export const SESSION_IDLE_MS_MAX = 10 * 60_000
 const SESSIONS_MAX = 100_000
 /**
@@ -17,7 +17,10 @@ const SESSIONS_MAX = 100_000
 const EVICTION_GRACE_MS = 60_000
 /** The first protocol version that evicts sessions. */
 const EVICTION_VERSION = 3
-/** Responses that one session may have waiting for acknowledgement: more than a client has in flight. */
+/**
+ * Maximum number of responses that a session stores until its client acknowledges them. It exceeds the number of
+ * requests that a client can have in flight.
+ */
 const RESPONSES_PER_SESSION_MAX = 16_384
 /**
  * The maximum size of a session's responses. A session is stored as one row, which must fit in one snapshot
@@ -31,7 +34,10 @@ interface Session extends Used<Session> {
   usedMs: number
   /** The responses to all lower sequence numbers were acknowledged. */
   lowWater: number
-  /** Encoded lazily: nearly every response is acknowledged and forgotten before a flush. */
+  /**
+   * The responses that the client has not acknowledged, by sequence number. They are encoded only at a flush, because
+   * nearly all are acknowledged and discarded before then.
+   */
   readonly responses: Map<number, CommandResult>
   /** The size of the stored responses, as estimated by `weightOf`. */
   responseBytes: number
@@ -51,7 +57,10 @@ export class Sessions {
   readonly #dirty = new Set<SessionId>()
   readonly #idleMsMax: number
   readonly #acceptsExternal: boolean
-  /** For sessions that are opened in another log: the highest id that this group has removed. */
+  /**
+   * The highest session ID that this group has removed. Used for sessions opened in another group's log, so that a
+   * removed one cannot start again here.
+   */
   #lastForgotten = sessionId(0)
 
   /**
@@ -67,7 +76,7 @@ export class Sessions {
     return this.#sessions.size
   }
 
-  /** Reads all rows: after a start, and after a snapshot was installed. */
+  /** Loads the sessions from the table. Called at startup and after a snapshot is installed. */
   load(table: Table): void {
     this.#sessions.clear()
     this.#byUse.clear()
@@ -122,8 +131,8 @@ export class Sessions {
   }
 
   /**
-   * Returns the stored response of a retry, or a refusal. Otherwise returns undefined: run the command, then
-   * call `remember`.
+   * Checks a command against its session before it runs. Returns the stored response if it is a retry, or a refusal.
+   * Otherwise returns undefined: run the command, then call `remember`.
    */
   before(id: SessionId, sequence: number, lowWater: number, logTimeMs: number): CommandResult | undefined {
     if (this.#acceptsExternal) this.#begin(id, logTimeMs)
@@ -156,7 +165,7 @@ export class Sessions {
     session.responseBytes += weightOf(result)
   }
 
-  /** Rows of the sessions that changed since the last call. */
+  /** Returns the row changes that persist the sessions modified since the last call. */
   writeDirty(): RowChange[] {
     const changes: RowChange[] = []
     for (const id of this.#dirty) {
@@ -172,8 +181,8 @@ export class Sessions {
   }
 
   /**
-   * Starts a session that was opened in another log. A removed session must not start again, or a retry would
-   * be applied twice. Its client opens a new session, with a higher id.
+   * Creates the local state of a session that was opened in another group's log. A session that was removed here must
+   * not start again, or a retry would be applied twice. Its client opens a new session, with a higher ID.
    */
   #begin(id: SessionId, logTimeMs: number): void {
     if (!this.#sessions.has(id) && id > this.#lastForgotten) this.open(id, logTimeMs, EVICTION_VERSION)
@@ -213,7 +222,7 @@ function forget(session: Session, sequence: number): void {
   session.responseBytes -= weightOf(result)
 }
 
-/** An upper bound of the result's size in the row. */
+/** An upper bound on the encoded size of a result in its session's row, in bytes. */
 function weightOf(result: CommandResult): number {
   if (result.kind === 'claim-applied') return 64 + 3 * result.counts.length
   return 64 + (result.kind === 'comparison-failed' ? 8 * result.found.length : 0)

@@ -64,7 +64,7 @@ export interface StateMachineBounds {
   readonly expiredPerEntryMax: number
   /** The log time after which an idle session expires (default `SESSION_IDLE_MS_MAX`). */
   readonly sessionIdleMsMax?: number
-  /** Whether sessions are opened in another log. */
+  /** Whether client sessions are opened in another group's log. */
   readonly acceptsExternalSessions?: boolean
   /** Defaults to `LEASES_MAX`. */
   readonly leasesMax?: number
@@ -91,11 +91,11 @@ export class StateMachine {
   /** The keys that this group owns: those of a partition, or all that the map does not assign elsewhere. */
   readonly ownedRange: OwnedKeyRange
   /**
-   * Only in partitions. The system group holds no intents, because it is the home of every transaction that it
-   * is part of.
+   * Keys locked by cross-partition transactions. Only partitions have any: the system group decides each transaction
+   * that it is part of, so it needs no locks.
    */
   readonly lockedKeys: LockedKeys | undefined
-  /** Only in the system group. */
+  /** The keyspaces with secondary indexes. Set only in the system group. */
   readonly #tracked: TrackedKeyspaces | undefined
   /** The protocol version before any entry raised it. */
   readonly #firstProtocolVersion: number
@@ -360,7 +360,7 @@ export class StateMachine {
       const response = this.#idempotency.before(command, this.#logTimeMs, this.#protocolVersion)
       if (response !== undefined) return response
       const result = this.#commit(command, work)
-      // Not recorded: the client retries with the same key once the other transaction has ended.
+      // Store no result: the client retries with the same idempotency key once the locking transaction has ended.
       if (result.kind === 'key-held') return result
       const records = this.#idempotency.remember(command, result, this.#logTimeMs, this.#protocolVersion)
       for (const change of records) work.changes.push(change)
@@ -454,7 +454,9 @@ export class StateMachine {
     return { kind: 'committed', version, existed }
   }
 
-  /** A partition's seal records its voters, which are the same on every node at this log index. */
+  /**
+   * Seals this partition for a split if `operation` writes the seal row. The row lists the voters at this log index.
+   */
   #sealing(operation: RowOperation, { voters }: Work): RowOperation {
     if (this.lockedKeys === undefined || operation.kind === 'delete' || !isSealKey(operation.key))
       return operation

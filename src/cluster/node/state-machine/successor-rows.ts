@@ -5,16 +5,17 @@ import type { OwnedKeyRange } from './owned-key-range.ts'
 import { space, viewOf } from './row.ts'
 
 /**
- * How each space of a split partition is inherited: by every successor, by none, or by the owner of the user
- * key at this byte offset.
+ * For each kind of row, which of the new partitions inherit it in a split: `each`, `none`, or only the one that owns
+ * the user key found at the given byte offset of the row key.
  */
 const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {
-  // The row dates from the last flush, which happens at a different index on each node.
+  // The stored log time is not inherited, because it dates from the last flush, which differs between nodes.
   time: 'none',
-  // A client asks the split partition for the outcome of its writes, and opens a new session with a
-  // successor.
+  // Sessions are not inherited. A client asks the old partition for the outcome of its writes, and opens a new session
+  // with the new partition.
   session: 'none',
-  // A retry with the same idempotency key must find its response in whichever successor owns the key.
+  // Every new partition inherits the idempotency records, because a retry must find its response in whichever of them
+  // owns the written key.
   idempotency: 'each',
   idempotencyExpiry: 'each',
   refusal: 'each',
@@ -23,7 +24,7 @@ const shares: Readonly<Record<keyof typeof space, 'each' | 'none' | number>> = {
   lease: 'none',
   leaseKey: 9,
   endedLease: 'each',
-  // Watches read older changes in the parent.
+  // The change feed is not inherited, because watches read changes from before the split in the old partition.
   change: 'none',
   changeStart: 'none',
   expiry: 9,
@@ -38,8 +39,8 @@ const bySpace = new Map(
 )
 
 /**
- * Whether a successor inherits a row of its parent. The result is the same on every node. The first successor
- * inherits the rows that belong to no key.
+ * Whether a partition created by a split inherits a row of the old partition. The result is the same on every node.
+ * Rows that belong to no user key go to the first of the new partitions.
  */
 export function isSuccessorRow(
   key: Uint8Array,
@@ -53,7 +54,7 @@ export function isSuccessorRow(
   )
 }
 
-/** A successor's log time continues from its parent's at the seal. */
+/** Builds the row that starts a new partition's log time (its replicated clock) where the split partition's ended. */
 export function timeRow(logTimeMs: number): Row {
   const time = new Uint8Array(8)
   viewOf(time).setFloat64(0, logTimeMs)

@@ -18,21 +18,23 @@ const indexRows = utf8(`${INDEX_KEYSPACE}\0`)
 /** The first byte of the keys of Dure's own rows. */
 const RESERVED = indexRows[0]
 
-/** A change mark, and the index of the operation that caused it. */
+/** A change mark (a row that flags a key for reindexing), and the index of the commit's operation that caused it. */
 export interface Mark {
   readonly operation: number
   readonly key: Uint8Array
 }
 
 /**
- * The keyspaces of the system group whose foreign writes are marked (`ports/key-value/change-marks.ts`).
+ * Tracks the system group's keyspaces that have secondary indexes. A commit that writes to one without maintaining its
+ * indexes also gets a change mark, which flags the row for reindexing (`ports/key-value/change-marks.ts`).
  *
- * Memory holds only candidates, so that a write to any other keyspace costs no table read. The table decides, because a
- * `defs` row can also expire, and a node that restarts afterwards must behave like one that does not.
+ * Memory lists only the keyspaces that may have indexes, so that a write to any other keyspace costs no table read. The
+ * table has the final say, because the row with the index definitions (`defs`) can also expire, and a node that
+ * restarts afterwards must behave like one that does not.
  */
 export class TrackedKeyspaces {
   readonly #table: Table
-  /** The candidates, indexed by the hash of the keyspace's name. */
+  /** The keyspaces that may have secondary indexes, by the hash of their name. */
   readonly #candidates = new Map<number, IndexKeys[]>()
   /** Whether the cluster's protocol version has change tracking. Until then, nothing is marked or refused. */
   isInUse = false
@@ -41,7 +43,7 @@ export class TrackedKeyspaces {
     this.#table = table
   }
 
-  /** Reads one row of each keyspace that has index rows. */
+  /** Finds the keyspaces that have secondary index rows, by reading one such row of each from the table. */
   load(): void {
     this.#candidates.clear()
     const end = userRowKey(prefixEnd(indexRows)!)
@@ -60,7 +62,7 @@ export class TrackedKeyspaces {
     }
   }
 
-  /** Called when a user row is written or deleted. */
+  /** Updates the list of keyspaces that may have secondary indexes. Called when a user row is written or deleted. */
   changed(key: Uint8Array, isPut: boolean): void {
     const name = key[0] === RESERVED ? keyspaceTrackedBy(key) : undefined
     if (name === undefined) return
@@ -71,7 +73,10 @@ export class TrackedKeyspaces {
     else this.#candidates.delete(hash)
   }
 
-  /** Returns the marks that a commit needs, if any. `existed` has the result of each operation. */
+  /**
+   * Returns the change marks (rows that flag a key for reindexing) for the commit's writes that bypass a secondary
+   * index, or undefined if there are none. `existed` says for each operation whether its key existed.
+   */
   marksFor(operations: readonly RowOperation[], existed: readonly boolean[]): Mark[] | undefined {
     if (this.#candidates.size === 0 || !this.isInUse) return undefined
     let marks: Mark[] | undefined
@@ -81,7 +86,8 @@ export class TrackedKeyspaces {
       if (keys === undefined || isAccountedFor(keys, key, operations)) continue
       if (!this.#exists(keys.definitions)) continue
       const mark = markOf(key)
-      // Avoid duplicates: all keys that are too long for their own mark share one mark, which stands for every row.
+      // Skip a duplicate change mark. Keys too long to get their own mark all share one, which flags every row of the
+      // keyspace for reindexing.
       if (marks?.some((other) => equalBytes(other.key, mark))) continue
       ;(marks ??= []).push({ operation, key: mark })
     }
@@ -89,8 +95,8 @@ export class TrackedKeyspaces {
   }
 
   /**
-   * Refuses a commit after which a tracked keyspace would be stored outside the system group, because only the system
-   * group writes change marks.
+   * Refuses a commit after which a keyspace with secondary indexes would be stored outside the system group. Only the
+   * system group writes the change marks that flag rows for reindexing.
    */
   refusalOf(operations: readonly RowOperation[]): CommandResult | undefined {
     if (!this.isInUse) return undefined
@@ -115,7 +121,7 @@ export class TrackedKeyspaces {
     return undefined
   }
 
-  /** Whether a key that starts with `prefix` could belong to a tracked keyspace, or be an index row. */
+  /** Whether a key that starts with `prefix` could belong to a keyspace with secondary indexes, or be an index row. */
   overlaps(prefix: Uint8Array): boolean {
     if (!this.isInUse) return false
     if (overlap(prefix, indexRows)) return true

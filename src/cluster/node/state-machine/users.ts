@@ -11,7 +11,7 @@ export interface KnownUser {
   readonly fingerprint: string
   readonly secret: string
   readonly roles: readonly Role[]
-  /** Infinity means no limit. */
+  /** The user's limits, each set to `Infinity` if there is none. */
   readonly limits: { readonly [Name in keyof UserLimits]-?: number }
 }
 
@@ -37,7 +37,7 @@ export class Users {
     for (const name of before) if (!this.#users.has(name)) this.onChange(name)
   }
 
-  /** Called when a row is written or deleted. */
+  /** Updates a user if the row is a user record. Called for each row that is written or deleted. */
   changed(key: Uint8Array, value: Uint8Array | undefined): void {
     const name = textAfter(USERS, key)
     if (name === undefined) return

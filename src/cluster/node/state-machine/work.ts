@@ -21,7 +21,7 @@ export interface Work {
   numbers: readonly number[] | undefined
   /** The rows that a claim moved. */
   moved: Moved | undefined
-  /** The change marks that were written for the commit's foreign writes. */
+  /** The change marks (rows that flag a key for reindexing) written because this commit bypassed a secondary index. */
   marks: readonly Mark[] | undefined
   compared: ComparedRows | undefined
 }

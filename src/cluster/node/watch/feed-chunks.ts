@@ -13,13 +13,17 @@ export interface ChangeFeed {
   after(index: LogIndex): Iterable<{ readonly index: LogIndex; readonly changes: readonly WireChange[] }>
 }
 
-/** A batch, and therefore a chunk, ends with the change that takes it past this size. */
+/**
+ * Size limit of one batch of changes sent to a watcher, and of one chunk read from the change feed. The change that
+ * exceeds the limit is still included, as the last one.
+ */
 export const BATCH_BYTES_MAX = 256 << 10
-/** A chunk ends with the entry that takes it past this number of changes. */
+/** Limit on the changes in one chunk read from the change feed. The log entry that exceeds it is the chunk's last. */
 const CHUNK_CHANGES_MAX = 512
 const CHUNKS_MAX = 32
 /**
- * Up to this many newer ranges are matched against a chunk individually. With more, all ranges are matched in one pass.
+ * Up to this many watched ranges created after a cached chunk was matched are matched against it one by one. With more,
+ * the chunk is matched against all ranges again in one pass.
  */
 const LATE_RANGES_MAX = 8
 
@@ -29,8 +33,8 @@ export interface FeedChunk {
   readonly end: FeedPosition
   readonly changes: readonly WireChange[]
   /**
-   * The batch of each range numbered up to `rangeCount`, and of newer ranges that have requested it. Undefined if the
-   * chunk has no change in the range.
+   * This chunk's changes for each watched range, or undefined where it has none. Covers all ranges with a serial number
+   * up to `rangeCount`, plus the newer ranges that have asked for their batch.
    */
   batches: Map<WatchedRange, ChangeBatch | undefined>
   rangeCount: number

@@ -8,7 +8,9 @@ import type { Router } from '../dispatcher/router.ts'
 import type { WatchHub, WatchRequest } from './watch-hub.ts'
 import type { Watcher, WatchOutlet } from './watcher.ts'
 
-/** How long to wait before notifying a connection whose send queue was full. */
+/**
+ * How long to wait before telling a client that its watches were ended because its connection's send queue was full.
+ */
 const CLOGGED_MS = 500
 /** Maximum watches per connection, so that a client that leaks them cannot exhaust the node's limit. */
 export const CONNECTION_WATCHES_MAX = 16_384
@@ -74,7 +76,7 @@ export class RemoteWatches {
   readonly #router: Router
   readonly #sent: (to: Endpoint, bytes: number) => void
   readonly #connections = new Map<Endpoint, Connection>()
-  /** The connections with a batch that has not been passed to the router. */
+  /** The connections that have a batch of changes waiting to be sent by `flush`. */
   readonly #filled = new Set<Connection>()
 
   /** `sent` is called with the number of bytes sent to each connection. */
@@ -95,7 +97,7 @@ export class RemoteWatches {
       connection = new Connection(from, this.#router, this.#filled, this.#sent)
       this.#connections.set(from, connection)
     }
-    // The network duplicated the request.
+    // Ignore a request for a watch that is already open: the network has duplicated it.
     if (connection.held.has(id)) return
     if (connection.held.size >= CONNECTION_WATCHES_MAX) {
       const message = `${CONNECTION_WATCHES_MAX} watches are open on this connection: close some, or open another connection`
@@ -130,8 +132,8 @@ export class RemoteWatches {
   }
 
   /**
-   * Ends the watches of a connection whose send queue is full, because changes may have been dropped. They are notified
-   * after a delay; a client that misses that too detects the silence.
+   * Ends the watches of a connection whose send queue is full, because changes may have been dropped. The client is
+   * told after a delay. If that message is lost too, the client notices that the watch's heartbeats have stopped.
    */
   clogged(endpoint: Endpoint): void {
     const connection = this.#connections.get(endpoint)

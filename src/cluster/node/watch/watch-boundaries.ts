@@ -12,15 +12,16 @@ interface WatchedGroup {
 }
 
 /**
- * The index of the last entry that a group's watches deliver. For a split partition this is its seal, even if its log
- * has later entries, because its successors start from there.
+ * The index of the last log entry that a group's watches deliver. For a partition that was split, this is the entry
+ * that sealed it, even if its log has later entries, because the new partitions continue from there.
  */
 export const lastVisibleIndex = ({ stateMachine, appliedIndex }: WatchedGroup): LogIndex =>
   stateMachine.ownedRange.isSealed ? logIndex(stateMachine.get(sealKey).version) : appliedIndex
 
 /**
- * Whether the group's keys have moved elsewhere: all of them after a split, or a watched keyspace that was given
- * another kind. With a watcher, it must also have been sent all earlier changes of this group.
+ * Whether future changes of the watched keys happen outside this group: the partition was split, or a watched keyspace
+ * became partitioned, leaderless or primary-backup. If `watcher` is given, this is true only once it has been sent all
+ * of this group's earlier changes.
  */
 export function changesElsewhere(
   { ownedRange, keyspaces }: Pick<StateMachine, 'ownedRange' | 'keyspaces'>,

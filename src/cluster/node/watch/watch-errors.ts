@@ -15,7 +15,7 @@ export function tooOld({ index }: FeedPosition, compactedIndex: LogIndex): Error
   return errorResponse('compacted', `${found}; ${START_AGAIN}`)
 }
 
-/** `end` is the position after everything that the leader has applied. */
+/** The error for a watch whose start position is beyond `end`, the end of what the leader has applied. */
 export function beyondEnd({ index }: FeedPosition, end: FeedPosition): ErrorResponse {
   const found = `asked for the changes from entry ${index} on, but the cluster has only reached entry ${end.index - 1}`
   const why =
@@ -57,7 +57,10 @@ export const watchesSplit = (keyspace: string): ErrorResponse =>
     `the watch includes keys of ${keyspace}, which is split over partitions: watch that keyspace separately, with an up-to-date client`,
   )
 
-/** Clients reload the partition map after `unsupported`. */
+/**
+ * The error for a request to a deleted partition. Its code is `unsupported`, which makes clients reload the partition
+ * map.
+ */
 export const partitionDeleted = (id: GroupId): ErrorResponse =>
   errorResponse(
     'unsupported',

@@ -17,7 +17,7 @@ import { type WatchedRange, Watcher, type WatchOutlet } from './watcher.ts'
 export interface WatchHubDependencies {
   readonly runtime: Runtime
   readonly feed: () => ChangeFeed
-  /** The cluster's history; see `CursorPosition`. */
+  /** A checksum of the cluster ID, which identifies the cursors that this cluster issued. See `CursorPosition`. */
   readonly history: number
   readonly appliedIndex: () => LogIndex
   /** Whether further changes go to other groups: the partition was split, or a watched keyspace has moved. */
@@ -34,16 +34,16 @@ export type WatchRequest = Extract<Request, { kind: 'watch' }>
 
 const WATCHERS_MAX = 65_536
 const WINDOW_BYTES_MAX = 16 << 20
-/** The catch-up budget per iteration (a few milliseconds), in changes read or watchers moved past a chunk. */
+/** Work limit for lagging watchers per event-loop iteration (a few ms), in changes read or watchers advanced. */
 const ITERATION_WORK_MAX = 1_024
 const ITERATION_BYTES_MAX = 4 << 20
 const WATCHER_WORK = 1
-/** This many watcher checks cost as much as reading one change, so they count as one unit of `ITERATION_WORK_MAX`. */
+/** Checking this many watchers counts as one unit of the per-iteration work limit, like reading one change. */
 const CHECKS_PER_WORK = 512
 const SWEEP_INTERVAL_MS = 500
-/** A watch that has received nothing for this many sweeps is sent its position, as a heartbeat. */
+/** An idle watch is sent its position as a heartbeat after this many periodic checks (`SWEEP_INTERVAL_MS` apart). */
 const PROGRESS_SWEEPS = 4
-/** After a watch has been ahead for this many sweeps, the leader is asked whether its position exists. */
+/** A watch that is past this node's applied log for this many periodic checks is verified with the leader. */
 const AHEAD_SWEEPS = 4
 const LEADERLESS_MS_MAX = 1_000
 const RETRY_AFTER_MS = 1_000
@@ -64,13 +64,13 @@ export class WatchHub {
   readonly #dependencies: WatchHubDependencies
   readonly #ranges = new WatchedRanges()
   readonly #watchers = new Set<Watcher>()
-  /** The lagging watchers with an open window, longest waiting first. */
+  /** The lagging watchers whose flow-control window has room for more changes, longest waiting first. */
   readonly #ready = new Set<Watcher>()
   readonly #ahead = new Set<Watcher>()
   readonly #chunks = new FeedChunks(this.#ranges)
   /** New watchers, whose first batch is due. */
   #opened: Watcher[] = []
-  /** Alternates the next chunk between the watcher furthest behind and the one that has waited longest. */
+  /** Whether the watcher furthest behind is served next. It alternates with the one that has waited longest. */
   #isSlowestNext = true
   #isFindingEnd = false
   /** Caught-up watchers have been sent everything up to this index. */
@@ -97,7 +97,6 @@ export class WatchHub {
     }
   }
 
-  /** Whether work is left for another iteration. */
   get hasMore(): boolean {
     return this.#ready.size > 0 || this.#opened.length > 0
   }
@@ -120,7 +119,7 @@ export class WatchHub {
     return watcher
   }
 
-  /** See `WatchEnvelope`. */
+  /** Flow control: raises the total bytes that the watcher may be sent. 0 cancels the watch (`WatchEnvelope`). */
   allow(watcher: Watcher, allowedBytes: number): void {
     if (allowedBytes === 0) return this.end(watcher)
     const boundedBytes = Math.min(allowedBytes, watcher.sentBytes + WINDOW_BYTES_MAX)
@@ -145,7 +144,9 @@ export class WatchHub {
     if (this.#watchers.size === 0) this.#opened = []
   }
 
-  /** Called once per iteration. */
+  /**
+   * Sends newly applied changes to the watchers, and lets lagging ones catch up. Called once per event-loop iteration.
+   */
   advance(): void {
     if (this.#watchers.size === 0) return
     const applied = this.#dependencies.appliedIndex()
@@ -242,7 +243,7 @@ export class WatchHub {
     }
   }
 
-  /** The first batch is sent at once, however many watchers lag, because the client waits for it. */
+  /** Confirms each new watch with a first batch. Its client is waiting, so this goes before lagging watchers. */
   #sendFirstBatch(): void {
     const opened = this.#opened
     this.#opened = []
@@ -295,7 +296,7 @@ export class WatchHub {
     return next
   }
 
-  /** The ready watchers in a chunk, within the budget. Grouped by range, so that a shared batch is sent once. */
+  /** The lagging watchers to serve from this chunk, within the work limit. Grouped by range to share batches. */
   #readyWithin({ start, end }: FeedChunk): Iterable<readonly Watcher[]> {
     const byRange = new Map<WatchedRange, Watcher[]>()
     let left = ITERATION_WORK_MAX / WATCHER_WORK
@@ -309,7 +310,7 @@ export class WatchHub {
     return byRange.values()
   }
 
-  /** Whether the feed has changes for the watcher. If not, moves it to its proper state. */
+  /** Whether the feed has changes that a lagging watcher needs. If not, ends the watch or updates its state. */
   #mustRead(watcher: Watcher): boolean {
     if (watcher.index <= this.#dependencies.feed().compactedIndex) {
       this.#endCompacted(watcher, watcher)
@@ -345,7 +346,7 @@ export class WatchHub {
     let last = first
     for (; last < batch.changes.length; last++) {
       const withThis = sizeBytes + changeSizeBytes(batch.changes[last]!)
-      // A change that is too large to follow others may still be admitted alone.
+      // Stop when the flow-control window is full. An oversized change may still be sent alone.
       if (!watcher.admits(withThis, last === first)) break
       sizeBytes = withThis
     }
@@ -384,7 +385,7 @@ export class WatchHub {
     watcher.outlet.changes(watcher.id, ++watcher.sequence, batch)
   }
 
-  /** Sends the watcher's own position, because one with a closed window must not skip its pending changes. */
+  /** Sends a heartbeat with the watcher's own position. The feed's end would make it skip unsent changes. */
   #sendProgress(watcher: Watcher): void {
     this.#send(watcher, new ChangeBatch(NONE, { index: watcher.index, ordinal: watcher.ordinal }))
   }
@@ -427,8 +428,8 @@ export class WatchHub {
   }
 
   /**
-   * Ends the watches whose keys have moved to other groups, after first sending each its position. A watcher that has
-   * reached the end is refused when it reopens the watch, and one that has missed changes then receives them.
+   * Ends the watches whose keys have moved to other groups, after sending each its position. When the client reopens
+   * the watch here, it is refused if it has all of this group's changes, and otherwise receives those that it missed.
    */
   #endFinished(progress: ChangeBatch): void {
     for (const watcher of this.#watchers) {
@@ -442,8 +443,8 @@ export class WatchHub {
   }
 
   /**
-   * A lagging node eventually reaches a position that another node reported. A position that even the leader has not
-   * reached belongs to a lost history: directories were copied back, or machines rolled back.
+   * Asks the leader whether the watch positions that this node has not reached exist. If even the leader has not
+   * reached one, the cluster has lost data: directories were copied back, or machines rolled back.
    */
   #requestLogEnd(): void {
     // Check only the watchers that exist now, because a later one may refer to an entry committed after the leader

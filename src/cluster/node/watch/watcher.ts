@@ -6,16 +6,18 @@ import type { CursorPosition } from '../../wire/envelope/feed-position.ts'
 
 /** The destination of a watch's changes: a connection, or a caller in this process. */
 export interface WatchOutlet {
-  /** `sequence`: see `ChangesEnvelope`. */
+  /** Delivers a batch of changes to watch `id`. For `sequence`, see `ChangesEnvelope`. */
   changes(id: number, sequence: number, batch: ChangeBatch): void
-  /** The last message of a watch. */
+  /** Reports that watch `id` has ended, and why. No message for it follows. */
   ended(id: number, reason: ErrorResponse): void
 }
 
 /**
- * - `caught-up`: has everything that the hub has seen, and receives new changes with all other such watchers
- * - `behind`: reads the missing changes from the feed, together with nearby watchers
- * - `blocked`: behind, with its window closed
+ * The state of a watcher:
+ *
+ * - `caught-up`: has all changes that this node has applied, and receives new ones with all other such watchers
+ * - `behind`: reads the missing changes from the change feed, together with watchers at nearby positions
+ * - `blocked`: behind, and its flow-control window is full
  * - `ahead`: its position is past what this node has applied
  */
 export type WatcherState = 'caught-up' | 'behind' | 'blocked' | 'ahead' | 'ended'
@@ -26,7 +28,7 @@ export class WatchedRange {
   readonly to: Uint8Array | undefined
   /** The range's serial number, which increases with each new range. */
   readonly number: number
-  /** The watchers that have all changes of the range up to the hub's position. */
+  /** The watchers that have been sent every change of this range that the node has processed so far. */
   readonly caughtUp = new Set<Watcher>()
   /** The number of its watchers, in any state. */
   size = 0
@@ -55,13 +57,16 @@ export class Watcher {
   sentBytes = 0
   /** The sequence number of the last message. */
   sequence = 0
-  /** The number of sweeps since the last message. */
+  /** The number of the hub's periodic checks since this watcher was last sent a message. Used to time heartbeats. */
   quietSweeps = 0
-  /** The number of sweeps for which it has been ahead. */
+  /** The number of the hub's periodic checks during which this watcher's position was beyond the node's applied log. */
   aheadSweeps = 0
   /** Whether it was sent the end position of a split partition. */
   knowsEnd = false
-  /** The watcher's log position. While it is caught up, the hub's position applies instead. */
+  /**
+   * The position in the change feed up to which changes were sent. Not updated while the watcher is caught up, because
+   * it then shares the position of `WatchHub`.
+   */
   index: LogIndex
   ordinal: number
 
@@ -82,8 +87,8 @@ export class Watcher {
   }
 
   /**
-   * Whether this many bytes fit in the window. One change of any size is admitted while half of the window is open;
-   * otherwise it would wait forever.
+   * Whether this many bytes fit in the watcher's flow-control window. A single change of any size is allowed while at
+   * least half of the window is free; otherwise a large change would wait forever.
    */
   admits(sizeBytes: number, isOneChange: boolean): boolean {
     const roomBytes = this.allowedBytes - this.sentBytes

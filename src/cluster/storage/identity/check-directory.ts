@@ -15,9 +15,12 @@ export interface DirectoryClaim {
 
 export type DirectoryVerdict =
   | { readonly verdict: 'use' }
-  /** Like `use`, after rewriting the identity, so that a release which cannot read our data refuses to start on it. */
+  /**
+   * Start on the directory, but first rewrite its identity file with the current format, so that older releases, which
+   * cannot read our data, refuse to start on it.
+   */
   | { readonly verdict: 'upgrade'; readonly identity: Identity }
-  /** Write the identity, then use it. */
+  /** The directory is new: write its identity file, then start on it. */
   | { readonly verdict: 'create' }
   | { readonly verdict: 'refuse'; readonly error: DureError }
 

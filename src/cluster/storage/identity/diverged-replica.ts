@@ -10,7 +10,7 @@ export const DIVERGED_REPLICA_FILE = 'different-copy'
 export const divergedReplicaMessage = (where: string): string =>
   `the rows of this node differ from those of most members${where}: ${REPLACE_NODE}`
 
-/** Creates the marker durably. */
+/** Durably creates the marker file that keeps a node with diverged data from starting. */
 export function markDivergedReplica(disk: Disk, done: (error: Error | undefined) => void): void {
   disk.open(DIVERGED_REPLICA_FILE, { create: true }, (openError, file) => {
     if (openError !== undefined) return done(openError)

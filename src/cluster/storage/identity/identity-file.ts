@@ -2,10 +2,10 @@ import type { Disk } from '../../../runtime/disk.ts'
 
 export const IDENTITY_NAME = 'identity'
 const TEMPORARY = 'identity.new'
-/** An upper bound: a longer file is not an identity. */
+/** Maximum size of the identity file. A longer file is not a valid one. */
 const IDENTITY_BYTES_MAX = 4096
 
-/** Yields undefined if the file does not exist. */
+/** Reads the data directory's identity file. The result is undefined if the file does not exist. */
 export function readIdentity(
   disk: Disk,
   exists: boolean,

@@ -3,8 +3,8 @@ import { decodeIdentity, encodeIdentity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity, writeIdentity } from './identity-file.ts'
 
 /**
- * Raises the format of a claimed directory before data of that format is written, so that older releases refuse to
- * start on it.
+ * Raises the format number in the identity file of a data directory that this process has locked. Call it before
+ * writing data of that format, so that older releases refuse to start on the directory.
  */
 export function raiseFormat(disk: Disk, format: number, done: (error: Error | undefined) => void): void {
   disk.list('.', (listError, names) => {

@@ -5,7 +5,7 @@ import { decodeIdentity, type Identity } from './identity.ts'
 import { IDENTITY_NAME, readIdentity } from './identity-file.ts'
 
 /**
- * Reads a directory's identity without claiming it.
+ * Reads a directory's identity without locking the directory.
  *
  * Errors: `data-directory` if it has no identity or a newer format, `corrupt` if the file is damaged, `disk`.
  */

@@ -52,7 +52,10 @@ export function writeBatchHeader(
   view.setUint32(at + 4, checksum(bytes.subarray(at + COVERED_FROM, at + BATCH_HEADER_BYTES + bodyBytes)))
 }
 
-/** Parses the intact batch at `at`, without checking that it belongs there. Undefined if there is none. */
+/**
+ * Parses the batch at offset `at` and verifies its checksum. Returns undefined if there is no intact batch. The caller
+ * must check that the segment, offset and sequence number in its header are the expected ones.
+ */
 export function readBatch(bytes: Uint8Array, view: DataView, at: number): Batch | undefined {
   if (at + BATCH_HEADER_BYTES > bytes.length || view.getUint32(at) !== MAGIC) return undefined
   const bodyBytes = view.getUint32(at + 8)

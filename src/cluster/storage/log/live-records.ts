@@ -4,7 +4,10 @@ import type { HardState } from '../../../protocols/raft/effect.ts'
 import type { Entry } from '../../../protocols/raft/entry.ts'
 import type { LogRecord, RecoveredGroup } from './log.ts'
 
-/** Consecutive live entries of one group in one segment. `segment` 0 means the batch that is being filled. */
+/**
+ * Consecutive log entries of one group that are still needed and are stored in one segment. `segment` is 0 while they
+ * are in the batch that has not been written yet.
+ */
 export interface Run {
   segment: number
   first: number
@@ -91,7 +94,7 @@ export class LiveRecords {
     records.last = last
   }
 
-  /** Moves live entries of `segment` to the batch that is being filled, because they are about to be rewritten. */
+  /** Records that these still-needed entries are being rewritten from the old `segment` into the next batch. */
   move(group: GroupId, segment: number, entries: readonly Entry[]): void {
     const records = this.#of(group)
     const first = entries[0]!.index
@@ -120,7 +123,7 @@ export class LiveRecords {
     return this.groups.get(group)?.runs.filter((run) => run.segment === segment) ?? []
   }
 
-  /** Records that the filled batch is written to `segment`. */
+  /** Records that the entries of the pending batch are being written to `segment`. */
   place(segment: number): void {
     for (const { records, run } of this.#gathering) {
       if (run.segment !== GATHERING || run.last < run.first) continue
@@ -154,7 +157,10 @@ export class LiveRecords {
     this.#liveBytes += run.bytes
   }
 
-  /** Merges a run with the previous one if both are in the same segment, to keep the number of runs small. */
+  /**
+   * Merges a run of consecutive entries with the previous run if both are in the same segment, to keep their number
+   * small.
+   */
   #join(records: GroupRecords, run: Run): void {
     const at = records.runs.indexOf(run)
     const before = records.runs[at - 1]

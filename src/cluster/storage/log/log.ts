@@ -10,7 +10,7 @@ export interface LogRecord {
   readonly reset?: { readonly index: LogIndex; readonly term: Term } | undefined
   /** Entries up to and including this position are no longer needed. Applied before `entries`. */
   readonly compacted?: { readonly index: LogIndex; readonly term: Term } | undefined
-  /** Consecutive; the first one replaces everything at or after its index. */
+  /** Entries to append, with consecutive indexes. They replace all existing entries from the first one's index on. */
   readonly entries?: readonly Entry[] | undefined
 }
 

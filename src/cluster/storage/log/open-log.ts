@@ -7,7 +7,7 @@ import { prepareSegment } from './spare-segment.ts'
 
 export interface OpenedLog {
   readonly log: Log
-  /** Every group that was ever written, with all entries after its base. */
+  /** The recovered state of every group that was ever written to the log, with all its uncompacted entries. */
   readonly groups: readonly RecoveredGroup[]
 }
 

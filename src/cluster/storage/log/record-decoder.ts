@@ -38,7 +38,10 @@ export class MalformedBatchError extends Error {
   override readonly name = 'MalformedBatchError'
 }
 
-/** Entries hold views of `body`, which must not change afterwards. */
+/**
+ * Decodes the records of a batch and passes them to `visitor`. The decoded entries are views of `body`, which must not
+ * change afterwards.
+ */
 export function decodeBatch(body: Uint8Array, visitor: RecordVisitor): void {
   const reader = new Reader(body)
   while (!reader.isAtEnd) {

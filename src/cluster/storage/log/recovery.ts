@@ -82,7 +82,7 @@ class Recovery {
   /** Files to remove at the end, if recovery succeeds. */
   readonly #unused: string[] = []
   #nextBatch = 1
-  /** The first segment of the contiguous sequence that was replayed. */
+  /** The sequence number of the first segment in the unbroken series of segments that has been replayed. */
   #playedFrom = 1
   /** The end offset of the batches in the second-to-last segment. */
   #endBefore = SECTOR_BYTES
@@ -134,7 +134,7 @@ class Recovery {
         const { formerClusterIds = [] } = this.#owner
         const isOurs = clusterId === this.#owner.clusterId || formerClusterIds.includes(clusterId)
         if (!isOurs || nodeId !== this.#owner.nodeId) {
-          // @M
+          // The segment belongs to another cluster or node (case @M in the table at the top of this file).
           throw new DureError(
             'data-directory',
             `${path} belongs to node ${nodeId} of cluster ${clusterId}, but this is node ${this.#owner.nodeId} of cluster ${this.#owner.clusterId}: start it with its own data directory`,
@@ -148,7 +148,10 @@ class Recovery {
     }
   }
 
-  /** Handles trailing segments without a header: preallocated (@O), torn during a roll (@I), or damaged (@J). */
+  /**
+   * Handles the segments without a valid header at the end of the log. They are preallocated, torn by a crash while the
+   * log moved to a new segment, or damaged (cases @O, @I and @J in the table above).
+   */
   #dropUnused(): void {
     const last = this.#found.at(-1)
     if (last === undefined || last.header !== undefined) return this.#playFrom(0)
@@ -178,7 +181,8 @@ class Recovery {
       throw corrupt(path, 0, 'the header of the segment', 'none, though a later segment is in use') // @J
     const before = this.#found[at - 1]
     if (before === undefined || before.sequence + 1 !== sequence) {
-      // The earlier segments were either released (@L) or lost (@K). The end of the log shows which.
+      // There is a gap in the segment numbers, so restart the replay here. The earlier segments were either no longer
+      // needed (case @L) or lost (case @K). The records at the end of the log show which.
       this.#replay.restart()
       this.#playedFrom = sequence
       this.#nextBatch = header.firstBatch
@@ -277,7 +281,8 @@ class Recovery {
     const { path, sequence } = this.#found.pop()!
     this.#refuseLaterBatch(path, header, bytes, SECTOR_BYTES)
     const before = this.#found.at(-1)
-    // The previous segment must exist: only the torn batch could have released it.
+    // The previous segment must still exist. It may be deleted only after a batch in this segment marks it as unneeded,
+    // and this segment's only batch was torn.
     if (before?.sequence !== sequence - 1 && sequence > 1) throw this.#isMissing(sequence - 1, sequence - 1)
     this.#unused.push(path)
     this.#close(file, () => {
@@ -329,7 +334,7 @@ class Recovery {
     file.close((error) => (error === undefined ? then() : this.#fail(error)))
   }
 
-  /** Passes a `DureError` thrown by `work` to the recovery's callback. */
+  /** Runs `work`. If it throws a `DureError`, fails the recovery with that error. */
   #guard(work: () => void): void {
     try {
       work()

@@ -11,7 +11,9 @@ import { decodeBatch, type RecordVisitor } from './record-decoder.ts'
 export class Replay implements RecordVisitor {
   readonly #groups = new Map<GroupId, ReplayedGroup>()
   #segment = 0
-  /** All segments before this one were released. */
+  /**
+   * The oldest segment that the log still needs, according to the replayed records. Earlier ones may have been deleted.
+   */
   oldestNeeded = 1
 
   play(segment: number, body: Uint8Array): void {
@@ -58,7 +60,10 @@ export class Replay implements RecordVisitor {
     this.oldestNeeded = Math.max(this.oldestNeeded, segment)
   }
 
-  /** Discards what was replayed so far. A gap in the segments follows, so all of it must have been released. */
+  /**
+   * Discards everything replayed so far. Called at a gap in the segment numbers, which is valid only if all segments
+   * before the gap are no longer needed.
+   */
   restart(): void {
     this.#groups.clear()
   }
@@ -123,7 +128,9 @@ export class ReplayedGroup implements RecoveredGroup {
     return this.slots[index - this.#first]!.segment
   }
 
-  /** Collects the entries after the base. Returns a description of the first missing one, if any. */
+  /**
+   * Collects the group's entries after its compaction point. Returns a description of the first missing one, if any.
+   */
   finish(): string | undefined {
     const entries: Entry[] = []
     for (let index = this.base.index + 1; index <= this.last; index++) {

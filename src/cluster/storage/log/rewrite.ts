@@ -76,7 +76,8 @@ class Collector implements RecordVisitor {
           kept = new Map()
           this.needed.set(group, kept)
         }
-        // A later entry in the same segment replaces this one. The copy lets the piece be garbage-collected.
+        // Overwrite any earlier entry with this index, because the later one in a segment wins. Copy the data, so that
+        // the read buffer can be garbage-collected.
         kept.set(entry.index, { ...entry, data: entry.data.slice() })
       }
     }

@@ -33,7 +33,7 @@ export interface SegmentHeader {
 
 export type ParsedSegmentHeader =
   | { readonly kind: 'valid'; readonly header: SegmentHeader }
-  /** Preallocated, never used. */
+  /** The segment was preallocated and has never been written to. */
   | { readonly kind: 'unused' }
   | { readonly kind: 'newer'; readonly format: number }
   | { readonly kind: 'damaged' }

@@ -51,9 +51,9 @@ export class SegmentedLog implements Log {
   #active: ActiveSegment | undefined
   #nextSegment: number
   #nextBatch: number
-  /** The segments before this one are released according to the latest batch, which may still be in flight. */
+  /** The oldest needed segment, as recorded in the latest batch. That batch may not be durable yet. */
   #statedOldest: number
-  /** The segments before this one are released according to a batch that is already durable. */
+  /** The oldest needed segment, as recorded in a batch that is already durable. Earlier segments may be deleted. */
   #releasedBefore: number
 
   #gathering = new BatchBuffer()
@@ -183,7 +183,8 @@ export class SegmentedLog implements Log {
   }
 
   /**
-   * Rolls to the next segment. Its first batch restates every group's state, so no older segment is needed for that.
+   * Starts the next segment. Its first batch repeats every group's Raft state and log bounds, so that recovery does not
+   * need an older segment for them.
    */
   #roll(batch: BatchBuffer): void {
     const { sequence, file } = this.#spare!
@@ -202,7 +203,10 @@ export class SegmentedLog implements Log {
     this.#prepare()
   }
 
-  /** Durably records that segments are released before they are removed, so that recovery can detect a lost one. */
+  /**
+   * Records in the batch which old segments are no longer needed. They are deleted only once that is durable, so that
+   * recovery can tell a deleted segment from a lost one.
+   */
   #stateReleased(batch: BatchBuffer): void {
     const oldest = this.#oldestNeeded()
     if (oldest === this.#statedOldest) return
@@ -272,7 +276,8 @@ export class SegmentedLog implements Log {
     let bytes = 0
     for (const [group, read] of needed) {
       for (const { first, last } of this.#live.runsIn(group, segment)) {
-        // The entries read may have been replaced or compacted meanwhile. The runs show what is live now.
+        // Rewrite only the entries that are still needed now. Others may have been replaced or compacted since the
+        // segment was read.
         const entries = takeEntries(read, first, last, REWRITE_BYTES_MAX - bytes)
         if (entries === undefined) return this.#missing(segment, group)
         if (entries.length === 0) break
@@ -308,7 +313,7 @@ export class SegmentedLog implements Log {
     if (open === 0) done()
   }
 
-  /** Fatal, because it is no longer known what reached the disk. */
+  /** Aborts the process after an I/O error in the log, because it is no longer known what reached the disk. */
   #abort(what: string, cause: Error): void {
     if (this.#failed) return
     this.#failed = true
@@ -323,7 +328,10 @@ export class SegmentedLog implements Log {
 
 const RELEASED_BYTES_MAX = 16
 
-/** As many of the entries [first, last] as fit; undefined if a needed one was not read. */
+/**
+ * Returns as many of the entries with indexes `first` to `last` as fit in the byte limit, or undefined if `read` lacks
+ * one of them.
+ */
 function takeEntries(
   read: ReadonlyMap<number, Entry>,
   first: number,
@@ -336,7 +344,7 @@ function takeEntries(
     const entry = read.get(index)
     if (entry === undefined) return undefined
     entries.push(entry)
-    // Empty entries count too, or the batch would be unbounded.
+    // Count one extra byte per entry, so that empty entries cannot make the batch unbounded.
     bytes += entry.data.length + 1
   }
   return entries

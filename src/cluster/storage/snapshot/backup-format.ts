@@ -27,15 +27,21 @@ import type { Membership } from '../../../protocols/raft/membership.ts'
  * come last, under the group id 0xffffffff.
  */
 export const BACKUP_FORMAT = 1
-/** Older releases would restore it without its partitions. */
+/** The format number of a backup with partitions. Older releases reject it, instead of restoring it without them. */
 export const PARTITIONS_FORMAT = 2
-/** Older releases would restore it without its quorum and primary keyspaces, or without reporting what is missing. */
+/**
+ * The format number of a backup with quorum or primary keyspaces, or with missing data. Older releases reject it,
+ * instead of restoring it without those keyspaces or without reporting what is missing.
+ */
 export const KEYSPACES_FORMAT = 3
 
 export const MAGIC: Uint8Array = utf8('dure backup\n')
 export const PREAMBLE_BYTES = MAGIC.length + 4
 export const RECORD_HEADER_BYTES = 9
-/** Far more than a chunk with the largest value. A greater length means that the file is damaged. */
+/**
+ * Maximum size of a backup record. It far exceeds any real chunk of rows, so a greater length means that the file is
+ * damaged.
+ */
 export const RECORD_BYTES_MAX = 64 << 20
 
 export const HEADER_RECORD = 1
@@ -50,7 +56,7 @@ export interface BackupHeader {
   readonly index: LogIndex
   readonly term: Term
   readonly membership: Membership
-  /** The cluster's log time at that index, by which leases and TTLs expire. */
+  /** The cluster's replicated clock (log time) at the backup's log index. Leases and TTLs expire by this clock. */
   readonly logTimeMs: number
   /** The version of Dure that wrote it. */
   readonly version: string
@@ -77,7 +83,7 @@ export interface MissingData {
   readonly reason: string
 }
 
-/** A partition's position. Each has its own log and log time. */
+/** The log position at which a partition was backed up. Each partition has its own log and replicated clock. */
 export interface PartitionHeader extends Pick<BackupHeader, 'index' | 'term' | 'logTimeMs'> {
   readonly id: GroupId
 }
@@ -88,7 +94,10 @@ export interface BackupTrailer {
   /** The total size of the keys and values. */
   readonly rowBytes: number
   readonly sha256: string
-  /** In the trailer, because a replica can fail while the backup is read. Omitted when nothing is missing. */
+  /**
+   * The keyspaces whose data may be incomplete in this backup; omitted if there are none. This is in the trailer
+   * because a replica can fail while the backup is being read.
+   */
   readonly missing?: readonly MissingData[]
 }
 

@@ -79,7 +79,8 @@ export class BackupReader {
   /** Ends the input. Throws unless the backup was complete. */
   end(): { readonly header: BackupHeader; readonly trailer: BackupTrailer } {
     this.#gather()
-    // Even input shorter than the preamble may be recognizable as not being a backup.
+    // If the file's magic bytes were never checked because the input is too short, check them now, so that other files
+    // are reported as not being a backup.
     if (this.#offset === 0) this.#takePreamble()
     if (this.#header !== undefined && this.#trailer !== undefined && this.#pending.length === 0) {
       return { header: this.#header, trailer: this.#trailer }

@@ -48,7 +48,7 @@ export class BackupWriter {
     return this.#digested(concatBytes([preamble, this.#record(HEADER_RECORD, utf8(JSON.stringify(header)))]))
   }
 
-  /** `bytes` is the output of `encodeChunk`. */
+  /** Returns the backup record for one chunk of rows. `bytes` is the output of `encodeChunk`. */
   chunk(bytes: Uint8Array): Uint8Array {
     assert(this.#records > 0, 'chunks come after the header')
     const { rows, rowBytes } = chunkSize(bytes)
@@ -88,7 +88,10 @@ export class BackupWriter {
   }
 }
 
-/** The oldest format that holds everything, so that older releases restore what they can restore completely. */
+/**
+ * Chooses the oldest backup format that can hold this content, so that older releases accept every backup that they can
+ * restore completely.
+ */
 function formatOf({ keyspaces, partitions }: BackupHeader): number {
   if (keyspaces !== undefined) return KEYSPACES_FORMAT
   return partitions === undefined ? BACKUP_FORMAT : PARTITIONS_FORMAT

@@ -3,7 +3,7 @@ import { type GroupId, groupId } from '../../../foundation/ids.ts'
 import type { Row } from '../table/table.ts'
 import { decodeChunk, encodeChunk } from './chunk-codec.ts'
 
-/** No table key starts with this byte. */
+/** The first byte of a partition's row keys in a backup. No key of the system group's table starts with this byte. */
 const PARTITION = 0xff
 const PREFIX_BYTES = 5
 

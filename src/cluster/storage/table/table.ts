@@ -63,7 +63,7 @@ export interface Table {
 
 export interface TableObserver {
   committed(changes: readonly RowChange[]): void
-  /** A snapshot was installed. */
+  /** Called when an installed snapshot has replaced all rows of the table. */
   replaced(): void
 }
 
@@ -75,7 +75,7 @@ export interface FrozenTable {
 
 export interface TableSnapshot {
   readonly position: TablePosition
-  /** Chunk `chunk` of the stream (about `chunkBytes` of rows each); any chunk may be asked for again. */
+  /** Reads the snapshot's chunk number `chunk`, which holds about `chunkBytes` of rows. Any chunk may be read again. */
   read(chunk: number, done: (bytes: Uint8Array, last: boolean) => void): void
   close(): void
 }

@@ -32,7 +32,7 @@ export class MemoryDisk implements Disk {
   /** Returns the reason with which an action should fail, if any. */
   refuse: (action: string, path: string) => DiskError['reason'] | undefined = () => undefined
 
-  /** The disk as the current process sees it. After a crash its calls do nothing. */
+  /** Returns a `Disk` handle for the current simulated process. After that process crashes, its calls do nothing. */
   attach(): Disk {
     const epoch = this.#epoch
     return new Proxy<Disk>(this, {
@@ -41,8 +41,8 @@ export class MemoryDisk implements Disk {
   }
 
   /**
-   * Loses the unsynced names and bytes, except the sectors for which `keeps` is true. Pending callbacks are never
-   * called.
+   * Simulates a power failure: discards unsynced directory entries and file contents, except the sectors for which
+   * `keeps` returns true. Pending callbacks are never called.
    */
   losePower(keeps: () => boolean = () => false): void {
     this.#epoch++
@@ -89,7 +89,7 @@ export class MemoryDisk implements Disk {
     return this.#visible.get(path)!.visible
   }
 
-  /** Modifies a file directly on the medium. */
+  /** Modifies a file's stored bytes directly, bypassing the `Disk` interface, for example to corrupt it. */
   edit(path: string, change: (bytes: Uint8Array) => Uint8Array | undefined): void {
     const content = this.#visible.get(path)!
     const bytes = content.visible.slice()

@@ -7,7 +7,9 @@ import type { ClaimCommand, SelectedCount } from './command.ts'
 
 /** The longest varint. */
 const NUMBER_BYTES_MAX = 8
-/** The maximum bytes for the length prefix of a key, bound, label or marker, together with one flag. */
+/**
+ * An upper bound on the encoded size of one length prefix (of a key, range bound, label or marker) plus one flag byte.
+ */
 const LENGTH_BYTES_MAX = 3
 
 export function writeClaim(writer: ByteWriter, command: ClaimCommand): void {
@@ -31,7 +33,7 @@ export function writeClaim(writer: ByteWriter, command: ClaimCommand): void {
   })
 }
 
-/** Byte strings are views of the reader's bytes. */
+/** Decodes a claim command. Its byte strings are views of the reader's bytes, not copies. */
 export function readClaim(reader: ByteReader, logTimeMs: number): ClaimCommand {
   const readSelection = (): Selection => ({
     limit: reader.varint(),

@@ -24,7 +24,10 @@ import {
 import { operationSizeBytesMax, readOperations, writeOperations } from './operation-codec.ts'
 import { UnknownCommandError } from './unknown-command-error.ts'
 
-/** Commands up to this size share a slab, because a separate allocation would cost more than encoding them. */
+/**
+ * Commands up to this size are encoded into one shared buffer, because a separate allocation would cost more than
+ * encoding them.
+ */
 const SMALL_BYTES_MAX = 1 << 10
 const smallCommands = new ByteWriter(4 << 10)
 
@@ -160,11 +163,14 @@ type CommandKind =
   | typeof COMMIT_WITH_RANGES
   | typeof CLAIM
 
-/** Reads only the first two bytes, because it may be called for every command. */
+/**
+ * Whether an encoded command is a lease renewal. Reads only the first two bytes, because it may be called for every
+ * command.
+ */
 export const isKeepLeases = (bytes: Uint8Array): boolean =>
   bytes[0] === COMMAND_FORMAT && bytes[1] === KEEP_LEASES
 
-/** Reads format and kind, and refuses what this version does not know. */
+/** Reads a command's format and kind. Throws `UnknownCommandError` if this release does not know either of them. */
 export function readCommandKind(reader: ByteReader): CommandKind {
   const format = reader.byte()
   if (format !== COMMAND_FORMAT) throw new UnknownCommandError('format', format, 0)
@@ -238,7 +244,10 @@ function readCommit(reader: ByteReader, logTimeMs: number, hasRanges: boolean): 
     : { kind, logTimeMs, session, sequence, lowWater, idempotencyKey, comparisons, ranges, operations }
 }
 
-/** A tight upper bound, because the encoded command retains any unused space. */
+/**
+ * An upper bound on a command's encoded size. It must be tight, because the encoded command keeps its whole buffer
+ * alive.
+ */
 function sizeBytesMax(command: Command): number {
   // `varint` requires eight free bytes before it writes.
   const slackBytes = 8

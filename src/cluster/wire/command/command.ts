@@ -25,8 +25,8 @@ export function versionOf(kind: Command['kind'] | 'commit with ranges' | 'append
 }
 
 /**
- * Log time is not wall-clock time: it advances only while there is a leader, at the rate of the leader's
- * monotonic clock.
+ * The timestamp that every command carries, in log time. Log time is the cluster's replicated clock, not wall-clock
+ * time: it advances only while there is a leader, at the rate of the leader's monotonic clock.
  */
 interface Timed {
   /**
@@ -36,7 +36,10 @@ interface Timed {
   readonly logTimeMs: number
 }
 
-/** Answered by `session-opened`. Its session id is the index of its entry. */
+/**
+ * Opens a client session, which deduplicates retried writes. The result is `session-opened`, and the session ID is the
+ * log index of this command.
+ */
 export interface OpenSessionCommand extends Timed {
   readonly kind: 'open-session'
 }
@@ -44,7 +47,7 @@ export interface OpenSessionCommand extends Timed {
 /** A write: comparisons and then operations, applied atomically. */
 export interface CommitCommand extends Timed {
   readonly kind: 'commit'
-  /** 0 for no session, in which case the response is not stored. */
+  /** The client session that deduplicates retries. 0 means no session, in which case the response is not stored. */
   readonly session: SessionId
   /** Grows by one for each new request of the session; 0 without a session. */
   readonly sequence: number
@@ -69,7 +72,10 @@ export interface CommandRange {
   readonly newest: Version
 }
 
-/** `KeyValueStore.claim`. It is deduplicated by session and sequence, like a commit. */
+/**
+ * The command for `KeyValueStore.claim`, which atomically selects rows and moves them to new keys. Retries are
+ * deduplicated by session and sequence number, as for a commit.
+ */
 export interface ClaimCommand extends Timed {
   readonly kind: 'claim'
   readonly session: SessionId
@@ -81,13 +87,17 @@ export interface ClaimCommand extends Timed {
   readonly skipMarker: Uint8Array | undefined
 }
 
-/** The result of one selection of a claim, without its rows. */
+/**
+ * The result of one selection (a set of key ranges to take rows from) in a claim command, without the rows themselves.
+ */
 export interface SelectedCount {
   readonly rowCount: number
   readonly mayHaveMore: boolean
 }
 
-/** Deduplicated by session and sequence, like a commit. The lease id is the index of the entry. */
+/**
+ * Grants a lease, whose ID is the log index of this command. Retries are deduplicated by session and sequence number.
+ */
 export interface GrantLeaseCommand extends Timed {
   readonly kind: 'grant-lease'
   readonly session: SessionId
@@ -170,16 +180,22 @@ export type CommandResult =
       readonly kind: 'committed'
       readonly version: Version
       readonly existed: readonly boolean[]
-      /** For each operation, the last number of an append, else 0. Left out when nothing was appended. */
+      /**
+       * One entry per operation: the last sequence number assigned to it if it is an append, else 0. Omitted if nothing
+       * was appended.
+       */
       readonly numbers?: readonly number[]
     }
   | { readonly kind: 'claimed'; readonly version: Version; readonly selected: readonly Selected[] }
-  /** The stored form of `claimed`. A retry receives it only if the change feed has dropped the rows. */
+  /**
+   * The result of a claim command without the claimed rows, as a session stores it. A retry normally gets `claimed`,
+   * with the rows read from the change feed. It gets this only if the feed has dropped them.
+   */
   | { readonly kind: 'claim-applied'; readonly version: Version; readonly counts: readonly SelectedCount[] }
   | { readonly kind: 'comparison-failed'; readonly found: readonly Version[] }
   /** The session is unknown or expired, or the response was already acknowledged. The outcome is unknown. */
   | { readonly kind: 'session-expired' }
-  /** The same token was reused for a different request. */
+  /** The idempotency key was already used for a different request. */
   | { readonly kind: 'token-reused' }
   /** The limit of idempotency records or sessions is reached. Nothing was changed. */
   | { readonly kind: 'overloaded' }
@@ -197,8 +213,8 @@ export type CommandResult =
   /** A cross-partition transaction holds the key. Nothing was changed. Only partitions return this. */
   | { readonly kind: 'key-held'; readonly key: Uint8Array }
   /**
-   * The key belongs to another group, which the keyspace's partition map names. Nothing was changed. Also
-   * returned for a claim that must be emulated.
+   * The key belongs to another replication group, which the keyspace's partition map names. Nothing was changed. Also
+   * returned for a claim command that the client must emulate with a range read and a commit.
    */
   | { readonly kind: 'elsewhere'; readonly message: string }
   /** The result of a leader-only command. Users see no change except in log time. */

@@ -51,5 +51,5 @@ export const APPEND = 5
 export const APPEND_WITH_TTL = 6
 export const APPEND_WITH_LEASE = 7
 
-/** Leases that one command may keep alive. */
+/** Maximum number of leases that one `keep-leases` command may renew. */
 export const KEEP_LEASES_MAX = 10_000

@@ -62,7 +62,7 @@ export function readOperations(reader: ByteReader): CommandOperation[] {
   return operations
 }
 
-/** Refuses what this version does not know. */
+/** Reads an operation's kind. Throws `UnknownCommandError` if this release does not know it. */
 export function readOperationKind(reader: ByteReader): number {
   const kind = reader.byte()
   if (kind < PUT || kind > APPEND_WITH_LEASE)

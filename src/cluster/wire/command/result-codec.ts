@@ -7,7 +7,10 @@ import { ByteWriter } from '../bytes/byte-writer.ts'
 import { readSelected, readSelectedCounts, writeSelected, writeSelectedCounts } from './claim-codec.ts'
 import type { CommandResult } from './command.ts'
 
-/** The format number of a stored result. Inside an envelope, the message format covers it. */
+/**
+ * The format number at the start of a result stored in a session. A result sent over the network omits it, because the
+ * message has its own format number.
+ */
 const RESULT_FORMAT = 1
 
 const SESSION_OPENED = 1
@@ -59,7 +62,8 @@ export function writeCommandResult(writer: ByteWriter, result: CommandResult): v
       writer.byte(result.numbers === undefined ? COMMITTED : COMMITTED_WITH_NUMBERS)
       writer.varint(result.version)
       writeFlags(writer, result.existed)
-      // There is one number for each operation, so no count is written.
+      // Write the appends' sequence numbers without a count. The list has one per operation, so the reader knows its
+      // length.
       for (const number of result.numbers ?? []) writer.varint(number)
       return
     case 'claimed':
@@ -196,7 +200,7 @@ export function readCommandResult(reader: ByteReader): CommandResult {
   }
 }
 
-/** A count, then eight flags a byte, lowest bit first. */
+/** Writes a list of booleans: its length, then eight flags per byte, lowest bit first. */
 function writeFlags(writer: ByteWriter, flags: readonly boolean[]): void {
   writer.varint(flags.length)
   for (let i = 0; i < flags.length; i += 8) {

@@ -113,8 +113,8 @@ export function checkCommand(bytes: Uint8Array, protocolVersion: number): void {
 }
 
 /**
- * A new or freshly upgraded cluster soon raises its version to the one that all members support, so a client
- * may usefully retry.
+ * Throws if the cluster's protocol version is too old for this kind of command. A retry may succeed, because a new or
+ * freshly upgraded cluster soon raises its version to the one that all members support.
  */
 function checkVersion(kind: Parameters<typeof versionOf>[0], protocolVersion: number): void {
   if (versionOf(kind) <= protocolVersion) return

@@ -5,7 +5,10 @@ import { ByteWriter } from '../bytes/byte-writer.ts'
 import type { FeedPosition } from './feed-position.ts'
 import { CHANGES } from './format.ts'
 
-/** A change's version is the index of its entry. `value` undefined for a deletion. */
+/**
+ * One change of a key, as sent to watchers. Its version is the index of the log entry that made it. `value` is
+ * undefined for a deletion.
+ */
 export interface WireChange {
   readonly key: Uint8Array
   readonly value: Uint8Array | undefined
@@ -36,7 +39,9 @@ export interface ChangesEnvelope {
 const CHANGE_OVERHEAD_BYTES = 16
 const SLAB_BYTES = 256
 
-/** The bytes that a change counts against a watch's window. Both ends use this formula. */
+/**
+ * The bytes that a change counts against a watch's flow-control window. The node and the client both use this formula.
+ */
 export const changeSizeBytes = ({ key, value }: WireChange): number =>
   key.length + (value?.length ?? 0) + CHANGE_OVERHEAD_BYTES
 
@@ -56,7 +61,7 @@ export const compareFeedPositions = (left: FeedPosition, right: FeedPosition): n
 export class ChangeBatch {
   readonly changes: readonly WireChange[]
   readonly upTo: FeedPosition
-  /** The bytes that the batch counts against a window. */
+  /** The bytes that the batch counts against a watch's flow-control window. */
   readonly sizeBytes: number
   #encoded: Uint8Array | undefined
 
@@ -114,7 +119,9 @@ export function readChanges(reader: ByteReader): ChangesEnvelope {
   return { type: 'changes', watches, batch: decodeChangeBatch(reader.bytes()) }
 }
 
-/** Errors: `protocol`, also for changes out of order or beyond `upTo`. */
+/**
+ * Decodes a batch of changes. Throws `protocol` if it is malformed, or its changes are out of order or beyond `upTo`.
+ */
 export function decodeChangeBatch(bytes: Uint8Array): ChangeBatch {
   const reader = new ByteReader(bytes, 'batch of changes')
   const upTo = { index: logIndex(reader.varint()), ordinal: reader.varint() }

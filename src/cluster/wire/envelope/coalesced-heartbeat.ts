@@ -13,15 +13,17 @@ export interface QuiescentGroup {
 /** Replaces the heartbeats of all quiescent partitions between two nodes. Since protocol version 9. */
 export type CoalescedHeartbeatEnvelope =
   /**
-   * `list` identifies the set of quiescent partitions. `quiescent` enumerates it until the receiver has
-   * acknowledged it, and is empty afterwards.
+   * One heartbeat for all idle (quiescent) partitions. `list` is an ID for the current set of those partitions.
+   * `quiescent` enumerates the set until the receiver has acknowledged that ID, and is empty afterwards.
    */
   | {
       readonly type: 'coalesced-heartbeat'
       readonly list: number
       readonly quiescent: readonly QuiescentGroup[]
     }
-  /** The list that the receiver has; 0 when it has none. */
+  /**
+   * Acknowledges a coalesced heartbeat. `list` is the ID of the set of idle partitions that the receiver knows, or 0.
+   */
   | { readonly type: 'coalesced-heartbeat-response'; readonly list: number }
 
 export function writeCoalescedHeartbeat(writer: ByteWriter, envelope: CoalescedHeartbeatEnvelope): void {

@@ -54,13 +54,18 @@ export interface WatchEnvelope {
   readonly allowedBytes: number
 }
 
-/** `own` selects the keyspace's own level. Since protocol version 5; older nodes close the connection. */
+/**
+ * A read's consistency level. `own` means the level configured for the keyspace, and needs protocol version 5; older
+ * nodes close the connection when they receive it.
+ */
 export type Consistency = 'strong' | 'eventual' | 'own'
 
 /** The requirements of a read in addition to its consistency level. Since protocol version 8. */
 export interface ReadRequirements {
   readonly isCausal: boolean
-  /** The reader's session wrote the key at this version, or at a lower one; 0 if it did not. */
+  /**
+   * For read-your-writes: an upper bound on the version at which the reader's session wrote the key; 0 if it did not.
+   */
   readonly after: number
   /** The number of replicas that must respond; 0 for the level's default. */
   readonly read: number
@@ -68,9 +73,12 @@ export interface ReadRequirements {
 
 /** The requirements of a write to a leaderless keyspace. Since protocol version 8. */
 export interface WriteRequirements {
-  /** See `ReadRequirements.after`. The write gets a higher version. */
+  /** An upper bound on the version at which this session last wrote the key. The write gets a higher version. */
   readonly after: number
-  /** The dots of the siblings that the write replaces; undefined for all siblings that the node knows. */
+  /**
+   * Identifies the concurrent values (siblings) that the write replaces, by their version vector dots. Undefined
+   * replaces all siblings that the node knows.
+   */
   readonly replaces: string | undefined
 }
 
@@ -86,7 +94,10 @@ export type Request =
       readonly acknowledge?: number
       readonly requirements?: WriteRequirements
     }
-  /** Answered by `value`. A keyspace with siblings answers by `rows`, with their dots in `next`. */
+  /**
+   * Reads one key. The response is `value`. For a keyspace that keeps concurrent values (siblings) it is `rows`, with
+   * their version vector dots in `next`.
+   */
   | {
       readonly kind: 'get'
       readonly key: Uint8Array
@@ -100,7 +111,7 @@ export type Request =
       readonly to: Uint8Array | undefined
       readonly limit: number
       readonly consistency: Consistency
-      /** The snapshot of the first page, 0 to open one. */
+      /** The ID of the read snapshot that the first page's response returned; 0 on the first page, to open one. */
       readonly snapshot: number
       /**
        * Reads in descending order; the response's `next` is then the end of the next page. Since protocol
@@ -113,14 +124,14 @@ export type Request =
       readonly isLastPage?: true
     }
   /**
-   * Answered by `rows`: the existing rows, in key-list order. `next` is the first key that was not read.
-   * Since protocol version 4; older nodes close the connection.
+   * Reads several keys. The response is `rows`: those that exist, in the order of the keys. Its `next` is the first key
+   * that was not read. Since protocol version 4; older nodes close the connection.
    */
   | {
       readonly kind: 'get-many'
       readonly keys: readonly Uint8Array[]
       readonly consistency: Consistency
-      /** The snapshot of the first response, or 0 to open one. */
+      /** The ID of the read snapshot that the first response returned; 0 in the first request, to open one. */
       readonly snapshot: number
     }
   | { readonly kind: 'end-range'; readonly snapshot: number }
@@ -138,8 +149,8 @@ export type Request =
       readonly to: Uint8Array | undefined
       readonly after: CursorPosition
       /**
-       * Bytes of changes that may be sent until a `WatchEnvelope` allows more. While half of this or more is open, one
-       * change of any size may be sent.
+       * The initial flow-control window: the bytes of changes that may be sent until a `WatchEnvelope` allows more.
+       * While at least half of it is free, one change of any size may be sent.
        */
       readonly windowBytes: number
     }
@@ -190,8 +201,8 @@ export interface BackupRequest {
   readonly kind: 'backup'
   readonly action: 'open' | 'next' | 'keep' | 'close'
   /**
-   * The snapshot id. With `open`, it is 0 for an ordinary snapshot, or 1 for a snapshot of a primary keyspace without a
-   * read point.
+   * The snapshot ID. With `open` it selects the mode instead: 0 for a snapshot with all acknowledged writes, or 1 for
+   * whatever this replica of a primary keyspace has applied, without confirmation from the leader.
    */
   readonly snapshot: number
 }
@@ -257,7 +268,7 @@ export interface MemberRequest {
 
 export type Response =
   | { readonly status: 'command'; readonly result: CommandResult }
-  /** `value` undefined and version 0 when absent. */
+  /** The response to a read of one key. For a missing key, `value` is undefined and `version` is 0. */
   | { readonly status: 'value'; readonly value: Uint8Array | undefined; readonly version: Version }
   | {
       readonly status: 'rows'

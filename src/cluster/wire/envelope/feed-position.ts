@@ -11,6 +11,9 @@ export interface FeedPosition {
 
 /** A position from which any node can resume a watch. The port's `Cursor` is its string form. */
 export interface CursorPosition extends FeedPosition {
-  /** Identifies the history that the index belongs to. A restored cluster has a new history. */
+  /**
+   * Identifies the cluster whose log the index refers to: a checksum of the cluster ID. Restoring a backup changes it,
+   * which invalidates older cursors.
+   */
   readonly history: number
 }

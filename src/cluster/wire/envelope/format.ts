@@ -36,7 +36,10 @@ export const REQUEST_LAST = REQUEST_KEYSPACE
 
 export const WATCH = 48
 export const CHANGES = 49
-/** A caller, followed by the whole envelope of its request. */
+/**
+ * The envelope kind of a forwarded request. It holds the identity of the original user, then the whole request
+ * envelope.
+ */
 export const FORWARDED_REQUEST = 50
 export const COALESCED_HEARTBEAT = 51
 export const COALESCED_HEARTBEAT_RESPONSE = 52

@@ -124,7 +124,9 @@ function writeHead(writer: ByteWriter, kind: number, envelope: ResponseEnvelope)
   writer.varint(envelope.id)
 }
 
-/** Never renumbered: nodes of different versions talk to each other. */
+/**
+ * The wire numbers of the error codes. They must never change, because nodes of different versions talk to each other.
+ */
 const ERROR_CODE_NUMBERS: Readonly<Record<ErrorCode, number>> = {
   aborted: 1,
   closed: 2,

@@ -2,7 +2,7 @@ import { text, utf8 } from '../../../foundation/bytes.ts'
 import { DureError } from '../../../foundation/errors.ts'
 import type { Greeting, Hello, Refusal } from '../../../runtime/node/framing.ts'
 
-/** Never changes, so that a peer of any version can recognize Dure. */
+/** The bytes that start every greeting. They never change, so that a peer of any version can recognize Dure. */
 const MAGIC = utf8('DURE')
 const KIND_HELLO = 1
 const KIND_REFUSAL = 2
@@ -22,6 +22,8 @@ const REFUSAL_MESSAGE_BYTES_MAX = 512
 export const GREETING_BYTES_MAX = 1024
 
 /**
+ * Encodes the first message of a connection, which is a hello or a refusal:
+ *
  * ```
  * hello    'DURE' 1 versionMin:u16 versionMax:u16 nodeId:u16 expectedNodeId:u16 length:u8 clusterId length:u8 token
  * refusal  'DURE' 2 reason:u8 length:u16 message

@@ -19,7 +19,7 @@ export interface AdminOperation {
 /** Only `true` and `{ user }` allow a request. `user` is the name for the audit record. */
 export type AdminDecision = boolean | { readonly user: string } | null | undefined
 
-/** A change that was allowed, after it has ended. */
+/** The audit record of an authorized request that changes data. It is produced after the request has finished. */
 export interface AdminAuditRecord {
   readonly operation: AdminOperation
   /** The name that `authorize` returned. */

@@ -67,7 +67,7 @@ export function adminServer<Native>(dure: Dure, options: AdminOptions<Native>): 
       await onAudit?.(change, native)
       return true
     }
-    // If the hook fails, the record goes to the logger instead.
+    // Pass the audit record to `onAudit`. If there is no such hook or it fails, log the record instead.
     if (onAudit !== undefined && (await callHook(context, { hook: 'onAudit', where: WHERE }, record))) return
     const { operation, details, status, user } = change
     const who = user === undefined ? 'an unnamed user' : JSON.stringify(user)
@@ -140,7 +140,10 @@ function namesUser(decision: unknown): decision is { readonly user: string } {
   return typeof user === 'string' && user !== ''
 }
 
-/** A parser or decompression may have changed the body, so these headers no longer describe it. */
+/**
+ * Headers that are dropped from the request. The framework may have parsed or decompressed the body, so they no longer
+ * describe it.
+ */
 const FRAMING_HEADERS = ['content-length', 'transfer-encoding']
 /**
  * The `Request` constructor rejects these methods, so they are replaced with PATCH. No route handles any of them or

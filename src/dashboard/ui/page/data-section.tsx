@@ -9,7 +9,7 @@ import { hasNodes } from './state.ts'
 
 const tabs = { Keys, Keyspaces, Locks, Databases }
 
-/** `#/data/keys`, `#/data/keyspaces`, `#/data/locks` and `#/data/databases`. */
+/** The Data section, with the pages `#/data/keys`, `#/data/keyspaces`, `#/data/locks` and `#/data/databases`. */
 export function DataSection({ path: [segment = 'keys'] }: SectionProps) {
   const names = (Object.keys(tabs) as (keyof typeof tabs)[]).filter(
     (name) => hasNodes.value || name !== 'Keyspaces',

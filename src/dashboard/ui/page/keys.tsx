@@ -12,9 +12,12 @@ import { useRoute } from './use-polled.ts'
 
 const PAGE_SIZE = 50
 const EACH_SECOND = { intervalMs: 1_000 } as const
-/** The keyspace menu is refreshed rarely, because it is usually closed. Hovering or focusing it also refreshes it. */
+/**
+ * The polling interval for the keyspace menu. It is long because the menu is usually closed; hovering or focusing it
+ * also refreshes it.
+ */
 const MENU_INTERVAL_MS = 10_000
-/** Debounces the prefix input. */
+/** The debounce delay of the key prefix input. */
 const TYPING_MS = 200
 
 interface Page {
@@ -102,7 +105,8 @@ function KeysOf({ items, readNames }: KeysOfProps) {
 }
 
 /**
- * The commit index at the selected time, if this keyspace's versions are comparable with it, and a note for the user.
+ * Returns the cluster's commit index at the time selected on the timeline, and an explanatory note for the user. The
+ * index is omitted unless this keyspace's versions are indexes of the same log (`isInLog`).
  */
 function chosenIndex(isInLog: boolean): { readonly index?: number; readonly note?: string } {
   if (selectedAt.value === undefined) return {}
@@ -296,8 +300,8 @@ function useKeys(
     const timer = setTimeout(() => setPrefix(typed), TYPING_MS)
     return () => clearTimeout(timer)
   }, [typed])
-  // Read strongly for the past, because a lagging node may still have a value that was replaced before the selected
-  // time.
+  // Use a strong read when a past time is selected, because a lagging node may still have a value that was replaced
+  // before that time.
   const consistency = isPast ? 'strong' : 'eventual'
   const query = { keyspace, limit: String(PAGE_SIZE), consistency, prefix: prefix || undefined }
   const { found, error, question } = useRoute<Page>('/v1/range', query, { ...EACH_SECOND, isInLog })

@@ -16,7 +16,7 @@ export interface Lane {
   readonly wrong?: Series
   readonly color: 'ok' | 'wrong' | 'unknown' | 'fault'
   readonly format: (value: number) => string
-  /** How long a sample remains valid. */
+  /** How long the chart keeps showing a sample's value when no newer sample follows. */
   readonly holdMs: number
   /** Show the lane even if all its values are zero. */
   readonly isAlways?: boolean
@@ -77,7 +77,7 @@ const styles: Readonly<
   silent: { color: 'fault', strength: 0.4 },
 }
 
-/** Roles whose bars get no label. */
+/** The node roles whose bars on the timeline are drawn without a text label. */
 const usual: readonly Role[] = ['follower', 'candidate', 'starting']
 
 function drawNode(surface: Surface, history: NodeHistory, top: number, range: TimeRange): void {

@@ -103,15 +103,17 @@ const span = (ms: number): string =>
     : `${Math.round(ms / 60_000)}${messages.value.units.minutes}`
 
 /**
- * How long samples remain valid. Node statistics arrive every second. Blocks are sampled every few seconds, or once a
- * minute if there are very many.
+ * How long the charts keep showing a sample when no newer one follows. Node statistics arrive every second. Statistics
+ * of building blocks, such as queues, are sampled every few seconds, or once a minute if there are very many.
  */
 const [SECOND_HOLDS_MS, BLOCKS_HOLD_MS] = [4_000, 65_000]
 
 /** The verdicts of tests and chaos runs. */
 const verdicts = signal<readonly VerdictRecord[]>([])
 
-/** A lane whose values are all zero is not drawn, only named in a sentence. */
+/**
+ * Whether a metric's chart row (lane) is hidden because all its values are zero. Such lanes are only listed by name.
+ */
 const isQuiet = ({ isAlways, series }: Lane): boolean =>
   isAlways !== true && series.values.every((value) => value === 0)
 

@@ -18,7 +18,7 @@ export function setLanguage(chosen: Language): void {
   try {
     localStorage.setItem(KEY, chosen)
   } catch {
-    // Without storage, the choice lasts only for this page.
+    // Ignore the error. Without `localStorage`, the chosen language lasts only until the page is reloaded.
   }
 }
 

@@ -15,7 +15,7 @@ import { condition, dashboardState, hasNodes, lostSince, now } from './state.ts'
 
 const text = localized(overviewMessages)
 const QUERY = { limit: '100' }
-/** These lists count many rows, so they are polled less often than a single page. */
+/** The overview's polling interval. Its requests count many rows, so it polls less often than the other pages. */
 const INTERVAL_MS = 5_000
 const SHOWN_AT_FIRST = 12
 
@@ -118,7 +118,10 @@ function Totals({
   )
 }
 
-/** `isCertain` is false if something could not be read, and then the page does not say that all is well. */
+/**
+ * Lists what needs an operator's attention. `isCertain` is false if some data could not be read; the page then does not
+ * claim that everything is healthy.
+ */
 function Attention({ blocks, isCertain }: { readonly blocks: Blocks; readonly isCertain: boolean }) {
   const [isWhole, setWhole] = useState(false)
   const findings = findingsOf(blocks, now.value)

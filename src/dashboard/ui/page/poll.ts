@@ -13,8 +13,8 @@ export interface PollOptions<Result> {
 export interface Poll<Result> {
   pollNow(): void
   /**
-   * Shortens the current delay to `pauseMs` if it is much longer. A tab that is on standby, while another tab polls
-   * at this rate, keeps waiting.
+   * Shortens the wait before the next poll to `pauseMs` if it is currently much longer. If another browser tab is doing
+   * the polling at this rate, this tab keeps waiting for its responses.
    */
   shortenPause(pauseMs: number): void
   /** Delivers a response that arrived another way, and broadcasts it. This postpones the requests of all tabs. */
@@ -22,7 +22,10 @@ export interface Poll<Result> {
   stop(): void
 }
 
-/** A tab on standby gives the tab that polled last at least this much of a head start. */
+/**
+ * A browser tab that relies on another tab's polling waits at least this much longer before it polls itself, so that
+ * the other tab goes first.
+ */
 const PRECEDENCE_MS = 500
 
 /**

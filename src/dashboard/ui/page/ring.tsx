@@ -10,7 +10,9 @@ const SIZE = { x: 420, y: 344 } as const
 const CENTER = { x: SIZE.x / 2, y: 168 } as const
 const RADIUS = 122
 const NODE_RADIUS = 26
-/** A shorter line is treated as accidental. */
+/**
+ * The minimum length of a line that the user drags to partition the network. A shorter drag is ignored as accidental.
+ */
 const CUT_LENGTH_MIN = 60
 
 /** Draws the nodes and their connections. Dragging a line across them partitions the network there. */

@@ -22,7 +22,10 @@ import { now } from './state.ts'
 
 const text = localized(scheduleMessages)
 
-/** `#/schedules` for those stored in queues, and `#/schedules/declared` for those of `dure.schedule`. */
+/**
+ * The Schedules section: `#/schedules` lists the schedules stored in queues, and `#/schedules/declared` those declared
+ * with `dure.schedule`.
+ */
 export function SchedulesSection({ path: [kind] }: SectionProps) {
   if (kind !== undefined && kind !== 'declared') return <NotFound />
   const { kinds, stored, declared } = text.value
@@ -41,7 +44,9 @@ export function SchedulesSection({ path: [kind] }: SectionProps) {
   )
 }
 
-/** An occurrence is late only after this long, because the list is a few seconds old. */
+/**
+ * A scheduled run is shown as late only this long after its due time, because the displayed list is a few seconds old.
+ */
 const DUE_MS = 10_000
 
 function Next({ ms }: { readonly ms: number | undefined }) {

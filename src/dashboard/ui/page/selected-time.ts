@@ -6,7 +6,10 @@ import { windowFor } from '../view/series.ts'
 import { address, replaceAddress } from './shell/location.ts'
 import { histories, now, selectedAt } from './state.ts'
 
-/** The time range when a time was selected. The axis stays frozen until the dashboard is live again. */
+/**
+ * The timeline's visible range at the moment the user selected a time. The axis stays there until the view is live
+ * again.
+ */
 const frozen = signal<TimeRange | undefined>(undefined)
 /** The time under the pointer. */
 export const pointed = signal<number | undefined>(undefined)

@@ -11,7 +11,7 @@ const INTERVAL_MS = 500
 /** The polling interval of a dashboard that a node serves. The node itself polls the other members once a second. */
 const NODE_INTERVAL_MS = 1_000
 const TIMEOUT_MS = 4_000
-/** The server counts as lost only after this long, so that one late response raises no alarm. */
+/** The dashboard reports the server as unreachable only after this long, so that one late response raises no alarm. */
 const LOST_AFTER_MS = 2_000
 
 const token = document.querySelector<HTMLMetaElement>('meta[name=dure-token]')?.content ?? ''
@@ -73,7 +73,10 @@ function followStream(after: number): void {
   })
 }
 
-/** An update must continue exactly from this tab's round. A restarted server numbers its rounds from the start. */
+/**
+ * Whether a state update starts exactly at the last polling round that this tab has. It must also come from the same
+ * server process, because a restarted server numbers its rounds from the start.
+ */
 const fits = ({ after, news }: StateUpdate): boolean =>
   dashboardState.value === undefined
     ? after === 0
@@ -110,7 +113,7 @@ interface GetOptions {
 /** The user is not authenticated or not authorized. */
 export class Forbidden extends Error {}
 
-/** Errors carry the server's message. */
+/** Sends a GET request and returns its JSON body. Rejects with the server's error message. */
 export async function get<Body>(
   path: string,
   query: Query,
@@ -126,7 +129,10 @@ export async function get<Body>(
   return response.json()
 }
 
-/** Resolves to a note for the user, or null. Errors carry the server's message. */
+/**
+ * Sends a button's action to the server. Resolves to a note for the user or null, and rejects with the server's error
+ * message.
+ */
 export async function act(action: Action): Promise<string | null> {
   const response = await change('/v1/dashboard/actions', 'POST', JSON.stringify(action), {
     'content-type': 'application/json',

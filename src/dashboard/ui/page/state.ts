@@ -14,7 +14,7 @@ export const histories = signal<readonly NodeHistory[]>([])
 export const now = signal(0)
 /** When the server stopped responding, by its own clock. */
 export const lostSince = signal<number | undefined>(undefined)
-/** Why the server no longer serves this user. */
+/** The server's message if it has refused this user access; undefined otherwise. */
 export const refusal = signal<string | undefined>(undefined)
 /** The selected time, or undefined for live. It is mirrored in the URL. */
 export const selectedAt = signal<number | undefined>(undefined)
@@ -32,7 +32,10 @@ const outage = computed(() =>
 )
 
 const voters = computed(() => dashboardState.value?.voters ?? [])
-/** False for a store on PostgreSQL or etcd, and for a console that is mounted in an application. */
+/**
+ * Whether there are Dure nodes to show. False for a store on PostgreSQL or etcd, and for a console that is mounted in
+ * an application.
+ */
 export const hasNodes = computed(() => consoleInfo.value?.has_cluster ?? false)
 export const condition = computed(() => ({
   ...conditionOf(moments.value, voters.value, messages.value, outage.value),

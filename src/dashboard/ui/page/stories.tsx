@@ -8,7 +8,10 @@ import { get } from './server.ts'
 import { dashboardState } from './state.ts'
 import { StoryDiagram } from './story-diagram.tsx'
 
-/** Generous, because the server starts a thread for the simulation, which is slow on a busy machine. */
+/**
+ * The timeout for loading a simulation. It is long because the server starts a thread for it, which is slow on a busy
+ * machine.
+ */
 const TIMEOUT_MS = 30_000
 const STEP_MS = 2_500
 

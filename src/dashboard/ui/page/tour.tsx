@@ -178,7 +178,7 @@ async function does(action: ButtonAction): Promise<readonly Answer[]> {
   return []
 }
 
-/** Without `node`, the write goes to the cluster as a whole. */
+/** Makes the tour's test write through the given node, or through any node of the cluster if `node` is omitted. */
 async function write(node?: number): Promise<Answer> {
   const said = await run({
     command: 'put',

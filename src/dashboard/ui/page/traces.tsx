@@ -15,7 +15,7 @@ const LIMIT = 30
 /** With a selected time, only traces that started within this long before it are shown. */
 const BEFORE_MS = 60_000
 
-/** `#/traces`, and `#/traces/ID` for one trace. */
+/** The Traces section: `#/traces` lists traces, and `#/traces/ID` shows one. */
 export function TracesSection({ path: [id] }: SectionProps) {
   const title = shellText.value.sections.traces
   return id === undefined ? (
@@ -31,7 +31,7 @@ export function TracesSection({ path: [id] }: SectionProps) {
   )
 }
 
-/** Lists traces with their findings: by default failed ones first, then the slowest. */
+/** Lists traces, each with its diagnosis (finding). By default failed traces come first, then the slowest. */
 export function Traces() {
   const [order, setOrder] = useState<TraceOrder>('worst')
   const opening = useExpansion()

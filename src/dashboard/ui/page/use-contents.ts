@@ -20,7 +20,10 @@ export interface PolledContents<Kind extends ContentsKind> {
   readonly more: () => void
   /** When the leader read the list. Undefined for a live list. */
   readonly readAtMs?: number | undefined
-  /** True if these dead letters or steps were not recorded for the selected time, so the live ones are shown. */
+  /**
+   * True if a past time is selected but this list (dead letters or saga steps) was not recorded for it, so its current
+   * contents are shown instead.
+   */
   readonly isPresentInstead?: boolean
 }
 
@@ -33,8 +36,9 @@ interface Past<Kind extends ContentsKind> {
 }
 
 /**
- * Polls the items of one kind while they are visible: the first hundred, and more on request. The kinds that the
- * timeline keeps, and the audit log, follow the selected time.
+ * Polls a list of the store's contents, such as locks or queues, while it is visible: the first hundred items, and more
+ * on request. If the user selects a past time, lists that the nodes record in their timeline, and the audit log, are
+ * shown as of that time.
  */
 export function useContents<Kind extends ContentsKind>(
   kind: Kind,
@@ -63,7 +67,8 @@ export function useContents<Kind extends ContentsKind>(
   } = usePolled(query, load, { intervalMs, revision: changes.value + revision, isInLog: true })
   const more = (): void => setCount(count + 1)
   const isPresentInstead = at !== undefined && answered === query && found !== undefined && 'pages' in found
-  // A response is kept until the next arrives. Meanwhile, live data must not be shown as past data.
+  // When a past time is selected, use only a response with a recorded list. The previous, live response is kept until
+  // the next one arrives, and must not be shown as past data.
   if (at !== undefined && !isPresentInstead) {
     const list = found && 'list' in found ? found.list : undefined
     const problem = list === null ? messages.value.contents.notKept : error

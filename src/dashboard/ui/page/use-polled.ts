@@ -7,13 +7,17 @@ import { isLogQuiet, logEnds } from './writes.ts'
 
 const INTERVAL_MS = 2_500
 /**
- * A dashboard that a node serves polls half as often, because the node bears the cost.
+ * Multiplies the polling interval of a dashboard that a node serves, because the node itself bears the cost of the
+ * polls.
  */
 const NODE_INTERVAL_FACTOR = 2
 /** The delay between polls is at least this multiple of the response time, so slow queries run less often. */
 const PAUSE_FACTOR = 10
 const PAUSE_MS_MAX = 10_000
-/** The delay while nothing is written. Time alone changes some lists, for example when a job becomes due. */
+/**
+ * The delay between polls while the cluster has no writes. Polling continues because time alone changes some lists, for
+ * example when a job becomes due.
+ */
 const QUIET_PAUSE_MS = 15_000
 
 export interface Polled<Result> {
@@ -25,7 +29,7 @@ export interface Polled<Result> {
 
 export interface PolledOptions {
   readonly intervalMs?: number | undefined
-  /** Changing it triggers an immediate poll. */
+  /** A counter that the caller changes to trigger an immediate poll. */
   readonly revision?: number
   /** The result depends only on rows in the cluster's log, so it is polled rarely while nothing is written. */
   readonly isInLog?: boolean
@@ -67,7 +71,8 @@ export function usePolled<Result>(
           ...(before.question === question ? before : { found: undefined, question }),
           error: error.message,
         }))
-        // Stop, because each refusal adds an audit record and a dashboard may stay open for days.
+        // Stop polling when access is denied. Each denied request adds an audit record, and a dashboard may stay open
+        // for days.
         if (error instanceof Forbidden) stop()
       },
     })

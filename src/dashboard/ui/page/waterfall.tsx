@@ -61,7 +61,7 @@ export function Waterfall({ id }: { readonly id: string }) {
 
 interface SpanRowProps extends NestedSpan {
   readonly isNewService: boolean
-  /** Whether the trace's finding is about this span. */
+  /** Whether this is the span that the trace's diagnosis (its finding) points to. */
   readonly isFound: boolean
   /** The offset and the width, as fractions of the whole trace. */
   readonly left: number

@@ -1,7 +1,10 @@
 import { computed, effect } from '@preact/signals'
 import { hasNodes, histories, lostSince } from './state.ts'
 
-/** Nodes report their logs once a second, so a shorter gap does not mean that writes have stopped. */
+/**
+ * The cluster counts as idle once its logs have not changed for this long. Nodes report only once a second, so a
+ * shorter gap does not mean that writes have stopped.
+ */
 const QUIET_AFTER_MS = 1_500
 
 /** Changes whenever any node appends or applies an entry, and when a node or the server goes up or down. */
@@ -23,8 +26,8 @@ effect(() => {
 })
 
 /**
- * Whether a response of this age was read after the last write. Always false on PostgreSQL or etcd, where writes are
- * not observed.
+ * Whether the cluster has had no writes since a response that is `ageMs` old was read. Always false on PostgreSQL or
+ * etcd, where the dashboard cannot observe writes.
  */
 export const isLogQuiet = (ageMs: number): boolean =>
   hasNodes.value && lostSince.value === undefined && performance.now() - ageMs - changedAt > QUIET_AFTER_MS

@@ -29,7 +29,7 @@ function decode(segment: string): string {
 export const href = (path: readonly string[], query: Query = {}): string =>
   `#/${path.map(encodeURIComponent).join('/')}${searchOf(query).replaceAll('%3A', ':')}`
 
-/** `?a=1`, without the undefined entries, or an empty string. */
+/** Builds a query string such as `?a=1`, omitting undefined entries. Returns '' if none remain. */
 export function searchOf(query: Query): string {
   const given = Object.entries(query).filter((entry): entry is [string, string] => entry[1] !== undefined)
   return given.length === 0 ? '' : `?${new URLSearchParams(given)}`

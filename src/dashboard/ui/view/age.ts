@@ -1,6 +1,8 @@
 import type { Messages } from './messages/en.ts'
 
-/** `12 s`, `2 min 14 s`, `1 h 3 min`: whole units, so that it does not flicker. */
+/**
+ * Formats a duration as `12 s`, `2 min 14 s` or `1 h 3 min`. It uses whole units, so that the text does not flicker.
+ */
 export function age(ms: number, { hours, minutes, seconds }: Messages['units']): string {
   const all = Math.max(0, Math.floor(ms / 1_000))
   if (all < 60) return `${all}${seconds}`

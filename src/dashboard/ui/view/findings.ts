@@ -4,7 +4,7 @@ import type { DeclaredSchedule } from '../../../server/api/schedule-routes.ts'
 import type { TopicSummary } from '../../../server/api/topic-routes.ts'
 import { href } from './address.ts'
 
-/** Work that has been ready for this long counts as a backlog. */
+/** Work that has been ready to run for this long is reported as a backlog on the overview page. */
 const LATE_MS = 60_000
 
 /** Something on the overview that needs an operator's attention. */
@@ -35,7 +35,7 @@ export interface Blocks {
   readonly schedules: readonly DeclaredSchedule[]
 }
 
-/** Failures first, the largest on top, and then backlogs, the oldest on top. */
+/** Lists the problems to show on the overview page: failures first, largest on top, then backlogs, oldest on top. */
 export function findingsOf({ queues, sagas, topics, schedules }: Blocks, nowMs: number): Finding[] {
   const all = [
     ...queues.flatMap(ofQueue),

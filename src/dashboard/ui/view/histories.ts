@@ -63,8 +63,9 @@ export function applyState(
 }
 
 /**
- * Keeps the recent facts and those in the shown range, and drops those in between, because a user may view one moment
- * for days. It also keeps the last fact before each range, which gives the state at its start.
+ * Prunes a node's timeline: keeps the recent entries and those in the displayed time range, and drops those in between,
+ * because a user may view one past moment for days. It also keeps the last entry before each range, which gives the
+ * state at its start.
  */
 function kept<Fact extends { readonly at_ms: number }>(
   facts: readonly Fact[],
@@ -79,7 +80,7 @@ function kept<Fact extends { readonly at_ms: number }>(
     : [...facts.slice(first, end), ...facts.slice(recent)]
 }
 
-/** The index of the last fact at or before `atMs`, or -1. */
+/** The index of the last timeline entry at or before `atMs`, or -1 if there is none. */
 function lastIndexAt(facts: readonly { readonly at_ms: number }[], atMs: number): number {
   let [low, high] = [0, facts.length]
   while (low < high) {

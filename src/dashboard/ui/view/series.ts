@@ -9,10 +9,16 @@ export interface Series {
   readonly values: readonly number[]
 }
 
-/** The series does not wait for a node that has reported nothing for this long. */
+/**
+ * Charts end at the last second that all nodes have reported, but ignore a node that has reported nothing for this
+ * long.
+ */
 const LATE_MS = 5_000
 
-/** How long a node's sample remains valid. It exceeds a second, because the nodes' seconds are not aligned. */
+/**
+ * How long a node's per-second sample still counts towards the cluster's totals. It exceeds a second, because nodes
+ * take their samples at different instants.
+ */
 const HOLD_MS = 1_900
 
 interface Second {
@@ -59,7 +65,10 @@ export function secondSeries(histories: readonly NodeHistory[], { from, to }: Ti
   }
 }
 
-/** The samples of successive leaders, merged in time order. */
+/**
+ * A time series of a statistic about building blocks, such as queues. Only leaders take these samples, so those of
+ * successive leaders are merged in time order.
+ */
 export function blockSeries(
   histories: readonly NodeHistory[],
   name: Exclude<keyof BlockStatistics, 'at_ms'>,

@@ -15,7 +15,10 @@ interface Way {
   readonly to: GridPosition
 }
 
-/** A call to the next column is drawn directly. Any other would cross boxes, so it gets its own lane below all rows. */
+/**
+ * Computes the arrows of the service graph. An arrow to the next column is drawn directly. Any other would cross
+ * service boxes, so it is routed along its own horizontal track below all rows.
+ */
 export function arrowsOf(ways: readonly Way[]): {
   readonly shapes: readonly ArrowShape[]
   readonly height: number
@@ -36,7 +39,7 @@ function direct({ from, to }: Way): ArrowShape {
   const x = (right(from) + left(to)) / 2
   return {
     path: `M${right(from)} ${y1}C${x} ${y1} ${x} ${y2} ${left(to)} ${y2}${head(1)}`,
-    // Closer to the end, so that the labels of two crossing arrows do not overlap.
+    // Put the label closer to the arrowhead than the middle, so that the labels of two crossing arrows do not overlap.
     label: { x, y: y1 + 0.62 * (y2 - y1) - 6 },
   }
 }

@@ -11,9 +11,12 @@ interface RemovedReplicaCleanerDependencies extends VotersDependencies {
 }
 
 interface Removal {
-  /** The replica's log state at the removal. It changes only if the replica becomes a member again. */
+  /**
+   * The removed replica's commit index and last log index when its removal was confirmed. They change only if the
+   * replica becomes a member again.
+   */
   readonly logState: string
-  /** An entry at which all members knew of the removal. */
+  /** A log index at which every remaining member of the partition had applied the removal of this replica. */
   readonly index: number
 }
 

@@ -8,11 +8,17 @@ import type { OpenRequests } from '../../group/requests/open-requests.ts'
 import type { HostedGroups } from '../../host/hosted-groups.ts'
 import { nextMembership } from './next-membership.ts'
 
-/** A node that has returned must be healthy for this many polls before it leads again. */
+/**
+ * A partition's preferred leader that recovers from a failure must be healthy for this many polls in a row before
+ * leadership is transferred back to it.
+ */
 const HEALTHY_POLLS_MIN = 10
-/** How many entries the next leader may lag. It catches up on that many without a noticeable delay. */
+/**
+ * Maximum number of log entries by which a follower may lag and still be given leadership. It catches up on that many
+ * without a noticeable delay.
+ */
 const LAG_MAX = 100
-/** A change that has not taken effect after this time is requested again. */
+/** A membership change of a partition that has not taken effect after this time is requested again. */
 const CHANGE_MS_MAX = 5_000
 
 export interface ReplicaReconcilerDependencies {
@@ -24,16 +30,17 @@ export interface ReplicaReconcilerDependencies {
 }
 
 /**
- * On each partition's leader: moves the partition to the nodes that the map names, then transfers leadership to the
- * first of them once it has been healthy for a while. Only the map defines the target, so this converges.
+ * Runs on each partition's leader. Moves the partition's replicas to the nodes that the partition map lists, then
+ * transfers leadership to the first of them once it has been healthy for a while. Only the map defines the target, so
+ * this converges.
  */
 export class ReplicaReconciler {
   readonly #dependencies: ReplicaReconcilerDependencies
   /** The number of polls for which each partition's preferred leader has been healthy. */
   #healthyPolls: ReadonlyMap<GroupId, number> = new Map()
   /**
-   * Each partition's preferred leader at the last time it led or was offered leadership. A different one means that the
-   * map has changed since.
+   * For each partition, the preferred leader (the first node in the partition map) when such a node last led or was
+   * offered leadership. If the map now names another node, the map has changed since.
    */
   readonly #offered = new Map<GroupId, NodeId>()
   readonly #handedOver = new Map<GroupId, Term>()
@@ -79,8 +86,8 @@ export class ReplicaReconciler {
   #checkLeader(group: Group, should: NodeId, healthyPolls: Map<GroupId, number>): void {
     if (should === this.#dependencies.self || !this.#isHealthy(group.raft, should)) return
     const polls = (this.#healthyPolls.get(group.id) ?? 0) + 1
-    // If the map names a new preferred leader, transfer at once. Only a node that returns after a failure must first
-    // pass the health polls.
+    // If the partition map names a new preferred leader, transfer leadership to it at once. Only a node that recovers
+    // from a failure must first stay healthy for `HEALTHY_POLLS_MIN` polls.
     const isMove = this.#offered.get(group.id) !== should
     this.#offered.set(group.id, should)
     if (polls < HEALTHY_POLLS_MIN && !isMove) healthyPolls.set(group.id, polls)

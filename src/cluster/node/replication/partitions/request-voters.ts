@@ -21,11 +21,11 @@ export interface VotersDependencies {
 
 export interface VoterAtLeader {
   readonly node: number
-  /** Whether its log matches at least one entry of the leader's. */
+  /** Whether this voter has started replicating: its log matches at least one entry of the leader's log. */
   readonly hasBegun: boolean
 }
 
-/** A partition's voters according to its leader; undefined if no leader responds. */
+/** Asks a partition's leader for the partition's voters. The result is undefined if no leader responds. */
 export function requestVoters(
   dependencies: VotersDependencies,
   id: GroupId,
@@ -42,8 +42,8 @@ export function requestVoters(
       raft.id,
     )
   }
-  // After a move, the probable leader may not hold the partition. Each node is queried once, and a node named as the
-  // leader is queried next.
+  // If the partition has moved, the node expected to lead it may no longer host it. So each node is queried once, and
+  // if a response names the leader, that node is queried next.
   const asked = new Set([self])
   const ask = (named: NodeId | undefined): void => {
     const node = [named ?? self, ...nodesOf(id)].find(
@@ -59,7 +59,7 @@ export function requestVoters(
   ask(undefined)
 }
 
-/** Another node's view of a partition; undefined if it does not respond. */
+/** Asks another node for the status of its replica of a partition. The result is undefined if it does not respond. */
 export function requestStatus(
   { router, open }: VotersDependencies,
   node: NodeId,

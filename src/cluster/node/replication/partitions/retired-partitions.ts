@@ -9,8 +9,8 @@ import { requestVoters, type VotersDependencies } from './request-voters.ts'
 
 const POLL_INTERVAL_MS = 5_000
 /**
- * How long a parent is kept after all its successors have started, so that clients can still learn the outcomes of
- * their writes. Later retries get `unknown`.
+ * How long a split partition is kept after all the partitions that replace it have started, so that clients can still
+ * learn the outcomes of their writes to it. Later retries get the error `unknown`.
  */
 const RETENTION_MS = 15_000
 
@@ -23,13 +23,15 @@ export interface RetiredPartitionsDependencies extends VotersDependencies {
 }
 
 /**
- * Retires split partitions. A parent stays until every voter of its successors has started. Then the map marks it as
- * gone, and each node removes its data.
+ * Removes partitions that have been split. The old partition (the parent) stays until every voter of the partitions
+ * that replace it has started. Then the partition map marks it as gone, and each node removes its data.
  */
 export class RetiredPartitions {
   readonly #dependencies: RetiredPartitionsDependencies
   readonly #removed = new Set<GroupId>()
-  /** Since when each parent has been unneeded, according to this node's polls. */
+  /**
+   * For each split partition, the time since which polls have found that all partitions that replace it have started.
+   */
   #unneededMs: ReadonlyMap<GroupId, number> = new Map()
   #isPolling = false
   #isClosed = false
@@ -38,7 +40,7 @@ export class RetiredPartitions {
     this.#dependencies = dependencies
   }
 
-  /** Called when the map has changed. */
+  /** Handles a change of a partition map: removes the local data of the split partitions that it marks as gone. */
   follow(): void {
     let isSomethingLeft = false
     for (const { parents = [] } of this.#partitions) {
@@ -50,7 +52,10 @@ export class RetiredPartitions {
     if (isSomethingLeft && !this.#isPolling) this.#schedulePoll()
   }
 
-  /** The map with the unneeded parents marked as gone; undefined if there is nothing to mark. */
+  /**
+   * Returns the partition map with the split partitions that are no longer needed marked as gone, or undefined if there
+   * are none.
+   */
   withoutUnneeded(map: PartitionMap): PartitionMap | undefined {
     if (this.#unneededMs.size === 0) return undefined
     const beforeMs = this.#dependencies.runtime.clock.monotonicMs() - RETENTION_MS
@@ -88,7 +93,7 @@ export class RetiredPartitions {
     })
   }
 
-  /** Queries the leaders of all successor partitions. */
+  /** Asks the leaders of the partitions created by splits whether all their voters have started. */
   #poll(): void {
     const { runtime, wake } = this.#dependencies
     const nowMs = runtime.clock.monotonicMs()
@@ -117,7 +122,8 @@ export class RetiredPartitions {
     this.#removed.add(id)
     const group = groups.get(id)
     if (group === undefined && !isKnown(id)) return
-    // A watcher that has not reached the end of the partition's feed by now loses the remaining changes.
+    // End the partition's watches. A watcher that has not read the whole change feed by now loses the remaining
+    // changes.
     group?.watches.close(partitionGone(id))
     group?.close()
     groups.remove(id)

@@ -23,13 +23,17 @@ interface SuccessorCopiesDependencies {
   readonly system: Group
   readonly groups: HostedGroups
   readonly tableOf: (id: GroupId) => Table
-  /** Commits a map to replace the one that this node has applied. Does nothing if that one is outdated. */
+  /**
+   * Commits a new partition map in place of the one that this node has applied. Does nothing if this node's map is
+   * outdated.
+   */
   readonly propose: (keyspace: string, map: PartitionMap) => void
 }
 
 /**
- * The successor tables that this node is filling. Copying starts when a split is planned, and the parent's leader
- * applies the plan once its own copies are ready.
+ * Prepares partition splits by copying rows from the partition being split (the parent) into the tables of the new
+ * partitions. Copying starts when a split is planned. The parent's leader commits the split to the partition map once
+ * its own copies are ready.
  */
 export class SuccessorCopies {
   readonly #dependencies: SuccessorCopiesDependencies
@@ -41,7 +45,9 @@ export class SuccessorCopies {
     this.#dependencies = dependencies
   }
 
-  /** Called when the map may have new plans. */
+  /**
+   * Starts polling to copy rows for planned splits, if any partition map has one. Called when a map may have changed.
+   */
   follow(): void {
     const { runtime, system } = this.#dependencies
     const plans = () =>
@@ -57,7 +63,10 @@ export class SuccessorCopies {
     })
   }
 
-  /** The copy for a successor, started now if necessary. Undefined while readers use all of the parent's views. */
+  /**
+   * Returns the task that copies rows from `parent` into a new partition's table, and starts it if necessary. Returns
+   * undefined while the parent's table has no free read snapshot, because other readers use them all.
+   */
   of({ keyspace, map, partition: { id } }: LocatedPartition, parent: Group): SuccessorCopy | undefined {
     const running = this.#copies.get(id)
     if (running?.isCancelled === false) return running
@@ -72,7 +81,7 @@ export class SuccessorCopies {
     return copy
   }
 
-  /** Drops the copy, because the successor is hosted or gone. */
+  /** Cancels and forgets the copying of rows into a new partition, once this node hosts it or it no longer exists. */
   forget(id: GroupId): void {
     this.#copies.get(id)?.cancel()
     this.#copies.delete(id)
@@ -87,7 +96,8 @@ export class SuccessorCopies {
   #prepare(keyspace: string, map: PartitionMap, id: GroupId, successors: readonly Partition[]): void {
     const { groups, propose, tableOf } = this.#dependencies
     const parent = groups.get(id)
-    // After a restart, this node applies old maps again, whose plans it may already have completed.
+    // Skip a split whose new partitions already have data. After a restart this node replays old partition maps, which
+    // may plan splits that it has already completed.
     if (successors.some((found) => tableOf(found.id).position.index > 0)) return
     if (parent === undefined || parent.stateMachine.ownedRange.isSealed) return
     if (!parent.raft.membership.voters.includes(parent.raft.id)) return

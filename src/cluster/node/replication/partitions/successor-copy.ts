@@ -9,19 +9,22 @@ import type {
   TablePosition,
 } from '../../../storage/table/table.ts'
 
-/** Bytes read per step, which blocks the node for a few milliseconds. */
+/** Bytes of rows copied per step. A step of this size blocks the event loop for a few milliseconds. */
 const STEP_BYTES = 512 << 10
 const IDLE_MS = 20
-/** A parent that changes faster than it is copied is split anyway after this many catch-up steps. */
+/**
+ * Maximum number of steps that recopy rows changed during the copy. A partition that changes faster than it can be
+ * copied is split anyway after this many.
+ */
 const CATCH_UP_STEPS_MAX = 500
 
 interface SuccessorCopyDependencies {
   readonly runtime: Pick<Runtime, 'timer' | 'abort'>
   readonly parent: Table
-  /** A view of the parent, frozen when the copy is created. */
+  /** A read snapshot of the table of the partition being split, taken when copying starts. */
   readonly view: FrozenTable
   readonly table: Table
-  /** Whether a row belongs to the successor. */
+  /** Whether a row belongs in the new partition that is being filled. */
   readonly isOwn: (key: Uint8Array) => boolean
 }
 
@@ -32,16 +35,19 @@ interface End {
 }
 
 /**
- * Fills a successor's table while its parent keeps serving: first from a frozen view, then by recopying each row that
- * has changed since. Nothing is visible in the table, or survives a crash, until `finish` completes.
+ * Fills the table of a partition created by a split, while the old partition (the parent) keeps serving. It first
+ * copies a read snapshot of the parent, then recopies each row that has changed since. Nothing is visible in the new
+ * table, or survives a crash, until `finish` completes.
  */
 export class SuccessorCopy {
   readonly #dependencies: SuccessorCopyDependencies
   readonly #receiver: SnapshotReceiver
   readonly #stopObserving: () => void
-  /** Undefined once the view is copied. */
+  /** The rows of the parent partition's snapshot that remain to be copied; undefined once all are copied. */
   #rows: Iterator<Row> | undefined
-  /** Keys whose rows are to be copied again. */
+  /**
+   * Keys that changed in the partition being split after its snapshot was taken, so their rows must be copied again.
+   */
   readonly #changed = new Set<string>()
   #catchUpSteps = 0
   #isReady = false
@@ -62,20 +68,25 @@ export class SuccessorCopy {
     this.#step()
   }
 
-  /** Whether so little is left to copy that the parent can be sealed. */
+  /**
+   * Whether so few rows remain to be copied that the old partition can stop accepting writes (be sealed) for the split.
+   */
   get isReady(): boolean {
     return this.#isReady
   }
 
   /**
-   * Whether the copy was cancelled, or a snapshot has replaced the parent's rows. In the latter case a new copy must be
-   * started.
+   * Whether copying was cancelled, or a Raft snapshot has replaced the rows of the partition being split. In the latter
+   * case copying must start over.
    */
   get isCancelled(): boolean {
     return this.#isCancelled
   }
 
-  /** Called once the parent is sealed: installs its final rows, plus `added`. The parent is not needed afterwards. */
+  /**
+   * Completes the new partition's table: copies the last changed rows, adds the row `added`, and installs the result.
+   * Call it once the old partition is sealed (accepts no more writes). The old partition is not read afterwards.
+   */
   finish(added: Row, position: TablePosition, done: () => void): void {
     this.#stopObserving()
     const changes = [...this.#takeChanged()].filter(({ key }) => this.#dependencies.isOwn(key))

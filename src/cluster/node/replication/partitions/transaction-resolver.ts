@@ -33,14 +33,17 @@ import type { GroupStores } from './group-stores.ts'
  */
 const WAIT_MS_MAX = 500
 const REMEMBERED_MS = 60_000
-/** How long an unneeded record is kept. No request is in flight for longer. */
+/**
+ * How long the record of a finished transaction's outcome is kept for late requests. No request is in flight for
+ * longer.
+ */
 const RECORD_TTL_MS = 60 * 60_000
 const ABORTED: TransactionRecord = { state: 'aborted' }
 
 type TransactionHome = Pick<TransactionRef, 'id' | 'home'>
 type RequestOfKind<Kind> = Extract<ResolveRequest, { kind: Kind }>
 
-/** An intent with its row key and version. */
+/** An intent (a cross-partition transaction's provisional write or read lock), with the key and version of its row. */
 interface FoundIntent {
   readonly row: Uint8Array
   readonly intent: Intent
@@ -48,8 +51,9 @@ interface FoundIntent {
 }
 
 /**
- * Resolves cross-partition transactions according to the record in their home partition. Clients only say where to
- * look, so one user cannot change the outcome of another's transaction. See `cluster/client/partitions/DESIGN.md`.
+ * Commits or discards the intents (provisional writes) of cross-partition transactions, according to the outcome
+ * recorded in each transaction's home partition. Clients only say which record to read, so one user cannot change the
+ * outcome of another's transaction. See `cluster/client/partitions/DESIGN.md`.
  */
 export class TransactionResolver {
   readonly #runtime: Runtime
@@ -66,7 +70,8 @@ export class TransactionResolver {
     try {
       return { status: 'json', json: JSON.stringify(await this.#resolve(decodeResolveRequest(json))) }
     } catch (error) {
-      // An administrator can write arbitrary bytes to these rows, which must not crash the node.
+      // Report a decoding failure as an error response. An administrator can write arbitrary bytes to the rows of
+      // intents and transaction records, and that must not crash the node.
       if (!(error instanceof DureError))
         return errorResponse('invalid', `an intent or its record is malformed: ${error}`)
       if (error.code === 'invalid') return errorResponse('invalid', error.message)
@@ -91,14 +96,19 @@ export class TransactionResolver {
       await this.#endAt(group, key, place, record)
       return true
     }
-    // A commit record is deleted after its intents, and a late abort may then write an abort record in its place. So
-    // the transaction's write is certain not to have happened only if its intent is still there.
+    // Check that the intent (the provisional write) is unchanged. A missing or aborted transaction record does not
+    // prove that the write never happened: a commit record is deleted after its intents are applied, and a late abort
+    // may then write an abort record in its place.
     const now = await this.#intentOn(group, key)
     if (record !== undefined) inBackground(this.#endAt(group, key, place, record))
     return now?.version !== version
   }
 
-  /** An older writer wins at once (wound-wait), which prevents deadlocks. */
+  /**
+   * Tries to unlock a key by resolving the transaction that holds it, and returns whether the key is free. An undecided
+   * holder is aborted if it has blocked others for too long, or at once if the waiting writer is older (wound-wait,
+   * which prevents deadlocks).
+   */
   async #free({ group, key, writer }: RequestOfKind<'free'>): Promise<boolean> {
     const intent = (await this.#intentOn(group, key))?.intent
     if (intent === undefined) return true
@@ -152,8 +162,8 @@ export class TransactionResolver {
   }
 
   /**
-   * Applies a committed transaction in all its partitions. The record is kept for a while, unless the transaction's
-   * client knows the outcome.
+   * Applies a committed transaction's writes in all its partitions. The record of its outcome is then deleted if the
+   * client already knows the outcome (`isKnown`), and otherwise kept until it expires.
    */
   async #finish(
     place: TransactionHome,
@@ -165,14 +175,18 @@ export class TransactionResolver {
     const key = recordKey(place)
     const store = this.#stores.ofRecords(place.home)
     if (isKnown) {
-      // Not during a backup: a snapshot may still hold an intent whose outcome only the record shows.
+      // Delete the transaction record only if no backup is running (`pauseKey` is absent). A backup's snapshot may
+      // still hold a provisional write whose outcome only this record shows.
       const comparisons = [{ key: pauseKey, version: absent }]
       if ((await store.commit({ comparisons, operations: [{ kind: 'delete', key }] })).committed) return
     }
     await store.put(key, encodeRecord(record), { ttlMs: RECORD_TTL_MS })
   }
 
-  /** Resolves the intents with one commit per partition. Returns false if others had already resolved all of them. */
+  /**
+   * Applies or discards a transaction's intents (provisional writes), with one commit per partition. Returns false if
+   * other requests had already resolved all of them.
+   */
   async #end(
     place: TransactionHome,
     record: TransactionRecord,
@@ -212,7 +226,7 @@ export class TransactionResolver {
   }
 
   async #intentsOn(group: GroupId, keys: readonly Uint8Array[]): Promise<FoundIntent[]> {
-    // The system group holds no intents.
+    // Group 0 is the system group, which never holds intents (provisional writes of cross-partition transactions).
     if (group === 0 || !(await this.#stores.exists(group))) return []
     const rows = keys.flatMap((key) => [intentKey(key), intentKey(key, 'read')])
     const found = await this.#stores.of(group).getMany(rows, { consistency: 'strong' })
@@ -235,7 +249,10 @@ function operationsOf({ row, intent: { kind, value, ttlMs } }: FoundIntent): rea
   return [kind === 'delete' ? { kind, key } : { kind, key, value, ...(ttlMs !== undefined && { ttlMs }) }]
 }
 
-/** If the work fails, the next request that meets an intent completes it. */
+/**
+ * Runs transaction cleanup without waiting, and ignores its failure. The next request that finds one of the
+ * transaction's leftover intents (provisional writes) completes the cleanup.
+ */
 const inBackground = (work: Promise<unknown>): void => void work.catch(() => {})
 
 const isOlder = (own: TransactionRef, other: TransactionRef): boolean =>

@@ -12,13 +12,13 @@ const POLLS_MAX = 20
 const RESOLVING_MAX = 64
 
 /**
- * Resolves cross-partition transactions whose clients have failed. Reading their keys does that too, but watches should
- * not depend on a read.
+ * Periodically resolves cross-partition transactions whose clients have failed. A read of one of their keys would
+ * resolve them too, but watchers must see the writes even if no client reads the keys.
  */
 export class UnfinishedTransactions {
   readonly #groups: HostedGroups
   readonly #resolver: TransactionResolver
-  /** The number of polls in which each commit's intents were seen. */
+  /** For each unfinished transaction, the number of polls that have found its intents (provisional writes). */
   #polls: ReadonlyMap<string, number> = new Map()
   #resolving = 0
 
@@ -30,20 +30,25 @@ export class UnfinishedTransactions {
   poll(): void {
     const polls = new Map<string, number>()
     for (const { id, raft, stateMachine } of this.#groups.all) {
-      // Skip a sealed partition, because its successors have taken over its intents.
+      // Only leaders look for intents (provisional writes). A sealed partition is skipped: it has been split, and the
+      // new partitions have taken over its intents.
       if (raft.role !== 'leader' || stateMachine.ownedRange.isSealed) continue
       for (const row of stateMachine.lockedKeys?.intentsWithin(new Uint8Array(0), undefined) ?? []) {
         const name = `${id} ${storedRow(row).version}`
         const before = this.#polls.get(name) ?? 0
         polls.set(name, before + 1)
-        // Skip intents on first sight, because most transactions finish within milliseconds.
+        // Resolve a transaction only if an earlier poll also found it, because most finish by themselves within
+        // milliseconds.
         if (before > 0) this.#resolve(id, row, before >= POLLS_MAX)
       }
     }
     this.#polls = polls
   }
 
-  /** If this fails, the next poll retries. */
+  /**
+   * Tries to resolve the transaction that wrote the intent (provisional write) in `row`. If that fails, the next poll
+   * retries.
+   */
   #resolve(group: GroupId, row: Row, isOverdue: boolean): void {
     const { key, value, version } = storedRow(row)
     const intent = wellFormed(() => decodeIntent(key, value), Boolean)

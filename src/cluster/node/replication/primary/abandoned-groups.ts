@@ -26,7 +26,10 @@ interface AbandonedGroupsDependencies {
  */
 export class AbandonedGroups {
   readonly #dependencies: AbandonedGroupsDependencies
-  /** By keyspace, until the main log has the record. */
+  /**
+   * The keys found in abandoned replication groups, by keyspace, kept here until the system group has recorded them as
+   * lost writes.
+   */
   readonly #unreported = new Map<string, LostWrites>()
 
   constructor(dependencies: AbandonedGroupsDependencies) {
@@ -34,8 +37,9 @@ export class AbandonedGroups {
   }
 
   /**
-   * Call it before hosting a keyspace. True means that the keyspace is being moved back to its old group: do not host it, and ask again
-   * later. Where the new group has writes or other replicas, the old keys are recorded for `dure keyspace lost` instead.
+   * Checks whether a keyspace has data in an abandoned replication group. Call it before hosting the keyspace. True
+   * means that the keyspace is being moved back to that group: do not host it, and ask again later. If the new group
+   * has writes or other replicas, the old keys are recorded for `dure keyspace lost` instead.
    */
   reclaim(name: string, { placement, version }: PlacementRow): boolean {
     const { self, options, ask, restore } = this.#dependencies
@@ -52,7 +56,7 @@ export class AbandonedGroups {
     return true
   }
 
-  /** Reports abandoned groups. The caller runs this periodically. */
+  /** Records the keys found in abandoned replication groups as lost writes, for operators. Call it periodically. */
   report(): void {
     const { self, system, ask } = this.#dependencies
     for (const [name, lost] of [...this.#unreported]) {
@@ -65,7 +69,10 @@ export class AbandonedGroups {
     }
   }
 
-  /** The newest group before `current` that no placement names and that holds keys of the keyspace. */
+  /**
+   * Finds the newest replication group with an ID below `current` that holds keys of the keyspace but is no longer
+   * assigned to any keyspace.
+   */
   #find(name: string, current: number): RecoveredState | undefined {
     const { system, isKnown, restore } = this.#dependencies
     const { primaries } = system.stateMachine.keyspaces
@@ -89,7 +96,7 @@ function unappliedCommits({ state }: RecoveredState): CommitCommand[] {
     .filter((command) => command.kind === 'commit')
 }
 
-/** Undefined for a group without keys. */
+/** The name of the keyspace whose keys a recovered group holds; undefined if the group holds no keys. */
 function keyspaceIn(group: RecoveredState): string | undefined {
   const [row] = userRows(group)
   const key =
@@ -101,7 +108,8 @@ function keyspaceIn(group: RecoveredState): string | undefined {
 
 function keysIn(group: RecoveredState): LostWrites {
   const commits = unappliedCommits(group)
-  // Only applying a conditional commit would tell whether it took effect.
+  // Use only the unconditional commits. Whether a commit with comparisons took effect cannot be known without applying
+  // it.
   const certain = commits.filter(
     ({ comparisons, ranges }) => comparisons.length === 0 && ranges === undefined,
   )

@@ -25,7 +25,10 @@ export class AwaitedWrites {
     this.#raft = raft
   }
 
-  /** Returns the request to serve instead of `open`. */
+  /**
+   * Wraps the write request `open` so that its response is delayed until `needed` replicas have the write. The caller
+   * serves the returned request instead of `open`.
+   */
   add(needed: number, timeoutMs: number, open: OpenRequest): OpenRequest {
     open.outcomeOnTimeout = 'unknown'
     return this.#open.add((response) => {
@@ -37,7 +40,10 @@ export class AwaitedWrites {
     }, timeoutMs)
   }
 
-  /** Called when replicas may have advanced, or this node is no longer the primary. */
+  /**
+   * Responds to the waiting writes that can now be decided. Call it when replicas may have received more of the log, or
+   * when this node is no longer the primary.
+   */
   poll(): void {
     if (this.#waiting.length === 0) return
     const { role, term, progress } = this.#raft()

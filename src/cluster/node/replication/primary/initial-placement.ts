@@ -7,17 +7,27 @@ import { Placement } from '../../../../protocols/placement/placement.ts'
 import type { Group } from '../../group/group.ts'
 import { type SendRequest, writePlacement } from './write-placement.ts'
 
-/** The group IDs of primary keyspaces start here, far from those that a node starts with. */
+/**
+ * The IDs of the replication groups of primary-backup keyspaces start here, far above the IDs of a node's built-in
+ * groups.
+ */
 export const FIRST_GROUP = 0x1_0000
-/** The row with the last assigned group ID. It cannot collide, because no keyspace has an empty name. */
+/**
+ * Key of the row that stores the last assigned replication group ID. It is the placement key of the empty name, which
+ * no keyspace can have.
+ */
 const lastGroupKey = placementKey('')
 
-/** Identifies a cluster in placement rows. Rows of another history came with a backup or a recovery, and are never served. */
+/**
+ * A checksum of the cluster ID, stored in each keyspace's placement row as `history`. A row with another value came
+ * from another cluster through a restore or a recovery, and its keyspace is not served until the row is replaced.
+ */
 export const historyOf = (clusterId: string): number => checksum(utf8(clusterId))
 
 /**
- * The placement of a keyspace whose group continues in a restored or recovered cluster, on nodes that all hold the same log. The new
- * epoch has no recorded beginning, so no replica discards writes for disagreeing with a primary of the old cluster.
+ * Builds the placement (replicas, primary and epoch) of a keyspace that keeps its data in a restored or recovered
+ * cluster, on nodes that all hold the same log. No start index is recorded for the new epoch, so no replica discards
+ * writes for disagreeing with a primary of the old cluster.
  */
 export function placementInNewCluster(
   placement: PrimaryPlacement,
@@ -43,8 +53,9 @@ interface FoundingDependencies {
 }
 
 /**
- * Places new primary keyspaces, one at a time. Runs on the system group's leader; if leadership changes meanwhile, the
- * comparisons let only one commit succeed.
+ * Assigns a replication group and replica nodes to new primary-backup keyspaces, one keyspace at a time. Runs on the
+ * system group's leader. The commit is conditional, so if leadership changes meanwhile, only one leader's assignment
+ * succeeds.
  */
 export function placeNewKeyspaces(
   { system, history, options, ask, isKnown }: FoundingDependencies,
@@ -57,7 +68,8 @@ export function placeNewKeyspaces(
   const [name, settings] = entry
   const { version } = system.stateMachine.get(placementKey(name))
   const former = primaries.placementOf(name)
-  // Earlier releases recovered a node without updating this row. The node's replica is the only one left.
+  // Keep the existing replication group, with this node as its only replica. Earlier releases recovered a single node
+  // without updating the keyspace's placement row, so the row still names the old cluster.
   if (former !== undefined && members.length === 1 && isKnown(groupId(former.group))) {
     const placement = placementInNewCluster(former, { clusterId: options.clusterId, copies: members })
     return writePlacement(ask, { name, placement, version }, () => {})

@@ -5,12 +5,15 @@ import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { ChangeFeed } from '../../state-machine/change-feed.ts'
 import type { SendRequest } from './write-placement.ts'
 
-/** Limits on the lost writes that are recorded for operators. */
+/** Limits on the number and size of the writes lost in a failover that are recorded for operators. */
 export const RECORDED_MAX = 1_000
 export const RECORDED_BYTES_MAX = 512 << 10
 const WRITE_MS_MAX = 2_000
 
-/** The changes in the feed after an entry: the writes that only this replica had. */
+/**
+ * Collects the changes after log index `after` from the change feed. These are the writes that this replica had and the
+ * new primary lacks.
+ */
 export function lostWrites(feed: ChangeFeed, after: number): LostWrites {
   const writes: { key: string; value: string | null }[] = []
   let count = 0

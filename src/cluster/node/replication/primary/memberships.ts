@@ -2,7 +2,10 @@ import { type NodeId, nodeId } from '../../../../foundation/ids.ts'
 import type { PrimaryPlacement } from '../../../../ports/key-value/primary-settings.ts'
 import type { Membership } from '../../../../protocols/raft/membership.ts'
 
-/** A placement as a Raft membership: in-sync replicas are voters, and the others are learners. */
+/**
+ * Converts a keyspace's replica placement to a Raft membership: in-sync replicas are voters, and the others are
+ * learners.
+ */
 export const membershipOf = ({
   copies,
   inStep,
@@ -14,7 +17,10 @@ export const membershipOf = ({
   autoLeave: false,
 })
 
-/** A joint membership: both sets must agree until the store confirms which one applies. */
+/**
+ * The joint Raft membership used while the in-sync replica set changes to `next`. Writes need a quorum of both the old
+ * and the new set until the system group confirms which one applies.
+ */
 export const betweenSets = (placement: PrimaryPlacement, next: readonly NodeId[]): Membership => ({
   ...membershipOf({ copies: placement.copies, inStep: next }),
   votersOutgoing: placement.inStep.map(nodeId),

@@ -33,7 +33,7 @@ const WITHOUT_STORE_MS_MAX = 2_000
 
 interface PrimariesDependencies extends Omit<PrimaryReplicaDependencies, 'members' | 'self'> {
   readonly options: NodeOptions
-  /** The groups of primary keyspaces only. */
+  /** The hosted replication groups of primary-backup keyspaces. Excludes the system group and partitions. */
   readonly groups: HostedGroups
   readonly restore: (group: GroupId, voters: readonly NodeId[]) => RecoveredState
   readonly isKnown: (group: GroupId) => boolean
@@ -48,11 +48,14 @@ export class Primaries {
   readonly #replicas = new Map<string, PrimaryReplica>()
   readonly #byGroup = new Map<GroupId, PrimaryReplica>()
   readonly #abandoned: AbandonedGroups
-  /** Keyspaces that are not hosted until their placement names their old group again. */
+  /**
+   * Keyspaces that are being moved back to an abandoned replication group that holds their data. They are not hosted
+   * until their placement row names that group again.
+   */
   readonly #reclaiming = new Set<string>()
   /**
-   * The keyspaces whose replica was dropped here since the node started. A process can host a group only once, so these
-   * are not reclaimed.
+   * The keyspaces whose replica this node has dropped since it started. A process can host a replication group only
+   * once, so these are never moved back to an earlier group.
    */
   readonly #dropped = new Set<string>()
   #revision = -1
@@ -105,14 +108,16 @@ export class Primaries {
     return [...this.#replicas.values()].map(({ statistics }) => statistics)
   }
 
-  /** Why a watch cannot be opened; undefined when it can. */
+  /** The error response for a watch that starts at key `from`; undefined if the watch is allowed. */
   refusesWatch(from: Uint8Array): ErrorResponse | undefined {
     const name = this.#map.nameOf(from)
     if (name === undefined) return undefined
     return errorResponse('unsupported', unsupported(name, 'cannot be watched').message)
   }
 
-  /** Runs the groups, and applies changes of the map. */
+  /**
+   * Runs one iteration of each hosted replication group, and applies changes to the keyspaces' settings and placements.
+   */
   runIteration(): void {
     this.#dependencies.groups.runIteration()
     if (this.#isClosed || this.#revision === this.#map.revision) return
@@ -161,7 +166,10 @@ export class Primaries {
     else this.#replicaOf(name, settings, row)
   }
 
-  /** The placement no longer names this replica's group, so a write that it acknowledged would be gone after a restart. */
+  /**
+   * Stops hosting a replica whose replication group is no longer assigned to the keyspace. A restart would not reopen
+   * that group, so any write that it acknowledged from now on would be lost.
+   */
   #drop(name: string, replica: PrimaryReplica): void {
     const { group } = replica
     replica.close()

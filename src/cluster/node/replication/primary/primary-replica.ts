@@ -27,7 +27,7 @@ import { type SendRequest, writePlacement } from './write-placement.ts'
 
 /** A replica that has been silent for this long no longer blocks writes. */
 const SILENT_MS_MAX = 1_000
-/** The number of epochs whose start positions the store keeps. */
+/** For how many recent epochs (terms of a primary) the placement row records the starting log index. */
 const BEGINNINGS_MAX = 64
 /** With `acknowledge: 1`, a replica that lags by at most this many entries counts as caught up. */
 const LAG_ENTRIES_MAX = 1_000
@@ -36,7 +36,7 @@ export interface PrimaryReplicaDependencies extends CreateGroupDependencies {
   readonly options: NodeOptions
   readonly self: NodeId
   readonly groups: HostedGroups
-  /** The group that holds the map. */
+  /** The system group, which stores each keyspace's settings and replica placement. */
   readonly system: Group
   readonly members: () => readonly NodeId[]
   readonly ask: SendRequest
@@ -57,7 +57,7 @@ export interface PrimaryReplicaStatistics {
   }[]
 }
 
-/** All keys of the keyspace, and no others. */
+/** The key range that contains exactly the keys of the keyspace `name`. */
 export function ownedRangeOf(name: string): OwnedKeyRange {
   const { from: first, to: end } = prefixRange(utf8(`${name}\0`))
   const reason = `the request to the log of the keyspace ${name} includes keys outside that keyspace: send it to the cluster`
@@ -90,14 +90,16 @@ export class PrimaryReplica {
   #members = ''
   /** Whether a placement write to the system group is in flight. */
   #isWriting = false
-  /** The proposed in-sync set, and the version of the placement row that it is to replace. */
+  /**
+   * The pending change of the in-sync replica set: the proposed set, and the version of the placement row to replace.
+   */
   #change: { readonly inStep: readonly NodeId[]; readonly version: Version } | undefined
   /**
    * With `acknowledge: 1`: the last epoch for which this replica's log was found to agree with the primary's, or was
    * resynchronized.
    */
   #checkedEpoch = 0
-  /** After discarding its rows, the replica does not vote until it has reached this index. */
+  /** A replica that has discarded its data to resynchronize does not vote until its log has reached this index. */
   #nonVotingUntil = 0
   #isUnreachable = false
   #isClosed = false
@@ -130,7 +132,10 @@ export class PrimaryReplica {
     return this.#group
   }
 
-  /** False once this node has handed over its replica, which then receives no more writes and must not serve reads. */
+  /**
+   * Whether the keyspace is still assigned to this node. If not, this replica receives no more writes and must not
+   * serve reads.
+   */
   get isPlaced(): boolean {
     const { copies, inStep } = this.#row.placement
     return copies.includes(this.#dependencies.self) || inStep.includes(this.#dependencies.self)
@@ -176,7 +181,7 @@ export class PrimaryReplica {
     this.#dependencies.wake()
   }
 
-  /** Stops the group, and any resynchronization that would host it again. */
+  /** Stops the replica's Raft group, and prevents a running resynchronization from starting it again. */
   close(): void {
     this.#isClosed = true
     this.#group.close()
@@ -189,7 +194,10 @@ export class PrimaryReplica {
     this.#group.receive(message)
   }
 
-  /** Called when the placement row may have changed. */
+  /**
+   * Applies the keyspace's latest placement row (its epoch, primary and replicas). Called whenever the row may have
+   * changed.
+   */
   follow(row: PlacementRow): void {
     this.#row = row
     if (this.#isUnreachable) return
@@ -197,7 +205,7 @@ export class PrimaryReplica {
     const { epoch } = row.placement
     if (raft.role === 'leader') {
       if (epoch > raft.term) this.#group.appoint({ type: 'resign' })
-      // The local map does not reflect this primary's latest placement write yet.
+      // Ignore a stale row: this node has not yet applied this primary's latest write to the placement row.
       else if (epoch < raft.term || row.version === this.#change?.version) return
     }
     this.#change = undefined
@@ -205,7 +213,7 @@ export class PrimaryReplica {
     this.#setMembers(membershipOf(row.placement))
   }
 
-  /** Called four times a second. `isAlone` means that the system group is unreachable. */
+  /** Runs the replica's periodic checks, four times a second. `isAlone` means that the system group is unreachable. */
   poll(nowMs: number, isAlone: boolean): void {
     const { raft } = this.#group
     if (this.#isUnreachable) return
@@ -247,8 +255,8 @@ export class PrimaryReplica {
       membersChanged: () => this.#roleChanged(),
     }
     const { toCommit, toElect } = quorumSizes(this.#settings.acknowledge)
-    // Removed nodes never vote again. If too few replicas are left, all of them must vote, and the longest log among
-    // them wins.
+    // Cap the election quorum at the number of replicas still in the cluster, because removed nodes never vote again.
+    // If too few are left for a normal quorum, all of them must vote, and the longest log wins.
     const sizes = {
       toCommit,
       toElect: (count: number) => Math.min(toElect(count), this.#survivors.length || count),
@@ -273,8 +281,8 @@ export class PrimaryReplica {
   }
 
   /**
-   * Claims the next epoch in the system group. If the claim commits, this replica campaigns in an epoch that no other
-   * has.
+   * Reserves the next epoch number in the system group. If that commits, this replica campaigns for primary in an epoch
+   * that no other replica can use.
    */
   #claim(): void {
     const { placement, version } = this.#row
@@ -296,8 +304,8 @@ export class PrimaryReplica {
   }
 
   /**
-   * With `acknowledge: 1`, the other replicas must learn which entries of earlier primaries this one lacks. It accepts
-   * writes only after the store has recorded where its epoch starts.
+   * Records the log index at which this primary's epoch starts. With `acknowledge: 1`, other replicas need it to find
+   * the entries of earlier primaries that this one lacks, so it accepts writes only after that.
    */
   #recordEpochStart(): void {
     const { raft } = this.#group
@@ -325,8 +333,8 @@ export class PrimaryReplica {
   }
 
   /**
-   * Records the writes that only this replica had for operators, discards its data, and resynchronizes from the
-   * primary.
+   * Repairs a replica that has diverged from the new primary: records the writes that only it had, so that operators
+   * can see them, then discards its data and copies the primary's.
    */
   #resync(): void {
     const { runtime, self, log, ask } = this.#dependencies
@@ -344,7 +352,8 @@ export class PrimaryReplica {
         return
       }
       this.#group.close()
-      // Reset the log first: after a crash in between, the replica is unchanged and resynchronizes again.
+      // Reset the log before the table. After a crash between the two, the replica still has its old rows and
+      // resynchronizes again.
       log.append({ group: id, hardState, reset: empty.base }, () =>
         this.#table.flush(() =>
           this.#table
@@ -379,7 +388,7 @@ export class PrimaryReplica {
       const progress = new Map(raft.progress.map((each) => [each.id, each]))
       const isHeard = (replica: NodeId): boolean =>
         nowMs - (progress.get(replica)?.lastHeardMs ?? 0) < SILENT_MS_MAX
-      // With `acknowledge: 1` and steady load, replicas never fully catch up with the primary.
+      // Allow some lag with `acknowledge: 1`, where replicas under steady load never fully catch up with the primary.
       const lagMax = this.#isLossy ? LAG_ENTRIES_MAX : 0
       const hasAll = (replica: NodeId): boolean =>
         (progress.get(replica)?.matchIndex ?? 0) >= Math.max(1, raft.commitIndex - lagMax) &&
@@ -389,7 +398,8 @@ export class PrimaryReplica {
       const inStep = nextInSyncReplicas({
         self,
         copies,
-        // Removed replicas leave together, because a set that still contains one may be unable to commit.
+        // Replicas removed from the cluster leave the in-sync set together: a set that still has one may be unable to
+        // commit.
         inStep: [
           ...survivors,
           ...placement.inStep
@@ -409,18 +419,18 @@ export class PrimaryReplica {
       this.#isHandingOver = successor !== undefined
       if (successor !== undefined) return this.#group.transferLeadership(successor)
       if (inStep === undefined) return
-      // From now on, writes need a quorum of both sets, until the map shows which one applies.
+      // Writes now need a quorum of both the old and the new in-sync set, until the placement row shows which applies.
       this.#change = { inStep, version }
       this.#setMembers(betweenSets(placement, inStep))
     }
-    // The write is also repeated after a lost response, because only a changed row proves that no earlier attempt can
-    // still commit.
+    // Write the new in-sync set, again on each poll after a lost response. Only a change of the placement row's version
+    // proves that no earlier attempt can still commit.
     this.#write({ ...placement, inStep: this.#change.inStep }, version, () => {})
   }
 
   /**
-   * Replaces the placement row if it still has this version. If the write fails or its outcome is unknown, the result
-   * becomes visible when the map is next applied.
+   * Replaces the keyspace's placement row if it still has `version`. If the write fails or its outcome is unknown, this
+   * replica learns what happened when it next reads the row.
    */
   #write(placement: PrimaryPlacement, version: Version, written: () => void): void {
     if (this.#isWriting) return

@@ -50,7 +50,8 @@ export function targetKeyspace(request: Request, primaries: PrimaryKeyspaces): s
 function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): string | undefined {
   const { comparisons, ranges = [], operations } = command
   const keys = [...operations, ...comparisons].map(({ key }) => key)
-  // Creating a keyspace compares that it is empty, even if it already exists.
+  // Decide by the written keys first. A commit that creates a keyspace has a range comparison that checks that the
+  // keyspace is empty, and must not be routed to it even if it already exists.
   if (theOnlyOne(keys, primaries) === undefined) return undefined
   const name = theOnlyOne([...keys, ...ranges.map(({ from }) => from)], primaries)!
   if (comparisons.length + ranges.length > 0) {
@@ -62,7 +63,10 @@ function writtenKeyspace(command: CommitCommand, primaries: PrimaryKeyspaces): s
   return name
 }
 
-/** Throws if only some of the keys are in a primary keyspace, or they span several. */
+/**
+ * Returns the primary-backup keyspace that holds all of `keys`, or undefined if none of them is in such a keyspace.
+ * Throws if only some of the keys are, or if they span several.
+ */
 function theOnlyOne(keys: readonly Uint8Array[], primaries: PrimaryKeyspaces): string | undefined {
   const name = keys.map((key) => primaries.nameOf(key)).find((found) => found !== undefined)
   if (name === undefined) return undefined

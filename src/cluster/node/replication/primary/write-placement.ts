@@ -10,7 +10,10 @@ import { encodeInternalCommit } from '../../../wire/command/internal-commit.ts'
 import type { Request } from '../../../wire/envelope/envelope.ts'
 import type { Reply } from '../../group/requests/open-requests.ts'
 
-/** The timeout of a placement write. One that commits later shows up in the map. */
+/**
+ * Timeout for writing a keyspace's placement row. If the write commits after the timeout, the node sees the new row
+ * when it applies the system group's log.
+ */
 const WRITE_MS_MAX = 2_000
 
 export type SendRequest = (request: Request, timeoutMs: number, reply: Reply) => void

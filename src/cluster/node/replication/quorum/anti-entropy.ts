@@ -12,11 +12,11 @@ import { absentReplicaRow, headOf, headRow, replicaRow } from './replica-codec.t
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** Maximum slots per message. */
+/** Maximum number of hash ring slots whose keys are compared in one anti-entropy message. */
 const SLOTS_MAX = 64
 /** A message takes no further rows once it has reached this size. */
 const MESSAGE_BYTES_MAX = 512 << 10
-/** The number of differences that are listed. All are counted. */
+/** Maximum number of differing keys that an anti-entropy report lists by name. Further ones are only counted. */
 const NAMED_MAX = 100
 
 interface AntiEntropyDependencies {
@@ -56,7 +56,7 @@ export class Differences {
   }
 }
 
-/** Called with undefined if the other node stopped responding. */
+/** Receives the differences that anti-entropy with another node found, or undefined if that node stopped responding. */
 export type Compared = (differences: Differences | undefined) => void
 
 interface Exchange {
@@ -67,8 +67,8 @@ interface Exchange {
 }
 
 /**
- * Anti-entropy between two nodes: compares the checksums of slot groups, then of single slots, then the versions of
- * keys. Nodes that agree exchange only a kilobyte.
+ * Anti-entropy between two nodes. To find the keys that differ, it compares the checksums of groups of hash ring slots,
+ * then of single slots, then the versions of keys. Nodes that agree exchange only a kilobyte.
  */
 export class AntiEntropy {
   readonly #dependencies: AntiEntropyDependencies
@@ -123,14 +123,17 @@ export class AntiEntropy {
     )
   }
 
-  /** Sends only the rows that the other node lacks. `done` reports whether it then has all of them. */
+  /**
+   * Sends `other` the rows in these hash ring slots that it lacks, and pulls none from it. `done` reports whether it
+   * then has all of them.
+   */
   push(other: NodeId, keyspace: string, slots: readonly number[], done: (isTaken: boolean) => void): void {
     this.#exchange({ other, keyspace, takes: false }, slots, new Differences(), (found) =>
       done(found !== undefined),
     )
   }
 
-  /** Exchanges a few slots at a time, so that no message is too large. */
+  /** Synchronizes the keys in these hash ring slots with the other node, a few slots per message to bound its size. */
   #exchange(exchange: Exchange, slots: readonly number[], found: Differences, done: Compared): void {
     if (slots.length === 0) return done(found)
     const { other, keyspace, takes } = exchange
@@ -157,7 +160,7 @@ export class AntiEntropy {
       const wanted = rows.filter(({ value }) => value.length === 0).map(({ key }) => key)
       for (const { key } of newer) found.add({ key, newest: other, stale: self })
       for (const key of wanted) found.add({ key, newest: self, stale: other })
-      // Rows that did not fit in the response come with the next one.
+      // If the response reached the size limit, request the same slots again to get the rows that did not fit.
       const isCut = newer.reduce((sum, row) => sum + bytesIn(row), 0) >= MESSAGE_BYTES_MAX
       const rest = isCut ? slots : slots.slice(asked.length)
       const resume = (isTaken: boolean): void =>
@@ -191,7 +194,10 @@ export class AntiEntropy {
     })
   }
 
-  /** The rows that the sender lacks, plus empty rows for the keys that it should send. */
+  /**
+   * Answers another node's list of key versions. Returns the rows that are newer here, plus an empty row for each key
+   * that the other node should send.
+   */
   #newerReplicas({ rows: theirs, from, to }: ReplicaRequest): StoredRow[] {
     const { replicaTable } = this.#dependencies
     const keyspace = new TextDecoder().decode(from)
@@ -208,7 +214,7 @@ export class AntiEntropy {
         const isNewer = isNewerValue(headOf(row), head)
         const merges = headOf(row).sum !== undefined
         if (!isNewer) respond.push(absentReplicaRow(row.key))
-        // Rows that do not fit are requested again.
+        // Stop adding rows at the message size limit. The other node requests the rest again.
         if ((isNewer || merges) && sizeBytes < MESSAGE_BYTES_MAX) {
           respond.push(row)
           sizeBytes += bytesIn(row)

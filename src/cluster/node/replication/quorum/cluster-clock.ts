@@ -4,9 +4,9 @@ import type { Clock } from '../../../../runtime/clock.ts'
 import type { Peers } from './peers.ts'
 import { replicaRequest } from './replica-request.ts'
 
-/** How long a comparison of the clocks stays valid. Machine clocks drift little within this time. */
+/** How long a measurement of the other nodes' clocks stays valid. Machine clocks drift little within this time. */
 const COMPARED_MS_MAX = 30_000
-/** A timestamp further ahead than this does not advance this node's clock. */
+/** A received timestamp that is further in the future than this does not advance this node's hybrid logical clock. */
 const AHEAD_MS_MAX = 500
 
 const AHEAD_STAMPS_MAX = 10_000
@@ -25,7 +25,7 @@ interface ClusterClockDependencies {
 export class ClusterClock {
   readonly #dependencies: ClusterClockDependencies
   readonly #hybrid: HybridClock
-  /** How far the median is ahead of the monotonic clock of this node; undefined before the first comparison. */
+  /** The median of all nodes' wall clocks minus this node's monotonic clock; undefined until it is first measured. */
   #aheadOfMonotonicMs: number | undefined
   #comparedAtMs = Number.NEGATIVE_INFINITY
   #waiting: (() => void)[] = []
@@ -40,7 +40,7 @@ export class ClusterClock {
     this.#hybrid = new HybridClock(() => this.#nowMs())
   }
 
-  /** Calls back once a recent comparison of the clocks exists, which is usually at once. */
+  /** Calls `go` once this node has a recent measurement of the other nodes' clocks, which is usually at once. */
   whenCompared(go: () => void): void {
     if (this.#dependencies.clock.monotonicMs() - this.#comparedAtMs < COMPARED_MS_MAX) return go()
     this.#waiting.push(go)
@@ -48,8 +48,8 @@ export class ClusterClock {
   }
 
   /**
-   * A timestamp newer than all issued or seen here. Each member uses its own residue class of timestamps, so that a
-   * version identifies one write.
+   * Issues a write timestamp that is newer than `newerThan` and than all that this node has issued or seen. Members use
+   * disjoint sets of timestamps (residue classes), so that a timestamp identifies one write.
    */
   stamp(newerThan = 0): number {
     this.sees(newerThan)
@@ -96,10 +96,12 @@ export class ClusterClock {
     let missing = others.length
     const median = (): number => {
       found.sort((left, right) => left - right)
-      // With an even count, take the lower one: a clock that is ahead would win against all later writes elsewhere.
+      // With an even number of clocks, take the lower of the middle two. Timestamps from a clock that is ahead would
+      // win against all later writes on other nodes.
       return found[(found.length - 1) >> 1]!
     }
-    // Writes do not wait for a node that has just failed. Until all have responded, the last comparison applies.
+    // Let waiting writes proceed after a short time even if a node has not reported its clock, since it may have
+    // failed. Until all nodes have responded, the previous median is used.
     const resume = peers.onceOrSoon(() => {
       this.#aheadOfMonotonicMs ??= median()
       this.#comparedAtMs = clock.monotonicMs()

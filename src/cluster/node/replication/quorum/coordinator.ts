@@ -38,14 +38,14 @@ interface CoordinatorDependencies {
 /** A request that is being coordinated, and where its response goes. */
 export interface Coordinated {
   readonly request: Request
-  /** Whether another node forwarded it to be executed here. */
+  /** Whether another node forwarded this request for this node to execute. */
   readonly isForwarded: boolean
   readonly open: OpenRequest
 }
 
 /**
- * Coordinates clients' reads and writes of single keys: chooses the participating nodes, and turns the round's result
- * into a response.
+ * Coordinates clients' reads and writes of single keys in leaderless keyspaces: chooses the replicas to contact, runs
+ * the quorum read or write, and turns its result into a response.
  */
 export class Coordinator {
   readonly #dependencies: CoordinatorDependencies
@@ -95,7 +95,8 @@ export class Coordinator {
       rounds.write(key, copy, plan, restamp, (end) => this.#written(end, existed, asked.open))
     }
     clock.whenCompared(() => {
-      // A session token is untrusted. A future timestamp counts only if a replica really has it.
+      // `after` comes from the client's session token and may be forged. If it lies in the future, accept it only after
+      // checking that some replica really has a write with that timestamp.
       if (!clock.isPlausible(after)) {
         return this.#readAfter(key, settings, after, (end) => {
           if (end.type === 'failed') this.#finish(asked.open, tooFew(end, 'write in this session'))
@@ -144,12 +145,13 @@ export class Coordinator {
     try {
       const copy = this.#dependencies.changes.next(key, mergingTypeOf(settings)!, changes)
       const { homes, substitutes, needed } = this.#planOf(key, settings, settings.write, acknowledge)
-      // This node must store the changes that it makes as a CRDT actor, so it is always among the home nodes of the
-      // write.
+      // Put this node first among the write's target replicas, even if it is not in the key's preference list. It must
+      // store every CRDT change that it makes, because its next change builds on it.
       const plan = {
         homes: [self, ...homes.filter((node) => node !== self)],
         substitutes: substitutes.filter((node) => node !== self),
-        // Only home nodes count towards `acknowledge`.
+        // Only nodes in the key's preference list count towards `acknowledge`, so wait for one more if this node is not
+        // in it.
         needed: acknowledge > 0 && !homes.includes(self) ? needed + 1 : needed,
       }
       rounds.write(
@@ -194,8 +196,8 @@ export class Coordinator {
       homes,
       substitutes,
       after: settings.conflicts === 'newest' ? after : Number.POSITIVE_INFINITY,
-      // While replicas move, every node must respond, because a member that left may have held one of the write's
-      // replicas.
+      // How many nodes may fail to respond. While replicas move after a membership change, none may, because a member
+      // that left may have held one of the write's replicas.
       silentMax: isMoving ? 0 : Math.min(settings.write, staying.length) - 1,
     }
     this.#dependencies.rounds.readInSession(key, plan, ended)
@@ -208,8 +210,9 @@ export class Coordinator {
   }
 
   /**
-   * `required` is a per-call quorum size. Only the key's home nodes count towards it, so that such reads and writes can
-   * overlap.
+   * Chooses the nodes for a quorum read or write of `key`, and how many must respond. `required` is a per-call quorum
+   * size that overrides `usual`. Only nodes in the key's preference list count towards it, so that such read and write
+   * quorums can overlap.
    */
   #planOf(key: Uint8Array, settings: KeyspaceSettings, usual: number, required = 0): RoundPlan {
     const { self, peers, preferenceLists } = this.#dependencies

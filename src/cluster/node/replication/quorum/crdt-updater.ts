@@ -15,7 +15,7 @@ interface CrdtUpdaterDependencies {
   readonly clock: ClusterClock
 }
 
-/** Undefined for last-writer-wins keyspaces. */
+/** The CRDT type with which a keyspace merges concurrent writes; undefined for a last-writer-wins keyspace. */
 export const mergingTypeOf = ({ conflicts, type }: KeyspaceSettings): MergingType | undefined =>
   conflicts === 'siblings' ? 'siblings' : type
 
@@ -47,8 +47,8 @@ export class CrdtUpdater {
   }
 
   /**
-   * Called when this node has dropped replicas. It may no longer know the earlier changes that it made as an actor, so
-   * it takes a new actor name.
+   * Switches to a new CRDT actor ID. Called when this node has dropped replicas: it may no longer know the changes that
+   * it made under the old ID, so it must not continue from them.
    */
   forgot(): void {
     this.#actor = this.#newActor()

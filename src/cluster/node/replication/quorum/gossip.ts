@@ -61,7 +61,7 @@ export class Gossip {
     })
   }
 
-  /** Errors: `protocol`. */
+  /** Passes the gossip messages from another node to the SWIM protocol. Throws `protocol` if one is malformed. */
   receive(rows: readonly StoredRow[]): void {
     for (const { value } of rows) this.#step({ type: 'received', message: decodeMessage(value) })
   }

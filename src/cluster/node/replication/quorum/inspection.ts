@@ -14,16 +14,16 @@ import { absentReplicaRow, copyOf } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** The timeout for one node's part. */
+/** Timeout for one node's response when an operator's request about a keyspace is sent to every node. */
 const PART_MS_MAX = 60_000
-/** The number of differences that a response lists, over all nodes. */
+/** Maximum number of differing keys listed in the response to `dure keyspace repair`, summed over all nodes. */
 const NAMED_MAX = 100
 
 /** The response to `dure keyspace repair`. */
 export interface KeyspaceRepair {
   /** The number of replicas replaced by newer ones, in this run and by background repair since the last request. */
   readonly repaired: number
-  /** A sample of the differences. */
+  /** A sample of the keys whose replicas differed. */
   readonly differences: readonly { readonly key: string; readonly newest: number; readonly stale: number }[]
   /** Nodes that did not respond. */
   readonly away: readonly number[]
@@ -35,10 +35,10 @@ export interface KeyLocation {
   readonly slot: number
   readonly nodes: readonly {
     readonly node: number
-    /** Whether the node is a home of the key. Other nodes hold it until their hinted handoff. */
+    /** Whether the node is in the key's preference list. Any other node holds the key only until its hinted handoff. */
     readonly keeps: boolean
     readonly state: 'value' | 'deleted' | 'none' | 'away'
-    /** 0 if the node does not have the key. */
+    /** The version of the key on this node; 0 if the node does not have the key. */
     readonly version: number
   }[]
 }
@@ -72,7 +72,10 @@ export class Inspection {
     this.#dependencies = dependencies
   }
 
-  /** `isForwarded` means that another node requests only this node's part. */
+  /**
+   * Serves an operator's request about a leaderless keyspace. If another node forwarded it (`isForwarded`), this node
+   * responds for itself only and does not query the others.
+   */
   serve(request: KeyspaceRequest, settings: KeyspaceSettings, isForwarded: boolean, reply: Reply): void {
     switch (request.action) {
       case 'repair':
@@ -151,7 +154,7 @@ export class Inspection {
     )
   }
 
-  /** Requests each node's part in sequence. `own` produces this node's part. */
+  /** Sends the request to each member in turn and collects the responses. `own` produces this node's response. */
   #requestEach(
     request: KeyspaceRequest,
     own: (node: NodeId, onResponse: Reply) => void,

@@ -48,7 +48,10 @@ const SETTINGS_READ_MS_MAX = 1_000
 
 /** Statistics of leaderless replication, for metrics. */
 export interface LeaderlessStatistics {
-  /** The membership has changed, and not all members have their replicas yet. */
+  /**
+   * Whether replicas are being moved: the membership has changed, and some members may still lack their share of the
+   * keys.
+   */
   readonly isMoving: boolean
   /** The liveness of the other members according to gossip. */
   readonly members: readonly MemberLiveness[]
@@ -155,7 +158,7 @@ export class Leaderless {
       if (keyspaces.all.size === 0) return
       this.#moves.soon()
       this.#gossip.start()
-      // Hand over the replicas that this node held for the earlier ring.
+      // Once rebalancing is over, schedule a repair, which hands off the keys that this node no longer owns.
       if (!preferenceLists.isMoving) this.#repairs.soon()
     }
     this.#inspection = new Inspection({
@@ -254,7 +257,7 @@ export class Leaderless {
     }
   }
 
-  /** Why a watch cannot be opened; undefined when it can. */
+  /** The error response for a watch that starts at key `from`; undefined if the watch is allowed. */
   refusesWatch(from: Uint8Array): ErrorResponse | undefined {
     const { keyspaces } = this.#dependencies
     const settings = keyspaces.of(from)
@@ -282,7 +285,10 @@ export class Leaderless {
     this.#tombstoneCollector.close()
   }
 
-  /** Undefined for a request to another kind of keyspace. Throws for an unsupported request. */
+  /**
+   * Returns a function that executes a request for a leaderless keyspace, or undefined if the request is for another
+   * kind of keyspace. Throws if leaderless keyspaces do not support the request.
+   */
   #workFor(request: Request, isForwarded: boolean, open: OpenRequest): (() => void) | undefined {
     const { keyspaces } = this.#dependencies
     switch (request.kind) {

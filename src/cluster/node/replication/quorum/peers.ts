@@ -21,7 +21,7 @@ export type PeerResponse =
 /** A node that does not respond within this time is considered unreachable until it responds again. */
 const RESPONSE_MS_MAX = 1_000
 const PROBE_INTERVAL_MS = 250
-/** Where possible, a write proceeds without nodes that are slower than this. */
+/** How long to wait for a slow node before a write proceeds without it, where the write can. */
 const WAIT_MS_MAX = 200
 
 const nothing = replicaRequest('read', [])
@@ -44,7 +44,10 @@ export class Peers {
     return this.#unreachable.has(node)
   }
 
-  /** `onResponse` is called once; immediately if the node is unreachable. */
+  /**
+   * Sends a request to another node. `onResponse` is called exactly once, and immediately if the node is known to be
+   * unreachable.
+   */
   ask(to: NodeId, request: ReplicaRequest, onResponse: (peerResponse: PeerResponse) => void): void {
     const problem = this.#unreachable.get(to)
     if (problem !== undefined) return onResponse({ rows: undefined, isSent: false, problem })
@@ -128,7 +131,7 @@ export class Peers {
     const isError = response.status === 'error'
     const problem = isError ? response.message : `unexpected response '${response.status}' from the node`
     const isSilent = isError && (response.code === 'timeout' || response.code === 'unavailable')
-    // A lost request says nothing about a node that has responded since it was sent.
+    // A timeout marks the node as unreachable only if nothing has been heard from it since the request was sent.
     if (isSilent && (this.#heardAtMs.get(from) ?? Number.NEGATIVE_INFINITY) <= sentMs) {
       this.#unreachable.set(from, problem)
       this.#timer ??= this.#dependencies.runtime.timer(PROBE_INTERVAL_MS, () => this.#probeLater())

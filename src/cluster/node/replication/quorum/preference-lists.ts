@@ -15,16 +15,19 @@ interface PreferenceListsDependencies {
 }
 
 /**
- * The preference list of each key, from the ring of `dure/placement` over the members' names '1', '2' …. All nodes
- * therefore agree once they know the same members. After a membership change, the last ring whose replicas were
- * complete counts as well.
+ * Computes each key's preference list (the nodes that store it) by consistent hashing, with `dure/placement` over the
+ * member IDs '1', '2' …. Nodes that know the same members therefore agree. After a membership change, the owners in the
+ * last fully replicated hash ring are used as well.
  */
 export class PreferenceLists {
   readonly #dependencies: PreferenceListsDependencies
   readonly #rings: Rings
   #names = ''
   #placement: Placement | undefined
-  /** The rings of earlier memberships by name, for as long as their replicas count. */
+  /**
+   * The hash rings of earlier memberships, keyed by member list. Each is kept while reads and writes must still include
+   * its owners.
+   */
   readonly #earlier = new Map<string, Placement>()
   #stableVersion: number | undefined
 
@@ -34,14 +37,17 @@ export class PreferenceLists {
   }
 
   /**
-   * Whether the relevant rings are computed. The other methods work without that, but block the node while they
-   * compute.
+   * Whether the hash rings in use have been computed. The other methods also work before that, but then block the event
+   * loop to compute them.
    */
   get isReady(): boolean {
     return this.#missingRing() === undefined
   }
 
-  /** Calls back at once, unless the members or the keyspaces have just changed. */
+  /**
+   * Calls `go` once the hash rings in use are computed. That is at once, unless the members or keyspaces have just
+   * changed.
+   */
   whenReady(go: () => void): void {
     const names = this.#missingRing()
     if (names === undefined) go()
@@ -72,7 +78,10 @@ export class PreferenceLists {
     return this.#names
   }
 
-  /** Whether the membership has changed and not all members are known to have their replicas. */
+  /**
+   * Whether replicas are being moved: the membership has changed, and some members may still lack their share of the
+   * keys.
+   */
   get isMoving(): boolean {
     if (this.names === '') return true
     return this.#earlier.size > 0 || this.#dependencies.keyspaces.stableMembers?.names !== this.#names
@@ -130,14 +139,14 @@ export class PreferenceLists {
     })
   }
 
-  /** For each slot, whether all of these nodes own it. */
+  /** Returns a predicate that tells whether every one of `nodes` is a replica of a given hash ring slot. */
   slotsOwnedBy(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
     return slotsOwnedIn([this.#current()], nodes, copies)
   }
 
   /**
-   * For each slot, whether reads and writes count all of these nodes. While replicas move, that includes its previous
-   * owners.
+   * Returns a predicate that tells whether every one of `nodes` takes part in the quorums of a given hash ring slot.
+   * While replicas move after a membership change, the slot's previous owners take part too.
    */
   countedFor(nodes: readonly NodeId[], copies: number): (slot: number) => boolean {
     return slotsOwnedIn([this.#current(), ...this.#earlier.values()], nodes, copies)

@@ -71,7 +71,10 @@ const incomplete = (away: readonly NodeId[]): Response =>
     { retryable: true, retryAfterMs: 100 },
   )
 
-/** The newest value of each key, up to the point that all nodes' pages cover. */
+/**
+ * Merges the nodes' pages of a range scan, keeping the newest value of each key. Stops at the last key that every
+ * node's page covers.
+ */
 function mergePages(
   pages: readonly ReplicaPage[],
   isReverse: boolean,

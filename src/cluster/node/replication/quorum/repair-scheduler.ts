@@ -8,9 +8,12 @@ import type { PreferenceLists } from './preference-lists.ts'
 import { headRow } from './replica-codec.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** The delay of a repair after a start, or after a node returns. Usually little was missed. */
+/**
+ * Delay before anti-entropy runs after this node starts or an unreachable node recovers. Usually few writes were
+ * missed.
+ */
 const SOON_MS = 500
-/** Maximum slots per step of a hinted handoff. */
+/** Maximum number of hash ring slots whose rows are transferred in one step of a hinted handoff. */
 const HANDED_SLOTS_MAX = 64
 
 interface RepairSchedulerDependencies {
@@ -24,7 +27,7 @@ interface RepairSchedulerDependencies {
   readonly antiEntropy: AntiEntropy
   /** Called when this node has dropped replicas. */
   readonly forgot: () => void
-  /** Called when all nodes have responded and agree. */
+  /** Called when anti-entropy has completed with every node. */
   readonly compared: () => void
 }
 
@@ -45,7 +48,7 @@ export class RepairScheduler {
   #isSoon = false
   /** The differences repaired in the background since the last report. */
   readonly #unreported = new Map<string, Differences>()
-  /** Differences so far, by keyspace. */
+  /** The total number of differing replicas repaired so far, by keyspace. */
   readonly #repaired = new Map<string, number>()
   #isClosed = false
 
@@ -71,7 +74,9 @@ export class RepairScheduler {
     this.#timer?.cancel()
   }
 
-  /** Like `run`, and includes the background repairs since the last report. */
+  /**
+   * Runs anti-entropy for a keyspace like `run`, and adds the background repairs since the last report to the result.
+   */
   runAndReport(keyspace: ComparedKeyspace, done: (repair: Repair) => void): void {
     const run = (): void =>
       this.run(keyspace, ({ differences, away }) => {
@@ -116,7 +121,8 @@ export class RepairScheduler {
     if (this.#isClosed) return
     this.#timer = this.#dependencies.runtime.timer(delayMs, () => {
       this.#isSoon = false
-      // Writes missed since the current repair started need another one.
+      // Schedule the next repair. If one is still running, schedule it soon, because that one may not cover writes
+      // missed since it started.
       this.#runIn(this.#isRunning ? SOON_MS : this.#dependencies.intervalMs)
       if (this.#isRunning) return
       this.runAll((isComplete) => {
@@ -148,8 +154,8 @@ export class RepairScheduler {
   }
 
   /**
-   * Hinted handoff: sends the rows that this node holds as a substitute to their home nodes. `done` receives the nodes
-   * that do not respond.
+   * Hinted handoff: sends the rows that this node holds on behalf of other nodes to the nodes in their preference
+   * lists. `done` receives the nodes that did not respond.
    */
   #handOver({ name, copies: count }: ComparedKeyspace, done: (silent: ReadonlySet<NodeId>) => void): void {
     const { self, replicaTable, preferenceLists } = this.#dependencies
@@ -179,13 +185,15 @@ export class RepairScheduler {
     done: () => void,
   ): void {
     const { replicaTable, preferenceLists, antiEntropy } = this.#dependencies
-    // Only these versions are dropped later, so writes that arrive meanwhile are kept.
+    // Remember the versions held now. Only these are dropped after the handoff, so writes that arrive meanwhile are
+    // kept.
     const held = slots.flatMap((slot) => [...replicaTable.inSlot(name, slot)].map(headRow))
     let isTaken = true
     const give = (index: number): void => {
       const renewer = owners[index]
       if (renewer === undefined) {
-        // While replicas move, nodes that do not know the new membership still look for the rows here.
+        // Keep the rows if an owner did not receive them, or while replicas move after a membership change: nodes that
+        // do not know the new membership still read the rows from this node.
         if (!isTaken || preferenceLists.isMoving) return done()
         this.#dependencies.forgot()
         return replicaTable.drop(held, done)
@@ -204,6 +212,6 @@ export class RepairScheduler {
 
 interface Owner {
   readonly node: NodeId
-  /** Whether the node owns a slot. */
+  /** Whether the node is a replica of the given hash ring slot. */
   readonly keeps: (slot: number) => boolean
 }

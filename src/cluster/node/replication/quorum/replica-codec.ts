@@ -31,7 +31,10 @@ export function replicaRow(key: Uint8Array, { stamp, writer, value, type, sum }:
   return { key, value: bytes, version: versionFromNumber(stamp) }
 }
 
-/** Undefined for an empty row, which means that the node does not have the key. Throws `corrupt`. */
+/**
+ * Decodes a row into a replica's value. Returns undefined for an empty row, which means that the node does not have the
+ * key. Throws `corrupt` for a malformed row.
+ */
 export function copyOf(row: Pick<StoredRow, 'value' | 'version'>): ReplicaValue | undefined {
   const { value } = row
   if (value.length === 0) return undefined
@@ -57,7 +60,7 @@ export const absentReplicaRow = (key: Uint8Array): StoredRow => ({
   version: 0 as Version,
 })
 
-/** A replica's header, which identifies its write, without its value. */
+/** Returns the row without its value, keeping the header that identifies the write. */
 export const headRow = ({ key, value, version }: StoredRow): StoredRow => ({
   key,
   value: value.subarray(0, headBytesOf(value[0]!)),

@@ -1,6 +1,6 @@
 import type { ReplicaRequest } from '../../../wire/envelope/envelope.ts'
 
-/** A request to another node. Unused fields are left empty. */
+/** Builds a request to a replica on another node, with empty defaults for the fields that the action does not use. */
 export const replicaRequest = (
   action: ReplicaRequest['action'],
   rows: ReplicaRequest['rows'],

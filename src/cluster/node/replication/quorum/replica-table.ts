@@ -25,7 +25,9 @@ interface ReplicaTableDependencies {
   readonly runtime: Runtime
   readonly log: Log
   readonly storage: StorageOptions
-  /** Omitted when a stopped node is only inspected. */
+  /**
+   * The keyspaces being removed, for which writes are ignored. Omitted when a stopped node's files are only inspected.
+   */
   readonly keyspaces?: { readonly removals: ReadonlyMap<string, unknown> }
 }
 
@@ -74,7 +76,9 @@ export class ReplicaTable {
     return row && copyOf(storedRow({ key, value: row }))
   }
 
-  /** Includes writes that are not durable yet, because each CRDT change must build on the previous one. */
+  /**
+   * The key's latest value, including writes that are not durable yet. Each CRDT change must build on the previous one.
+   */
   latest(key: Uint8Array): ReplicaValue | undefined {
     return mergeReplicaValues(this.get(key), this.#inFlight.get(nameOf(key))?.copy)
   }
@@ -100,7 +104,7 @@ export class ReplicaTable {
     return true
   }
 
-  /** The tombstones with a lower timestamp, oldest first, starting after `after`. */
+  /** Lists up to `limit` tombstones with a timestamp below `stamp`, oldest first, starting after the row `after`. */
   deletedBefore(stamp: number, after: StoredRow | undefined, limit: number): StoredRow[] {
     const from =
       after === undefined ? Uint8Array.of(space.deleted) : afterKey(deletedKey(after.version, after.key))
@@ -126,7 +130,8 @@ export class ReplicaTable {
   /** Merges rows into the local replicas, and calls `done` once that is durable. */
   write(sent: readonly StoredRow[], done: () => void): void {
     const removals = this.#dependencies.keyspaces?.removals
-    // A write or a repair that was in flight when a removal started must not bring rows back.
+    // Ignore rows of keyspaces that are being removed, so that a write or repair already in flight cannot bring them
+    // back.
     const rows = !removals?.size ? sent : sent.filter(({ key }) => !removals.has(locationOf(key).keyspace))
     for (const row of rows) {
       const copy = copyOf(row)
@@ -197,7 +202,7 @@ export class ReplicaTable {
       }
       done()
     }
-    // The checksums must match exactly the state that the flush captures.
+    // Write the anti-entropy checksums as part of the flush, so that they match exactly the rows that it makes durable.
     this.#table.flush(flushed, () => {
       const changes = [...this.#sums].map(([keyspace, sums]) => sumsRow(keyspace, sums))
       this.#table.commit(changes, this.#table.position)
@@ -290,13 +295,13 @@ const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 const sizeOf = (key: Uint8Array, copy: ReplicaValue | undefined): number =>
   copy === undefined ? 0 : key.length + (copy.value?.length ?? 0)
 
-/** The table's auxiliary rows, besides the replicas themselves. */
+/** Key prefixes of the table's auxiliary rows (checksums and indexes), which are stored beside the replicas. */
 const space = {
-  /** By keyspace: its checksums. */
+  /** Prefix of the rows that hold each keyspace's anti-entropy checksums. */
   sums: 0x01,
-  /** By slot and key: the keys in each slot of the ring. */
+  /** Prefix of the index of keys by hash ring slot. */
   slot: 0x02,
-  /** By timestamp and key: the tombstones. */
+  /** Prefix of the index of tombstones by timestamp. */
   deleted: 0x03,
 } as const
 const SLOT_BYTES = 3

@@ -12,7 +12,7 @@ import type { Keyspaces } from '../../state-machine/keyspaces.ts'
 
 export interface LeaderlessWrite {
   readonly key: Uint8Array
-  /** Undefined to delete. */
+  /** The value to write, or undefined to delete the key. */
   readonly value: Uint8Array | undefined
   readonly settings: KeyspaceSettings
   /** The number of replicas that this write waits for; 0 for the keyspace's setting. */
@@ -50,7 +50,8 @@ export function refuseRead(
 ): void {
   const read = requirements?.read || settings.read
   refuseCount('read', read, settings)
-  // With a sloppy quorum, substitutes may have acknowledged a write, so no number of home nodes is sure to find it.
+  // Check whether reads can be causally consistent. With a sloppy quorum they cannot: nodes outside the key's
+  // preference list may have acknowledged a write, so no read quorum is sure to find it.
   const canBeCausal = !usesSloppyQuorum(settings) && isCausal({ ...settings, read })
   if (consistency !== 'strong' && (canBeCausal || !requirements?.isCausal)) return
   const offered = `its reads can be ${canBeCausal ? 'causal, ' : ''}read-your-writes or eventual`

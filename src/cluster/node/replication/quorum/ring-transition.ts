@@ -15,7 +15,10 @@ import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
 const RETRY_INTERVAL_MS = 500
-/** After this time, a write that started before its node knew the new members has finished, or was not acknowledged. */
+/**
+ * How long to wait after all nodes know a new membership. By then, any write sent to the old owners has either finished
+ * or failed without being acknowledged.
+ */
 const IN_FLIGHT_MS = 2_100
 const RECORD_MS = 2_000
 
@@ -35,21 +38,21 @@ interface RingTransitionDependencies {
 
 /** A node's progress after a membership change. */
 export interface TransitionStatus {
-  /** The ring members that it knows. */
+  /** The members of the hash ring as this node knows them, as in '1,2,3'. */
   readonly members: string
   /** Whether the node has run anti-entropy with all other nodes since they all learned of these members. */
   readonly isSettled: boolean
   /**
-   * It is leaving, holds no replicas and accepts none. Missing in the response of a version that cannot hand over its
-   * data.
+   * Whether the node is leaving the cluster, holds no replicas and accepts no more. Nodes of older releases, which
+   * cannot hand over their data, omit this field.
    */
   readonly isEmpty?: boolean
 }
 
 /**
- * After a membership change, a key's old and new owners both count, until all members report that they have their
- * replicas and the system group records that. So no read misses a write acknowledged during the transition, even if
- * nodes restart.
+ * Keeps leaderless reads correct during a membership change. Reads and writes use both the old and the new owners of a
+ * key, until all members report that they have their replicas and the system group records that. So no read misses a
+ * write acknowledged during the transition, even if nodes restart.
  */
 export class RingTransition {
   readonly #dependencies: RingTransitionDependencies
@@ -66,7 +69,7 @@ export class RingTransition {
     this.soon()
   }
 
-  /** Schedules a poll, after a start or a change of the members or keyspaces. */
+  /** Schedules a check of the rebalancing progress. Called at startup and when the members or keyspaces change. */
   soon(): void {
     if (this.#isClosed || this.#isBusy || this.#timer !== undefined) return
     this.#timer = this.#dependencies.runtime.timer(RETRY_INTERVAL_MS, () => {
@@ -85,7 +88,8 @@ export class RingTransition {
     const members = this.#present()
     const isRetired = preferenceLists.isRetired(self)
     const isEmpty = isRetired && [...keyspaces.all.keys()].every((name) => replicaTable.isEmpty(name))
-    // The leader is waiting, so a failed handover is retried before the next regular repair.
+    // This node is leaving but still holds replicas. Retry their handoff before the next regular repair, because the
+    // leader is waiting to remove the node.
     if (isRetired && !isEmpty) repairs.soon()
     const transitionStatus: TransitionStatus = {
       members,
@@ -136,7 +140,10 @@ export class RingTransition {
     }
   }
 
-  /** By now all nodes send new writes to the new owners, so anti-entropy can fetch the earlier ones. */
+  /**
+   * Runs anti-entropy to fetch the writes made before the membership change. By now all nodes send new writes to the
+   * new owners.
+   */
   #synchronize(members: string): void {
     this.#isBusy = true
     this.#dependencies.repairs.runAll((isComplete) => {
@@ -147,8 +154,8 @@ export class RingTransition {
   }
 
   /**
-   * Records the new members, after which the earlier ones no longer count on any node. Fails if another node has
-   * recorded something newer meanwhile.
+   * Records in the system group that the new members have all their replicas. After that, no node sends reads or writes
+   * to the previous owners. Fails if another node has recorded a newer membership meanwhile.
    */
   #record(members: string): void {
     this.#isBusy = true

@@ -9,7 +9,7 @@ import type { Runtime } from '../../../../runtime/runtime.ts'
  */
 export class Rings {
   readonly #runtime: Pick<Runtime, 'soon'>
-  /** The number of replicas for which each ring is computed. */
+  /** For each hash ring, the replication factor up to which it has been computed. */
   readonly #computed = new Map<string, number>()
   readonly #waiting = new Map<string, (() => void)[]>()
   #isClosed = false

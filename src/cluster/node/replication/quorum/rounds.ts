@@ -12,7 +12,7 @@ import { absentReplicaRow, copyOf, replicaRow } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** After this time, a round is hedged to further nodes. */
+/** A quorum read or write that has not finished after this time is also sent to further nodes (a hedged request). */
 const SLOW_MS = 50
 
 export type RoundEnd = Extract<RoundEffect, { type: 'done' | 'failed' }>
@@ -21,7 +21,7 @@ interface Running {
   readonly key: Uint8Array
   readonly round: { step(event: RoundEvent): RoundEffect[] }
   readonly slowAtMs: number
-  /** Cleared once it has been called. */
+  /** Receives the result of the quorum read or write. Set to undefined once it has been called. */
   ended: ((end: RoundEnd) => void) | undefined
 }
 
@@ -32,10 +32,13 @@ interface RoundsDependencies {
   readonly peers: Peers
 }
 
-/** Performs the effects of the rounds in `protocols/quorum`, on this node's replicas and on those of other nodes. */
+/**
+ * Runs quorum reads and writes. The state machines in `protocols/quorum` decide what to do, and this class performs
+ * their requests on the local replica and on other nodes.
+ */
 export class Rounds {
   readonly #dependencies: RoundsDependencies
-  /** Ordered by the time at which they become slow. */
+  /** The quorum operations in flight, ordered by the time at which they are due to be hedged to further nodes. */
   readonly #running = new Queue<Running>()
   #isWaiting = false
 

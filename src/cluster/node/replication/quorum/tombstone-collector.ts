@@ -11,7 +11,7 @@ import { absentReplicaRow, copyOf, headOf, headRow } from './replica-codec.ts'
 import { replicaRequest } from './replica-request.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
-/** Maximum keys per message. */
+/** Maximum number of deleted keys that one message asks another node about. */
 const KEYS_MAX = 256
 
 interface TombstoneCollectorDependencies {
@@ -33,9 +33,9 @@ interface PeerState {
 }
 
 /**
- * Removes old tombstones. A node with an older value would resurrect the key, so every node is queried first: all home
- * nodes must have the tombstone, and no other node may have an older value. An unresponsive node blocks the removal
- * everywhere.
+ * Removes old tombstones. A node with an older value would resurrect the key, so every node is queried first: all nodes
+ * in the key's preference list must have the tombstone, and no other node may have an older value. An unresponsive node
+ * blocks the removal everywhere.
  */
 export class TombstoneCollector {
   readonly #dependencies: TombstoneCollectorDependencies
@@ -117,7 +117,7 @@ export class TombstoneCollector {
     const settings = keyspaces.of(row.key)
     if (settings === undefined) return false
     const owners = preferenceLists.of(row.key, settings.copies)
-    // A node that is not a home of the key hands off its tombstone instead of collecting it.
+    // Only a node in the key's preference list may remove the tombstone. Any other node hands it off to the owners.
     let isKnown = owners.includes(self)
     for (const { node, rows } of responses) {
       const copy = copyOf(rows[place]!)
@@ -128,7 +128,9 @@ export class TombstoneCollector {
     return isKnown
   }
 
-  /** Calls back with undefined if any node does not respond. */
+  /**
+   * Asks each of `nodes` what it holds for the deleted keys. Calls back with undefined if any node does not respond.
+   */
   #requestAll(
     nodes: readonly NodeId[],
     request: (node: NodeId) => ReturnType<typeof replicaRequest>,

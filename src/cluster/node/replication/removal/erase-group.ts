@@ -28,8 +28,8 @@ export function eraseGroup(
     if (error !== undefined) runtime.abort(error)
     return error === undefined && !isClosed()
   }
-  // The empty snapshot has no members, so if an older map names the group again after a crash, the group neither serves
-  // nor votes.
+  // Erase the rows by installing an empty snapshot. It lists no members, so if a crash brings back an older partition
+  // map that names the group, the group neither serves nor votes.
   const receiver = table.receiveSnapshot({ index, term, membership: noMembers })
   receiver.write(0, encodeChunk([]), (error) => {
     if (!mayContinue(error)) return

@@ -34,7 +34,10 @@ const POLL_INTERVAL_MS = 100
  */
 const MEMBER_MS_MAX = 700
 const COMMIT_MS_MAX = 2_000
-/** After this time, a leaderless write or repair that started before its node knew of the removal has ended. */
+/**
+ * How long to wait after all members know of a keyspace's removal. By then, any leaderless write or repair that started
+ * earlier has ended.
+ */
 const IN_FLIGHT_MS = 2_100
 
 interface KeyspaceRemovalsDependencies {
@@ -56,19 +59,19 @@ interface KeyspaceRemovalsDependencies {
   readonly dropReplicas: (keyspace: string, done: (hadRows: boolean) => void) => void
 }
 
-/** This node's part in one stage of a removal. */
+/** This node's progress in one stage of removing a keyspace. */
 interface Progress {
   /** The version of the removal record, which identifies the stage. */
   readonly version: number
-  /** Since when all members have had the record in their durable tables. */
+  /** The time since which every member is known to have stored the keyspace's removal record durably. */
   knownSinceMs?: number
   isDone: boolean
   isBusy: boolean
 }
 
-/** What a member reports about a keyspace. */
+/** What a member reports about its progress in removing a keyspace. */
 interface Report {
-  /** The version of the removal record in its durable table; 0 if there is none. */
+  /** The version of the keyspace's removal record that the member has stored durably; 0 if there is none. */
   readonly version: number
   readonly isDone: boolean
 }
@@ -84,14 +87,18 @@ export class KeyspaceRemovals {
     this.#dependencies = dependencies
   }
 
-  /** Serves a request named `REMOVAL_NAME`. Its key is the keyspace, and `changes` the action and a version. */
+  /**
+   * Serves a request about the removal of a keyspace (a `KeyspaceRequest` named `REMOVAL_NAME`). Its `key` holds the
+   * keyspace name, and `changes` holds the action and a version.
+   */
   serve({ key: name, changes }: KeyspaceRequest, reply: Reply): void {
     const { system, ask } = this.#dependencies
     const [action, version] = changes.split(' ')
     if (action === 'report') return reply(json(this.#reportOn(name)))
     if (action !== 'check' && action !== 'clear' && action !== 'delete')
       return reply(errorResponse('invalid', `unknown action ${action}: use check, clear or delete`))
-    // This node may lag behind the one at which the client checked the version.
+    // Check the cluster's protocol version again here. The client checked it on one node, and this node may lag behind
+    // that one.
     if (system.stateMachine.protocolVersion < KEYSPACE_REMOVAL_VERSION) {
       const message = 'the cluster has a member that cannot delete keyspaces: upgrade all nodes'
       return reply(errorResponse('unavailable', message, { retryable: true, retryAfterMs: 100 }))
@@ -175,14 +182,18 @@ export class KeyspaceRemovals {
     })
   }
 
-  /** Whether another keyspace has an intent here whose outcome is recorded in a partition of this one. */
+  /**
+   * Whether this node holds an unresolved transaction write (an intent) in another keyspace, whose outcome is recorded
+   * in a partition of keyspace `name`. That partition is then still needed.
+   */
   #needsRecordsOf(name: string): boolean {
     const { system, groups } = this.#dependencies
     const map = system.stateMachine.keyspaces.maps.get(name)
     if (map === undefined) return false
     const doomed = groupsOfMap(map)
     for (const { id, raft, stateMachine } of groups.all) {
-      // Skip replicas that were moved away or sealed, because they keep their last intents forever.
+      // Skip replicas that were moved to other nodes or sealed by a split. They are no longer updated, so their intents
+      // (provisional writes) are never resolved.
       const isMovedAway = !membersOf(raft.membership).includes(raft.id) || !this.#mayHold(id)
       if (doomed.includes(id) || stateMachine.ownedRange.isSealed || isMovedAway) continue
       for (const row of stateMachine.lockedKeys?.intentsWithin(new Uint8Array(0), undefined) ?? []) {
@@ -194,7 +205,10 @@ export class KeyspaceRemovals {
     return false
   }
 
-  /** False for a replica that has no leader and that no map assigns to this node. */
+  /**
+   * Whether this node's replica of a partition may still be in use. False if it has no leader and no partition map
+   * assigns it to this node.
+   */
   #mayHold(id: GroupId): boolean {
     const { system, groups, self } = this.#dependencies
     if (groups.get(id)?.raft.leader !== undefined) return true

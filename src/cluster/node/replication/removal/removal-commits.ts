@@ -17,7 +17,7 @@ import type { Group } from '../../group/group.ts'
 import type { PendingRemoval } from '../../state-machine/keyspaces.ts'
 import { storedRow, userRowKey } from '../../state-machine/row.ts'
 
-/** The number of lost-write records that one commit deletes. */
+/** Maximum number of lost-write records (writes discarded in a failover) that one commit deletes. */
 const LOST_RECORDS_MAX = 100
 
 const remove = (key: Uint8Array): RowOperation => ({ kind: 'delete', key })
@@ -28,7 +28,10 @@ const putRecord = (name: string, record: RemovalRecord): RowOperation => ({
   value: encodeRemoval(record),
 })
 
-/** The commit that starts a removal. Undefined if this node has other settings than the caller has read. */
+/**
+ * Builds the commit that starts removing a keyspace. Returns undefined if the keyspace's settings on this node differ
+ * from those that the caller read.
+ */
 export function startCommit(
   { stateMachine }: Group,
   name: string,
@@ -48,7 +51,9 @@ export function startCommit(
   })
 }
 
-/** The commit that follows once every member has completed the removal's current stage. */
+/**
+ * Builds the commit that advances or finishes a keyspace's removal, once every member has completed the current stage.
+ */
 export function nextCommit(system: Group, name: string, { version, ...record }: PendingRemoval): Uint8Array {
   const unchanged = { key: removalKey(name), version }
   const commit = (operations: readonly RowOperation[], read: readonly Uint8Array[] = []): Uint8Array =>

@@ -32,7 +32,8 @@ export function removalRefusal(
     return errorResponse('invalid', message)
   }
   if (removals.size === 0) return undefined
-  // The partition may still run here, until all members know of its deletion.
+  // Refuse requests to a deleted partition explicitly, because it may keep running here until all members know of the
+  // deletion.
   if (keyspaces.isDeletedPartition(to)) return partitionDeleted(to)
   const name =
     to === 0
@@ -59,11 +60,13 @@ function operationsOf(request: Request): readonly CommandOperation[] {
 function reusesPartitionId(keyspaces: Keyspaces, request: Request): boolean {
   if (request.kind !== 'command') return false
   const { buffer, byteOffset, length } = request.command
-  // Searching the bytes is cheaper than decoding every commit.
+  // Fast path: skip commits whose bytes do not contain the key prefix of partition maps. That is cheaper than decoding
+  // them.
   if (!Buffer.from(buffer, byteOffset, length).includes(MAPS_PREFIX)) return false
   return operationsOf(request).some((operation) => {
     const name = keyspaceOfPartitionMap(operation.key)
-    // Skip a keyspace that has no map yet: the written map is either new, or outdated and about to fail its comparison.
+    // Skip a keyspace that has no partition map on this node. The map being written is then either the keyspace's
+    // first, or outdated, in which case the commit's version comparison fails anyway.
     if (operation.kind !== 'put' || name === undefined || !keyspaces.maps.has(name)) return false
     const map = decodeMap(operation.value)
     return map !== undefined && groupsOfMap(map).some((id) => keyspaces.isDeletedPartition(id))

@@ -27,7 +27,7 @@ const membership = {
   autoLeave: false,
 }
 
-/** A state machine on a table that can be flushed and lost. */
+/** A test harness: a state machine on an in-memory table, with simulated flushes and crashes. */
 export class Machine {
   readonly #durable = new DurableTables()
   readonly #world = new Simulation({ seed: 1 })
@@ -68,7 +68,7 @@ export class Machine {
     return this.apply(this.#log.entries[index - this.#log.base.index - 1]!.data, index)
   }
 
-  /** Truncates the log further than is safe. */
+  /** Discards the log up to `index` even if the change feed still refers to it, to simulate lost entries. */
   cutLog(index: number): void {
     const { base, entries } = this.#log
     this.#log = { base: { index: logIndex(index) }, entries: entries.slice(index - base.index) }

@@ -1,6 +1,6 @@
 import { compareBytes, concatBytes } from '../../../../foundation/bytes.ts'
 
-/** When there are this many ranges, all are forgotten and scans find them again. */
+/** Maximum number of remembered empty key ranges. At this limit all are forgotten, and later scans find them again. */
 const RANGES_MAX = 16_384
 
 const ZERO = Uint8Array.of(0)
@@ -19,7 +19,9 @@ export class EmptyRanges {
   #ranges: EmptyRange[] = []
   #revision = 0
 
-  /** Changes with every put, so that a scan can tell whether what it has seen is still true. */
+  /**
+   * A counter that increases with every put. A scan checks it to make sure that a range it found empty is still empty.
+   */
   get revision(): number {
     return this.#revision
   }

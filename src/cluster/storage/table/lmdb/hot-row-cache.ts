@@ -10,9 +10,9 @@ interface CachedRow {
 }
 
 /**
- * Caches small LMDB rows that are read repeatedly and never written, such as the fencing row that each lock of a
- * process compares. The first LMDB read in an event-loop iteration renews a transaction and sets a timer, which costs
- * more than applying an entry.
+ * Caches small LMDB rows that are read repeatedly and never written, such as the row whose version every lock operation
+ * of a client process checks. The first LMDB read in an event-loop iteration renews a transaction and sets a timer,
+ * which costs more than applying an entry.
  *
  * A row is cached only when it is read twice in a row in its slot, so reads scattered over a large table copy nothing.
  */
@@ -25,7 +25,7 @@ export class HotRowCache {
     this.#read = read
   }
 
-  /** The bytes belong to the caller. */
+  /** Reads the value of `key`, from the cache if possible. The returned bytes are not shared with the cache. */
   get(key: Uint8Array, hash: number): Uint8Array | undefined {
     const slot = hash & (SLOTS - 1)
     const cached = this.#cached[slot]

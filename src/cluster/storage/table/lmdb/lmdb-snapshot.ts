@@ -38,8 +38,8 @@ export class LmdbSnapshot implements TableSnapshot {
     setImmediate(() => {
       if (this.#isClosed) return
       if (chunk < this.#starts.length || this.#isEndKnown) return this.#readKnown(chunk, done)
-      // The preceding chunks were never requested, so find this one's start by reading one chunk per event-loop
-      // iteration.
+      // The start key of this chunk is unknown, because the chunks before it were never requested. Read them first, one
+      // per event-loop iteration.
       this.read(this.#starts.length - 1, () => this.read(chunk, done))
     })
   }

@@ -37,11 +37,11 @@ export interface LmdbTableDependencies {
   readonly chunkBytes: number
   /** Maximum number of open read transactions. An old one keeps LMDB from reusing pages. */
   readonly viewsMax: number
-  /** See `keyHash`. */
+  /** The random seed of the hash function for keys in the in-memory index (`keyHash`). */
   readonly hashSeed: number
 }
 
-/** Maximum rows of an old generation removed per transaction. */
+/** Maximum number of obsolete rows, such as those replaced by a snapshot, that one LMDB transaction removes. */
 const REMOVED_ROWS_MAX = 2_000
 
 /**
@@ -192,7 +192,8 @@ export class LmdbTable implements Table {
   receiveSnapshot(position: TablePosition): SnapshotReceiver {
     this.#receiver?.discard()
     const generation = this.#meta.nextGeneration
-    // Persisted with the first chunk, so that the rows of an unfinished snapshot are known to be garbage.
+    // Mark the incoming snapshot's rows as garbage until it is installed. The mark is stored with the first chunk, so
+    // that they are cleaned up if the transfer never finishes.
     this.#meta = {
       ...this.#meta,
       nextGeneration: generation + 1,
@@ -237,7 +238,8 @@ export class LmdbTable implements Table {
         this.#warm = flushing
         this.#dependencies.warm.flushed(this, flushing.sizeBytes)
         this.#flushing = undefined
-        // Forget the empty ranges: the flush has removed most of their tombstones, and each range slows down puts.
+        // Forget the key ranges known to hold only tombstones. The flush has removed most of those tombstones, and each
+        // remembered range slows down puts.
         this.#emptyRanges.clear()
         // The table is idle, so release the pooled memory.
         if (this.#active.isEmpty) this.#pool.clear()
@@ -247,7 +249,8 @@ export class LmdbTable implements Table {
   }
 
   /**
-   * `change` is applied again after the commit, because an incoming snapshot may have changed the metadata meanwhile.
+   * Writes rows and updated table metadata to LMDB in one transaction. `change` updates the metadata. It is applied
+   * again to the in-memory copy afterwards, because an incoming snapshot may have changed that meanwhile.
    */
   #commit(
     generation: number,
@@ -310,7 +313,10 @@ export class LmdbTable implements Table {
     })
   }
 
-  /** Removes garbage rows in batches, and only while no other write is queued. */
+  /**
+   * Removes the rows that a snapshot has replaced, and those of unfinished snapshots. Works in batches, and only while
+   * no other write is queued.
+   */
   #removeGarbage(): void {
     if (this.#isBusy || this.#isClosed || this.#jobs.length > 0) return
     const arriving = this.#receiver?.isOpen === true ? this.#receiver.generation : undefined

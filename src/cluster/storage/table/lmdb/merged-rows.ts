@@ -27,12 +27,14 @@ export function* rowsSkippingTombstones(
 ): Generator<Row> {
   const { revision } = empty
   let start = empty.endOf(from)
-  // The current run: its first key, its last tombstone, and the cost of crossing it in tombstones.
+  // The current run of consecutive tombstones: its first key, its last tombstone, and the cost of scanning it, counted
+  // in tombstones.
   let runFrom: Uint8Array | undefined = from
   let runLast: Uint8Array | undefined
   let runCost = start === undefined ? 0 : TOMBSTONES_PER_JUMP
   const endRun = (): void => {
-    // A run ends at its last tombstone, so that puts at the tail of a queue do not split the range.
+    // Remember a long run of tombstones as an empty range. End the range at the last tombstone, not at the next live
+    // row, so that puts at the tail of a queue do not split it.
     if (runLast !== undefined && runCost >= TOMBSTONES_PER_JUMP && empty.revision === revision)
       empty.add(runFrom!, runLast)
     runFrom = runLast = undefined
@@ -56,7 +58,10 @@ export function* rowsSkippingTombstones(
   endRun()
 }
 
-/** The live rows in [from, to) of several layers, newest first. The newest layer that has a key decides, also by a tombstone. */
+/**
+ * Merges the in-memory layers (newest first) and the stored rows into the live rows in [from, to). For each key the
+ * newest layer wins, and a tombstone there hides the row.
+ */
 export const mergedRows = (
   overlays: readonly OverlayView[],
   stored: StoredRows,

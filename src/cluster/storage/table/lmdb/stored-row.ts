@@ -5,7 +5,10 @@ import { REPLACE_NODE } from '../../identity/replace-node.ts'
 /** A row's value as LMDB holds it: checksum of key and value (u32, big endian), value. */
 export const CHECKSUM_BYTES = 4
 
-/** Covers the whole key, including group and generation, so that a misplaced row fails the check. */
+/**
+ * The checksum of a row's key and value. It covers the whole LMDB key, including the group and generation prefix, so
+ * that a row stored under the wrong key fails the check.
+ */
 export const rowChecksum = (storedKey: Uint8Array, value: Uint8Array): number =>
   checksum(value, checksum(storedKey))
 

@@ -9,8 +9,8 @@ export type ReadTransaction = ReturnType<Database['useReadTransaction']>
 
 const SHORT_RANGES_MAX = 256
 /**
- * The limit on the keys and values of a cached range. Enough for the queue of a lock that was held when the table was
- * flushed.
+ * Maximum total size of the keys and values in a cached range. It is enough for the wait queue of a lock that was held
+ * when the table was flushed.
  */
 const SHORT_RANGE_BYTES_MAX = 512
 
@@ -24,8 +24,8 @@ export class StoredRows {
   readonly #end: Uint8Array
   readonly #transaction: { readonly transaction: ReadTransaction } | undefined
   /**
-   * A cache of empty or nearly empty ranges, keyed by their start. Acquiring a lock compares such a range, and opening
-   * an LMDB cursor is slow.
+   * A cache of empty or nearly empty key ranges, keyed by their start. Every lock acquisition reads such a range (the
+   * lock's wait queue), and opening an LMDB cursor for it is slow.
    */
   readonly #shortRanges = new Map<
     string,
@@ -53,7 +53,8 @@ export class StoredRows {
   }
 
   /**
-   * The rows of a short range that was read since LMDB last changed. They must be copied before they are handed out.
+   * Returns the rows in [from, to) from the cache of small ranges, or undefined if the range has not been cached since
+   * LMDB last changed. The caller must copy the rows before handing them out.
    */
   knownRows(from: Uint8Array, to: Uint8Array | undefined): readonly Row[] | undefined {
     const known = this.#shortRanges.get(rowName(from))

@@ -7,9 +7,11 @@ import type { TablePosition } from '../table.ts'
 /** A table's metadata in LMDB, written in the same transaction as its rows. */
 export interface TableMeta {
   readonly position: TablePosition
-  /** The generation of the current rows. */
+  /**
+   * The generation number in the key prefix of the table's current rows. Installing a snapshot switches to a new one.
+   */
   readonly generation: number
-  /** The lowest unused generation. */
+  /** The next unused generation number. Each snapshot that is received stores its rows under a new generation. */
   readonly nextGeneration: number
   /** Generations to remove: those replaced by a snapshot, and those of unfinished snapshots. */
   readonly garbage: readonly number[]

@@ -68,7 +68,9 @@ export class Writer {
     if (!this.#failed) done(removed)
   }
 
-  /** Fatal: after a failed commit or sync, the content of the disk is unknown. */
+  /**
+   * Aborts the process when the writer thread fails. After a failed commit or sync, the content of the disk is unknown.
+   */
   #fail(cause: { readonly message: string; readonly code?: unknown }): void {
     if (this.#failed) return
     this.#failed = true

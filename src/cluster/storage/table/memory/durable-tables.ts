@@ -4,13 +4,13 @@ import type { SortedRows } from './sorted-rows.ts'
 
 export interface DurableTable {
   readonly position: TablePosition
-  /** Immutable: a flush replaces the whole object. */
+  /** The table's rows as of its last flush. They are never modified: a flush replaces the whole object. */
   readonly rows: SortedRows
 }
 
 /**
- * The durable state of a simulated machine's tables, which survives a process crash. All incarnations on a machine
- * share one.
+ * The durable state of a simulated machine's tables, which survives a process crash. Each restarted process on the
+ * machine gets the same object.
  */
 export class DurableTables {
   readonly #tables = new Map<GroupId, DurableTable>()

@@ -8,7 +8,7 @@ import { noTableFaults, type TableFaults } from './table-faults.ts'
 
 export interface MemoryTableOptions {
   readonly runtime: Runtime
-  /** The machine's durable state, kept across incarnations. */
+  /** The simulated machine's durable state, which is kept across process restarts. */
   readonly durable: DurableTables
   readonly faults?: TableFaults
 }

@@ -91,7 +91,7 @@ export class MemoryTable implements Table {
     this.#waiting.push({ done, prepare })
     if (this.#isFlushing) return
     this.#isFlushing = true
-    // Delayed, because the real table may have other writes queued first.
+    // Start the flush after a simulated delay, because the LMDB table may have other writes queued first.
     this.#runtime.timer(this.#faults.delayMs(), () => this.#flushNow())
   }
 
@@ -166,8 +166,8 @@ export class MemoryTable implements Table {
 
   #install(position: TablePosition, rows: SortedRows, done: (error: Error | undefined) => void): void {
     this.#runtime.timer(this.#faults.delayMs(), () => {
-      // The real table writes in order. An earlier flush must not add its rows to a table that is emptied at the same
-      // position.
+      // The LMDB table performs writes in order, so mimic that: run the `prepare` callbacks of earlier flushes now. Run
+      // later, they would add their rows to a table that this snapshot has emptied at the same log position.
       if (position.index === this.#position.index) this.#prepareWaiting()
       this.#installs++
       this.#durable.set(this.#group, { position, rows })
@@ -223,7 +223,7 @@ class MemoryReceiver implements SnapshotReceiver {
 
   install(done: (error: Error | undefined) => void, position?: TablePosition): void {
     if (this.#isDiscarded) return done(new Error('the snapshot was discarded: a newer one replaced it'))
-    // A copy: the receiver may be discarded before this is durable.
+    // Install a copy of the received rows, because the receiver may be discarded before the install is durable.
     this.#install(new SortedRows(this.#rows), done, position)
   }
 
@@ -233,7 +233,7 @@ class MemoryReceiver implements SnapshotReceiver {
   }
 }
 
-/** At least one chunk, which may be empty, and at most about `CHUNKS_MAX`. */
+/** Splits rows into snapshot chunks. Returns at least one chunk, which may be empty, and at most about `CHUNKS_MAX`. */
 function splitIntoChunks(rows: readonly Row[], chunkBytesWanted: number): Row[][] {
   const allBytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0)
   const chunkBytes = Math.max(chunkBytesWanted, allBytes / CHUNKS_MAX)

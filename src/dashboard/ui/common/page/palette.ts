@@ -32,7 +32,7 @@ export function palette(): Palette {
   return (current = Object.fromEntries(colors) as Palette)
 }
 
-/** Call this after the theme changes. */
+/** Clears the cached colors. Call it after the theme changes. */
 export function forgetPalette(): void {
   current = undefined
 }

@@ -8,7 +8,7 @@ export interface ThemeOptions {
   /** Redraws in the next frame. */
   readonly redraw: () => void
   readonly redrawNow: () => void
-  /** The labels in the language of the page (English by default). */
+  /** Returns the theme button's labels in the language of the page (English by default). */
   readonly messages?: () => ThemeMessages
 }
 
@@ -74,7 +74,7 @@ function showCanvasImages(): void {
   }
 }
 
-/** Pages opened from a file may have no `localStorage`. */
+/** The theme that the user chose earlier. Tolerates a missing `localStorage`, as on pages opened from a file. */
 function remembered(): Choice {
   try {
     const kept = localStorage.getItem(KEY)
@@ -88,6 +88,6 @@ function remember(choice: Choice): void {
   try {
     localStorage.setItem(KEY, choice)
   } catch {
-    // Without storage, the choice lasts only for this page.
+    // Ignore the error. Without `localStorage`, the chosen theme lasts only until the page is reloaded.
   }
 }

@@ -9,7 +9,7 @@ import { Ring } from '../ring.tsx'
 import { dashboardState, lostSince, moments } from '../state.ts'
 import { Tour, TourButton } from '../tour.tsx'
 
-/** `#/cluster`: the health of the nodes, their timeline, and the tour. */
+/** The page at `#/cluster`: the health of the nodes, their timeline, and the guided tour. */
 export function ClusterSection() {
   if (dashboardState.value === undefined) return <p class="quiet">{messages.value.headline.asking}</p>
   return (

@@ -19,11 +19,14 @@ const ACTIONS: Readonly<Record<CountedState, readonly Action[]>> = {
 }
 const REASON_CHARACTERS_MAX = 2_000
 
-/** A failed job that is not a dead letter has no data, so nothing can be done with it. */
+/**
+ * The actions available for a job. A failed job that is not a dead letter has none, because its data is no longer
+ * stored.
+ */
 export const actionsOf = ({ state, is_dead_letter }: Job): readonly Action[] =>
   isCounted(state) && (state !== 'failed' || is_dead_letter) ? ACTIONS[state] : []
 
-/** In the API, retrying a delayed job makes it due. */
+/** Maps a button's action to the API's. The API has no `promote`: retrying a delayed job makes it due at once. */
 const apiAction = (action: Action): BulkRequest['action'] => (action === 'promote' ? 'retry' : action)
 const reasonOf = (fields: FormData): string | undefined =>
   (fields.get('reason') as string | null) || undefined
@@ -34,7 +37,7 @@ function confirmation(action: Action, what: string): Confirmation {
   return {
     title: title(what),
     detail,
-    // A button that says only "Cancel" would seem to close the dialog.
+    // Use a longer label for cancelling a job, because a button that says only "Cancel" would seem to close the dialog.
     verb: action === 'cancel' ? changes.confirmCancel : verb,
     isDestructive: action === 'cancel' || action === 'discard',
     fields: action === 'cancel' && (
@@ -148,7 +151,10 @@ export function StateActions({ queue, state, jobKey: key }: StateActionsProps) {
   return <>{ACTIONS[state].map(button)}</>
 }
 
-/** A change of many jobs continues only while its dialog shows the progress, so closing the dialog stops it. */
+/**
+ * The progress of a bulk action on jobs. The action continues only while its dialog shows this, so closing the dialog
+ * stops it.
+ */
 interface Progress {
   readonly jobs: Signal<number | undefined>
   isShown: boolean

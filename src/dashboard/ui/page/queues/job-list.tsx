@@ -52,7 +52,7 @@ export function JobList({ queue, counts }: JobListProps) {
           text: each === undefined ? shellText.value.all : states[each],
           href: hrefWith({ state: each }),
           isCurrent: each === state,
-          // The counts are those of the whole queue, so they would be wrong for one key.
+          // Hide the counts when the list is filtered by a job key, because they cover the whole queue.
           count:
             counts !== undefined && key === undefined && isCounted(each) ? (
               <Count of={counts[each]} isLowerBound={counts.is_lower_bound} isBad={each === 'failed'} />

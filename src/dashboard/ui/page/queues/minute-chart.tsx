@@ -5,7 +5,7 @@ import { queueText } from './job-state.tsx'
 
 interface MinuteChartProps {
   readonly title: string
-  /** The main figure and its explanation: of the selected minute, or else of the whole hour. */
+  /** The headline number above the chart and its caption. They describe the selected minute, or else the whole hour. */
   readonly reading: readonly [figure: string, caption: string]
   readonly startsAtMs: readonly number[]
   readonly bars: readonly number[]
@@ -18,7 +18,7 @@ interface MinuteChartProps {
 }
 
 const HEIGHT = 100
-/** Keeps a small value visible beside a large one. */
+/** The minimum height of a bar, which keeps a small value visible beside a large one. */
 const BAR_HEIGHT_MIN = 2
 const STEPS: Readonly<Record<string, number>> = {
   ArrowLeft: -1,

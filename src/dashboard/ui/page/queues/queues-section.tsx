@@ -7,11 +7,11 @@ import { JobPage } from './job-page.tsx'
 import { COUNTED_STATES, queueText } from './job-state.tsx'
 import { JobCount, PauseButton, QueuePage } from './queue-page.tsx'
 
-/** `#/queues`, `#/queues/NAME?state=&key=` and `#/queues/NAME/jobs/ID`. */
+/** Routes the URLs of the Queues section: `#/queues`, `#/queues/NAME?state=&key=` and `#/queues/NAME/jobs/ID`. */
 export function QueuesSection({ path: [queue, kind, ...id] }: SectionProps) {
   if (queue === undefined) return <QueueList />
   if (kind === undefined) return <QueuePage key={queue} queue={queue} />
-  // In an address that was typed, the slashes of an id are not escaped.
+  // Rejoin the job ID from the remaining segments, because slashes in it are not escaped in a URL that the user typed.
   return kind === 'jobs' && id.length > 0 ? <JobPage queue={queue} id={id.join('/')} /> : <NotFound />
 }
 

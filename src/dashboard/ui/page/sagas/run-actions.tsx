@@ -14,8 +14,8 @@ async function change({ saga, id }: RunDetails, action: string, body?: unknown):
 }
 
 /**
- * Checks the JSON that the user typed, and adds it to a body as it is. `JSON.parse` would round a 64-bit integer that
- * the server would refuse.
+ * Validates the JSON that the user typed, and inserts its text unchanged into a request body. Parsing and re-encoding
+ * it would silently round a 64-bit integer, which the server should see and refuse.
  */
 function withJson(body: object, field: string, typed: FormDataEntryValue | null): Blob | object {
   const json = String(typed ?? '').trim()
@@ -103,7 +103,8 @@ export function RunActions({ run }: { readonly run: RunDetails }) {
 /** Skips a step that waits, or one whose compensation keeps failing. Other steps have no button. */
 export function SkipButton({ run, step }: { readonly run: RunDetails; readonly step: RunStep }) {
   const { skip } = sagaText.value
-  // A run that is stuck for another reason, such as an `undo` that was removed, does not say which step blocks it.
+  // If the run is stuck but no compensation is failing, as when an `undo` was removed from the code, it is unknown
+  // which step blocks it. So offer to skip any step that is not compensated yet.
   const isCandidate =
     run.state === 'stuck' && step.state !== 'undone' && !run.steps.some(isCompensationFailing)
   const isCompensation = isCandidate || isCompensationFailing(step)

@@ -19,7 +19,10 @@ export const StateBadge = ({ of }: { readonly of: keyof typeof tones }) => (
   <Badge tone={tones[of]}>{sagaText.value.states[of]}</Badge>
 )
 
-/** A run that waits to retry a compensation is `waiting`, and has the error that started the compensation. */
+/**
+ * Whether a saga run is compensating. That includes a run waiting to retry a compensation: its state is `waiting`, and
+ * it has the error that started the compensation.
+ */
 export const isCompensating = ({ state, error }: RunSummary): boolean =>
   state === 'undoing' || (state === 'waiting' && error !== undefined)
 
@@ -30,5 +33,7 @@ export const RunBadge = ({ run }: { readonly run: RunSummary }) => (
   </>
 )
 
-/** The state of a step describes its action, and does not change while its compensation fails. */
+/**
+ * Whether a step's compensation is failing. `step.state` does not show that, because it describes the forward action.
+ */
 export const isCompensationFailing = (step: RunStep): boolean => step.compensation_failures !== undefined

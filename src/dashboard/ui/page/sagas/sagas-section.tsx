@@ -8,7 +8,7 @@ import { PagedTable, usePage } from '../shell/table.tsx'
 import { RunPage } from './run-page.tsx'
 import { RunBadge, sagaText } from './saga-state.tsx'
 
-/** `#/sagas`, `#/sagas/NAME?state=` and `#/sagas/NAME/runs/ID`. */
+/** Routes the URLs of the Sagas section: `#/sagas`, `#/sagas/NAME?state=` and `#/sagas/NAME/runs/ID`. */
 export function SagasSection({ path: [saga, kind, id] }: SectionProps) {
   if (saga === undefined) return <SagaList />
   if (kind === undefined) return <RunList saga={saga} />

@@ -13,7 +13,7 @@ export interface Page<Item> {
 export const apiPath = (parts: TemplateStringsArray, ...parameters: readonly string[]): string =>
   String.raw({ raw: parts }, ...parameters.map(encodeURIComponent))
 
-/** The server's own timeout is shorter, so that its explanation arrives first. */
+/** The timeout of an API request. The server's own timeout is shorter, so that its error message arrives first. */
 const TIMEOUT_MS = 15_000
 
 /**

@@ -1,7 +1,7 @@
 import { computed, signal } from '@preact/signals'
 import type { Capabilities } from '../../../api/capabilities.ts'
 
-/** Undefined until the server has described itself. */
+/** What the server supports, from `GET /v1/console`. Undefined until that response arrives. */
 export const consoleInfo = signal<Capabilities | undefined>(undefined)
 export const isReadOnly = computed(() => consoleInfo.value?.read_only ?? true)
 export const hasTraces = computed(() => consoleInfo.value?.has_traces ?? false)

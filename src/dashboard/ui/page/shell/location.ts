@@ -1,7 +1,7 @@
 import { signal } from '@preact/signals'
 import { type Address, href, parseAddress, type Query } from '../../view/address.ts'
 
-/** The current location. Links are plain `<a href={href(…)}>`, so back, forward and reload need no code. */
+/** The current URL hash, parsed. Links are plain `<a href={href(…)}>`, so back, forward and reload need no code. */
 export const address = signal<Address>(parseAddress(location.hash))
 
 addEventListener('hashchange', () => {
@@ -10,7 +10,10 @@ addEventListener('hashchange', () => {
   if (href(address.value.path) !== before) scrollTo({ top: 0, behavior: 'instant' })
 })
 
-/** The `href` of the current page with a changed query. Unless it is given, the cursor returns to the first page. */
+/**
+ * The `href` of the current page with these query parameters changed. Pagination resets to the first page unless
+ * `changes` has a `cursor`.
+ */
 export const hrefWith = (changes: Query): string =>
   href(address.value.path, { ...address.value.query, cursor: undefined, ...changes })
 

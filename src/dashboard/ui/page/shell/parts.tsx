@@ -71,7 +71,7 @@ export function Count({ of, isLowerBound, isBad, href }: CountProps) {
 
 const HOUR_MS = 3_600_000
 
-/** A duration in whole units, in days from two days on. */
+/** Formats a duration in whole units, switching to days at 48 hours. */
 export const span = (ms: number): string =>
   ms < 48 * HOUR_MS ? age(ms) : `${Math.floor(ms / (24 * HOUR_MS))}${shellText.value.days}`
 

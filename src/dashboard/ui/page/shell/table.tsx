@@ -66,10 +66,13 @@ export function Table<Item>({
 }
 
 const PAGE_SIZE = '50'
-/** A request scans a bounded number of rows, so a filter can produce empty pages. This many are skipped in a row. */
+/**
+ * Maximum number of consecutive empty pages that the table skips automatically. A request scans a bounded number of
+ * rows, so a filter can produce empty pages.
+ */
 const SKIPPED_PAGES_MAX = 40
 
-/** Polls the page of a list whose cursor is in the address. */
+/** Polls one page of an API list. The page's cursor comes from the browser's URL. */
 export const usePage = <Item,>(path: string, query: Query = {}) =>
   useApi<Page<Item>>(path, { limit: PAGE_SIZE, cursor: address.value.query.cursor, ...query })
 

@@ -18,7 +18,7 @@ import { PagedTable, Table, usePage } from '../shell/table.tsx'
 import { GroupPage } from './group-page.tsx'
 import { topicText } from './topic-text.ts'
 
-/** `#/topics`, `#/topics/NAME` and `#/topics/NAME/groups/GROUP`. */
+/** Routes the URLs of the Topics section: `#/topics`, `#/topics/NAME` and `#/topics/NAME/groups/GROUP`. */
 export function TopicsSection({ path: [topic, kind, group] }: SectionProps) {
   if (topic === undefined) return <TopicList />
   if (kind === undefined) return <TopicPage topic={topic} />
@@ -134,7 +134,7 @@ function TopicPage({ topic }: { readonly topic: string }) {
 
 const LATEST_PER_PARTITION = '20'
 
-/** The latest events with the newest on top, or all of them in pages. */
+/** Lists a topic's events: either the latest ones, newest first, or all of them in pages. */
 function Events({ topic }: { readonly topic: string }) {
   const text = topicText.value
   const isLatest = address.value.query.from !== 'start'

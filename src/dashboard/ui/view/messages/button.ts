@@ -1,5 +1,5 @@
 /** A button's visible text, and its accessible name, which includes the context of its row. */
 export const button = <Of>(text: string, label: (of: Of) => string) => ({ text, label })
 
-/** The name of a lane, and a shorter one for narrow screens. */
+/** Builds the labels of one chart row (lane) of the timeline: its name, and a shorter one for narrow screens. */
 export const lane = (name: string, short: string) => ({ name, short })

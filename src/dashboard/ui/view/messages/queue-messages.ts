@@ -3,7 +3,7 @@ import { sectionMessages } from './section-messages.ts'
 
 const jobs = (n: number): string => `${count(n)} ${n === 1 ? 'job' : 'jobs'}`
 
-/** The Queues section. */
+/** The English and Korean UI strings of the Queues section. */
 export const queueMessages = sectionMessages(
   {
     none: "There are no queues yet. Add a job with `dure.queue('mails').add(data)`.",

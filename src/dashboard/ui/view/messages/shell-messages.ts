@@ -1,6 +1,6 @@
 import { sectionMessages } from './section-messages.ts'
 
-/** The navigation, and the components that all sections share. */
+/** The English and Korean UI strings of the navigation and of the components that all sections share. */
 export const shellMessages = sectionMessages(
   {
     navigation: 'Sections',

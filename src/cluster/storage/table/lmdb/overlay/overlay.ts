@@ -56,7 +56,7 @@ export class Overlay implements OverlayView {
     this.#order.add(address, key.length)
   }
 
-  /** The address of the key's row, or `NOT_HERE`. Valid until the row next changes. */
+  /** The address of the key's row in this overlay's memory, or `NOT_HERE`. It is valid until the row next changes. */
   find(key: Uint8Array, hash: number): RowAddress | typeof NOT_HERE {
     return this.#index.find(key, hash)
   }
@@ -75,7 +75,9 @@ export class Overlay implements OverlayView {
     return this.#changes(inOrder(this.#rows, this.#order.runs(), key, end))
   }
 
-  /** False only if no key in [key, end) has a value here. */
+  /**
+   * A quick check for whether this overlay may have a live row in [key, end). False means that it certainly has none.
+   */
   mayHaveValueIn(key: Uint8Array, end: Uint8Array): boolean {
     return mayHaveLiveRow(this.#rows, this.#order.runs(), key, end)
   }

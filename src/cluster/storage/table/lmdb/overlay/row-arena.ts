@@ -21,7 +21,7 @@ const WORD_MASK = CHUNK_WORDS - 1
 export class RowArena {
   readonly #pool: ChunkPool
   readonly #chunks: Chunk[] = []
-  /** The number of the last chunk that rows share. */
+  /** The index of the memory chunk to which small rows are currently appended. Large rows get their own chunks. */
   #shared = -1
   #sizeBytes = 0
 
@@ -29,7 +29,7 @@ export class RowArena {
     this.#pool = pool
   }
 
-  /** Includes row headers, padding and superseded rows. */
+  /** The size of the stored rows in bytes, including row headers, padding and superseded rows. */
   get sizeBytes(): number {
     return this.#sizeBytes
   }
@@ -40,7 +40,7 @@ export class RowArena {
       room > SHARED_ROW_BYTES_MAX ? this.#addChunk(ownChunkBytes(room)) : this.#sharedChunkFor(room)
     const chunk = this.#chunks[number]!
     const { bytes, words, usedBytes } = chunk
-    // A row with its own chunk may grow to fill it.
+    // A large row has a memory chunk to itself, so allocate all of it to the row, which can then grow in place.
     const taken = room > SHARED_ROW_BYTES_MAX ? chunk.memory.byteLength : room
     const word = usedBytes / WORD_BYTES
     words[word] = taken
@@ -149,7 +149,7 @@ export class RowArena {
     return copy(bytes, keyAt, words[word + 1]!)
   }
 
-  /** See `rowName`. */
+  /** The row's key as a Latin-1 string, in the same form as `rowName` returns. */
   nameAt(address: RowAddress): string {
     const { bytes, words } = this.#chunkOf(address)
     const word = address & WORD_MASK
@@ -180,7 +180,7 @@ export class RowArena {
     return this.#chunks[address >>> WORD_BITS]!
   }
 
-  /** The number of the chunk that takes small rows. */
+  /** Returns the index of a shared memory chunk with `room` free bytes for a small row, adding a chunk if necessary. */
   #sharedChunkFor(room: number): number {
     const shared = this.#chunks[this.#shared]
     if (shared === undefined || shared.usedBytes + room > CHUNK_BYTES)

@@ -7,7 +7,10 @@ export interface Chunk {
 }
 
 export const CHUNK_BYTES: number = 128 << 10
-/** A larger row gets its own chunk, so that little space is wasted at the end of shared chunks. */
+/**
+ * Maximum size of a row that shares a memory chunk with others. A larger row gets its own chunk, so that little space
+ * is wasted at the end of shared chunks.
+ */
 export const SHARED_ROW_BYTES_MAX: number = 32 << 10
 /** Single-row chunks are a multiple of this size, so that there are few size classes. */
 const OWN_CHUNK_STEP_BYTES = 16 << 10
@@ -30,8 +33,8 @@ export class ChunkPool {
   }
 
   /**
-   * Takes chunks that are no longer read. Earlier leftovers are dropped, so the pool holds at most one overlay's
-   * memory.
+   * Returns memory chunks that are no longer read to the pool. Chunks still in the pool are dropped first, so that it
+   * never holds more than one overlay's memory.
    */
   give(chunks: readonly Chunk[]): void {
     this.clear()

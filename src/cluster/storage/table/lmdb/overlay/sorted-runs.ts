@@ -9,13 +9,16 @@ const SORTED_KEY_BYTES_MAX = 128 << 10
 /** The most rows merged at once, which takes about two milliseconds. */
 const MERGED_ROWS_MAX = 32_768
 /**
- * This many runs are still fast to search. With a lower limit, a run that grows row by row would be merged on every
- * scan.
+ * Up to this many sorted runs are still fast to search, so only tiny ones are merged. With a lower limit, a run that
+ * grows row by row would be merged on every scan.
  */
 const RUNS_MIN = 16
 /** Two runs with at most this many rows in total are always merged, which costs no more than a few scans of both. */
 const FEW_ROWS = 64
-/** Above this many rows, a scan that jumps over known tombstones is cheaper than probing each of them. */
+/**
+ * Maximum number of rows that `mayHaveLiveRow` checks one by one. Beyond that, a full scan is cheaper, because it jumps
+ * over ranges known to hold only tombstones.
+ */
 const PROBED_ROWS_MAX = 256
 
 /**
@@ -70,7 +73,8 @@ export class SortedRuns {
     let least = Number.POSITIVE_INFINITY
     for (let i = 1; i < runs.length; i++) {
       const together = runs[i - 1]!.length + runs[i]!.length
-      // Merging each new small run into a large one would make every scan cost as much as the large run.
+      // Do not merge a small new run into a much larger one. Otherwise every scan would cost as much as rewriting the
+      // large run.
       const isUneven = together > FEW_ROWS && runs[i - 1]!.length > 2 * runs[i]!.length
       if (isUneven || together >= least) continue
       at = i
@@ -124,7 +128,10 @@ export function* inOrder(
   }
 }
 
-/** False only if no row in [key, end) is live. It needs no order, so it costs a fraction of `inOrder`, but it gives up after `PROBED_ROWS_MAX` rows. */
+/**
+ * A quick check for a live row in [key, end); false means that there is certainly none. It does not merge the sorted
+ * runs, so it costs a fraction of `inOrder`. It gives up and returns true after `PROBED_ROWS_MAX` rows.
+ */
 export function mayHaveLiveRow(
   rows: RowArena,
   runs: readonly SortedRun[],
@@ -158,7 +165,8 @@ export function* inReverse(
   let last: RowAddress | undefined
   while (heap.length > 0) {
     const head = heap[0]!
-    // The newest row of its key within the run. The older ones follow and are skipped.
+    // Going backwards, the first row found for a key is its newest in this sorted run. Its older rows are skipped
+    // below.
     const address = head.run[head.at--]!
     if (head.at < 0) {
       const end = heap.pop()!
@@ -215,7 +223,10 @@ function merge(rows: RowArena, older: SortedRun, newer: SortedRun): SortedRun {
 
 /** The number of key bytes that one sorting pass compares. */
 const PIECE_BYTES = 5
-/** The 256 byte values, plus the end of the key. Five symbols and an index in a run form an integer below 2^53. */
+/**
+ * The radix for packing key bytes into a sortable number: 256 byte values, plus one for the end of the key. Five such
+ * digits and a row's position in the run fit in an integer below 2^53.
+ */
 const SYMBOLS = 257
 
 /**
