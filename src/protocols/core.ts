@@ -1,6 +1,9 @@
 import type { NodeId } from '../foundation/ids.ts'
 
-/** An input to one protocol node. A core is created from its saved state, and its first event is `started`. */
+/**
+ * An input event for a protocol node's state machine (`Core`). A node is created from its saved state, and its first
+ * event is `started`.
+ */
 export type CoreEvent<Message> =
   | { readonly type: 'started' }
   | { readonly type: 'received'; readonly from: NodeId; readonly message: Message }
@@ -31,7 +34,7 @@ export interface LeadershipView {
 
 /** A node of a consensus protocol that replicates a log of values. */
 export interface LogCore<Message, Saved> extends Core<Message, Saved> {
-  /** Undefined for a Byzantine node. */
+  /** The node's current term, and whether it is the leader. Undefined for a Byzantine node. */
   readonly standing?: LeadershipView
   /**
    * Proposes a value. Clients send it to all nodes and retry until it is decided. Nodes that cannot propose it ignore

@@ -30,9 +30,9 @@ export interface BlockDevice {
  */
 export class BlockAppender {
   readonly #device: BlockDevice
-  /** Starts with the part of the last block before `#endBytes`. */
+  /** The write buffer. It begins with the bytes of the file's last, partly filled block, up to `#endBytes`. */
   #blocks: Uint8Array | undefined
-  /** The end of the last write, if the content of its last block is known. */
+  /** The file offset at which the last write ended. Undefined if the content of the last block is not cached. */
   #endBytes: number | undefined
   #isRefused = false
 
@@ -41,8 +41,9 @@ export class BlockAppender {
   }
 
   /**
-   * Writes and syncs, or calls `fallBack` to do so. A disk error goes to `done` and is not retried. Only writes that
-   * end on a block boundary may grow the file.
+   * Writes and syncs the bytes as whole blocks, or calls `fallBack` to do an ordinary write if that is not possible. A
+   * disk error is passed to `done` and is not retried. A block write may grow the file only if the data ends on a block
+   * boundary.
    */
   write(
     offsetBytes: number,

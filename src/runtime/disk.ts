@@ -1,6 +1,6 @@
 /**
- * The callback of a disk request. The value is valid only if there is no error. Never called before the request
- * returns.
+ * The callback of a disk request. The value is valid only if there is no error. It is always called asynchronously,
+ * after the requesting method has returned.
  */
 export type DiskCallback<Value = void> = (error: DiskError | undefined, value: Value) => void
 
@@ -19,7 +19,7 @@ export class DiskError extends Error {
 
 /**
  * The files of one data directory. Paths are relative to it and use `/`. A file's bytes are durable only after `sync`
- * or `writeSynced`, and a name only after `syncDirectory`.
+ * or `writeSynced`, and a file's creation, renaming or removal only after `syncDirectory`.
  */
 export interface Disk {
   /**

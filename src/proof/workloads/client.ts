@@ -15,7 +15,7 @@ export function rowsClient(
       try {
         return await invoke(new Rows(store, prefix, runtime, timeoutMs), request)
       } catch (error) {
-        // Another client won the race. This is a definite result, and belongs in the history.
+        // Another client changed the row first, so this write certainly had no effect. Record it as a definite failure.
         if (error instanceof DureError && error.code === 'comparison-failed')
           return { type: 'fail', error: error.code }
         throw error

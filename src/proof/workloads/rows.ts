@@ -114,7 +114,8 @@ export class Rows {
   }
 
   /**
-   * The remaining time of the call. It is always positive, so that the store itself decides the outcome of a late call.
+   * The options for a store request, with the call's remaining time as the timeout. It is at least 1 ms, so that a late
+   * request still goes to the store, which determines its outcome.
    */
   get #options(): { readonly timeoutMs: number } {
     return { timeoutMs: Math.max(1, this.#deadlineMs - this.#runtime.clock.monotonicMs()) }

@@ -11,7 +11,10 @@ export class StallDetector {
     this.#afterMs = afterMs
   }
 
-  /** `left` is the number of unfinished items. */
+  /**
+   * Records `left`, the number of unfinished items, and returns whether it has been unchanged long enough to count as a
+   * stall.
+   */
   isReached(left: number, nowMs: number): boolean {
     if (left !== this.#left) this.#sinceMs = nowMs
     this.#left = left

@@ -20,7 +20,7 @@ export class WorkerGroup {
     this.#workers ??= Promise.all(this.#starts.map((start) => this.#retry(start)))
   }
 
-  /** Ends the retries. Workers that have started keep running. */
+  /** Stops retrying workers that have failed to start. Workers that have started keep running. */
   stopStarting(): void {
     this.#stopping.abort()
   }

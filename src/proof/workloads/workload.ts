@@ -21,13 +21,16 @@ export interface Workload {
   /** One line that says what the workload does and what it checks. */
   readonly description: string
   /**
-   * The workload appends, which a cluster rejects until all its nodes are upgraded. So its runs start with upgraded
-   * nodes.
+   * True if the workload uses append operations. A cluster rejects those until all its nodes are upgraded, so the run
+   * starts with upgraded nodes.
    */
   readonly appends?: true
-  /** It splits and moves partitions. The simulator also drains nodes and rebalances meanwhile. */
+  /**
+   * True if the workload splits and moves partitions. The simulator then also drains nodes and rebalances during the
+   * run.
+   */
   readonly splits?: true
-  /** An acknowledged write may be on one disk only, so the simulator does not erase any node's data. */
+  /** True if an acknowledged write may be on only one disk. The simulator then does not erase any node's data. */
   readonly trustsDisks?: true
   /** Creates the plan of one run. */
   plan(options: WorkloadOptions): WorkloadPlan
@@ -66,7 +69,10 @@ export interface WorkerContext {
 }
 
 export interface WorkloadClient {
-  /** If it throws a `DureError`, the call has that error's outcome. Any other error makes the outcome unknown. */
+  /**
+   * Performs one request. If it throws a `DureError`, the call is recorded with that error's outcome. Any other error
+   * makes the outcome unknown.
+   */
   invoke(request: Request, options: InvokeOptions): Promise<Answer>
   /** Releases what outlives single calls, such as watches and leases. */
   close?(): Promise<void>

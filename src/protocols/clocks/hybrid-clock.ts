@@ -5,7 +5,10 @@ import { DureError } from '../../foundation/errors.ts'
 export interface HybridClockOptions {
   /** A stored timestamp to resume from, so that none is issued twice even if the wall clock was set back. */
   readonly time?: number
-  /** A received timestamp that is further ahead of the local wall clock than this is rejected (default 500). */
+  /**
+   * The maximum time in milliseconds by which a received timestamp may be ahead of the local wall clock (default 500).
+   * One that is further ahead is rejected.
+   */
   readonly aheadMsMax?: number
 }
 

@@ -38,7 +38,8 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
   }
 
   #begin(): CommitEffect[] {
-    // Saved before requesting votes, so that the coordinator knows of the transaction after a restart.
+    // Persist the state before requesting votes, so that the coordinator still knows of the transaction after a
+    // restart.
     return [this.#save('working'), ...this.#toAll({ type: 'prepare' }), this.#timeoutTimer()]
   }
 
@@ -90,7 +91,8 @@ export class Coordinator implements Core<CommitMessage, CommitSaved> {
   #timeout(): CommitEffect[] {
     if (isDecision(this.#stage)) return []
     if (this.#wasRestarted) return this.#return()
-    // Assuming no partition, a participant that did not acknowledge the pre-commit has crashed, and learns the decision
+    // The wait has timed out. If votes are missing, abort. If only pre-commit acknowledgements are missing, commit:
+    // three-phase commit assumes no network partition, so the silent participant has crashed, and learns the decision
     // when it restarts.
     return this.#decide(this.#stage === 'pre-committed' ? 'committed' : 'aborted')
   }

@@ -8,14 +8,17 @@ export type Decision = 'committed' | 'aborted'
  */
 export type Stage = 'working' | 'ready' | 'pre-committed' | Decision
 
-/** `turn` identifies the leader: 0 is the coordinator, and each participant that takes over uses a higher turn. */
+/**
+ * The messages of two-phase and three-phase commit. `turn` numbers the successive leaders of a transaction: 0 is the
+ * coordinator, and each participant that takes over from it uses a higher number.
+ */
 export type CommitMessage =
   | { readonly type: 'prepare' }
   | { readonly type: 'vote'; readonly isYes: boolean }
   | { readonly type: 'pre-commit'; readonly turn: number }
   | { readonly type: 'pre-committed'; readonly turn: number }
   | { readonly type: 'decision'; readonly decision: Decision }
-  /** A participant that takes over requests the state of the others. */
+  /** Sent by a participant that takes over from a failed coordinator, to request the other participants' states. */
   | { readonly type: 'ask-stage'; readonly turn: number }
   | { readonly type: 'stage'; readonly turn: number; readonly stage: Stage }
   /** A node that missed the decision requests it. */

@@ -26,9 +26,14 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
   readonly #others: readonly NodeId[]
   readonly #wasRestarted: boolean
   #stage: Stage
-  /** The highest turn seen. Messages of lower turns are ignored. */
+  /**
+   * The highest turn seen. A turn numbers the transaction's successive leaders, and messages of lower turns are
+   * ignored.
+   */
   #turn = 0
-  /** The last turn that this participant led, and the states that the others reported in it. */
+  /**
+   * The number of the last takeover (turn) that this participant led, and the states that the others reported to it.
+   */
   #ownTurn = 0
   #stages = new Map<NodeId, Stage>()
 
@@ -70,7 +75,8 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
       case 'decision':
         return isDecision(this.#stage) ? [] : [this.#save(message.decision)]
       case 'ask-stage': {
-        // A restarted participant may have missed a turn, so it does not report an undecided state.
+        // Ignore requests from a superseded leader. A restarted participant also stays silent unless it knows the
+        // decision, because it may have missed a takeover while it was down, so its state may be stale.
         if (message.turn < this.#turn || (this.#wasRestarted && !isDecision(this.#stage))) return []
         this.#turn = message.turn
         // A participant that has not voted yet aborts, so that it can never vote yes later.
@@ -99,7 +105,7 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     if (this.#wasRestarted) return this.#requestDecision()
     if (this.#stage === 'working') return [this.#save('aborted')]
     if (timer === 'patience') return this.#takeOver()
-    // Another participant has taken over since.
+    // Ignore the timer if another participant has taken over as leader since it was set.
     if (this.#turn !== this.#ownTurn) return []
     return timer === 'stages' ? this.#decideFromStages() : this.#decide('committed')
   }
@@ -107,7 +113,8 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
   /** Starts the termination protocol after a coordinator timeout, by requesting the state of the others. */
   #takeOver(): CommitEffect[] {
     const { participants, self, roundTripMs } = this.#options
-    // Turns are assigned round-robin, so that no two participants lead the same one.
+    // Advance to the next leader number (turn) that belongs to this participant. Turns are assigned round-robin, so
+    // that no two participants lead the same one.
     do this.#turn++
     while (participants[(this.#turn - 1) % participants.length] !== self)
     this.#ownTurn = this.#turn
@@ -150,7 +157,10 @@ export class Participant implements Core<CommitMessage, CommitSaved> {
     return { type: 'save', saved: { stage } }
   }
 
-  /** Timeouts are staggered, so that one participant finishes its takeover before the next one starts. */
+  /**
+   * Sets the timer for taking over from the coordinator. The delays are staggered, so that one participant finishes its
+   * takeover before the next one starts.
+   */
   #timeoutTimer(): CommitEffect {
     const { participants, self, roundTripMs } = this.#options
     const delayMs = roundTripMs * (2 + 3 * participants.indexOf(self))

@@ -36,7 +36,7 @@ export class AddWinsMap extends Mergeable {
     return new AddWinsSet<Item>(this.#below('add-wins-set', key))
   }
 
-  /** The last-writer-wins register under `key`. */
+  /** Returns the last-writer-wins register stored under `key`. */
   register<Value = unknown>(key: string): Part<LastWriterRegister<Value>> {
     return new LastWriterRegister<Value>(this.#below('last-writer-register', key))
   }
@@ -69,7 +69,10 @@ export class AddWinsMap extends Mergeable {
     return this.view.replica.at(this.view.path)
   }
 
-  /** The type is part of the path, so that replicas that use one key with different types do not conflict. */
+  /**
+   * Locates the nested CRDT under `key`. Its type is part of its path, so that replicas that use one key with different
+   * types do not conflict.
+   */
   #below(type: MergeableType, key: string): View {
     if (typeof key !== 'string') {
       throw new DureError('invalid', `a key must be a string; got ${described(key)}`)

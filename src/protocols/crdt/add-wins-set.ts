@@ -33,13 +33,13 @@ export class AddWinsSet<Item extends Element = Element> extends Mergeable {
     return [...(this.view.replica.at(this.view.path)?.below.keys() ?? [])] as Item[]
   }
 
-  /** Returns a delta for other replicas to merge. */
+  /** Adds an element. Returns a delta for other replicas to merge. */
   add(item: Item): MergeableState {
     const path = this.#pathOf(checkedElement(item))
     return this.view.replica.put(path, true, this.view.replica.at(path)?.changes ?? [])
   }
 
-  /** Returns a delta for other replicas to merge. A concurrent add on another replica wins. */
+  /** Deletes an element. Returns a delta for other replicas to merge. A concurrent add on another replica wins. */
   delete(item: Item): MergeableState {
     return this.view.replica.delete(this.view.replica.at(this.#pathOf(item))?.changes ?? [])
   }

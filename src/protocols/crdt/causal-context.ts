@@ -1,4 +1,7 @@
-/** For each actor, the sequence numbers seen: all up to the first number, plus each of the remaining numbers. */
+/**
+ * The changes that a replica has seen, as a list of sequence numbers for each actor (writer). `[5, 8]` means changes 1
+ * to 5, and 8.
+ */
 export type SeenState = Readonly<Record<string, readonly number[]>>
 
 /**
@@ -45,7 +48,7 @@ export class CausalContext {
     }
   }
 
-  /** Sorted by actor and number, so that equal contexts serialize identically. */
+  /** Serializes the context, sorted by actor and sequence number so that equal contexts serialize identically. */
   toJSON(): SeenState {
     const actors = [...new Set([...this.#upTo.keys(), ...this.#beyond.keys()])].sort()
     return Object.fromEntries(

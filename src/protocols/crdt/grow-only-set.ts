@@ -36,7 +36,7 @@ export class GrowOnlySet<Item extends Element = Element> {
     return [...this.#items]
   }
 
-  /** Returns a delta for other replicas to merge. */
+  /** Adds an element. Returns a delta for other replicas to merge. */
   add(item: Item): Item[] {
     this.#items.add(checkedElement(item))
     return [item]
@@ -51,7 +51,7 @@ export class GrowOnlySet<Item extends Element = Element> {
     for (const item of items.map(checkedElement)) this.#items.add(item)
   }
 
-  /** Sorted, so that equal sets serialize identically. */
+  /** Returns the elements in sorted order, so that equal sets serialize identically. */
   toJSON(): Item[] {
     const texts = new Map(this.values().map((item) => [item, JSON.stringify(item)]))
     return this.values().sort((left, right) => (texts.get(left)! < texts.get(right)! ? -1 : 1))

@@ -25,7 +25,7 @@ export class LastWriterRegister<Value = unknown> extends Mergeable {
     super('last-writer-register', actor, state)
   }
 
-  /** Undefined before anything was written. */
+  /** The register's current value; undefined before the first write. */
   get value(): Value | undefined {
     return this.#last()?.[0]
   }

@@ -1,7 +1,9 @@
 import { Replica } from './replica.ts'
 import type { Element, MergeableState, MergeableType } from './state.ts'
 
-/** Locates a value: a whole replica, or a path within a map's replica. */
+/**
+ * A reference to a CRDT value: a replica, and a path within it. The path is empty unless the value is nested in a map.
+ */
 export class View {
   readonly replica: Replica
   readonly path: readonly Element[]

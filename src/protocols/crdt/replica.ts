@@ -17,14 +17,16 @@ export interface Change {
   readonly value: unknown
 }
 
-/** A node in the path tree: its live changes and its children. */
+/**
+ * A node in the tree that indexes a replica's changes by path: the current changes at this path, and its child nodes.
+ */
 export interface PathNode {
   readonly changes: Set<Change>
   readonly below: Map<Element, PathNode>
 }
 
 /**
- * One replica of a value that several actors change concurrently. Every `Mergeable` is a view of it.
+ * One replica of a value that several actors change concurrently. Each CRDT class (`Mergeable`) keeps its state in one.
  *
  * A merge keeps a change if both sides have it, or if the other side has never seen it. A change that the other side
  * has seen but no longer holds was replaced or deleted there.
@@ -54,7 +56,10 @@ export class Replica {
     return node
   }
 
-  /** Each actor's latest change at a path, sorted by actor. Earlier changes remain only while a delta is missing. */
+  /**
+   * Returns each actor's latest change at a path, sorted by actor. An actor's earlier change is still stored only if
+   * the delta that replaced it has not arrived.
+   */
   latestAt(path: readonly Element[]): Change[] {
     const latest = new Map<string, Change>()
     for (const change of this.at(path)?.changes ?? []) {
@@ -107,7 +112,8 @@ export class Replica {
     for (const [actor, [upTo = 0, ...beyond]] of Object.entries(state.seen)) {
       const ours = this.#byActor.get(actor)
       if (ours === undefined) continue
-      // A delta covers few sequence numbers and a full state nearly all, so iterate over the shorter list.
+      // Collect the sequence numbers that the other side has seen and that we may hold. For a delta, use its few
+      // numbers. A full state covers nearly all numbers, so filter our own changes instead.
       const counts = upTo === 0 ? beyond : [...ours.keys()].filter((count) => count <= upTo).concat(beyond)
       for (const count of counts) {
         const change = ours.get(count)
@@ -152,7 +158,7 @@ export function* changesBelow(node: PathNode | undefined): Generator<Change> {
   for (const next of node.below.values()) yield* changesBelow(next)
 }
 
-/** Also prunes nodes that become empty. */
+/** Removes a change from the path tree below `node`, and prunes nodes that become empty. */
 function removeBelow(node: PathNode, change: Change, depth: number): void {
   const step = change.path[depth]
   if (step === undefined) {

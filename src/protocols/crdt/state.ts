@@ -22,7 +22,7 @@ export type ChangeState = readonly [actor: string, count: number, path: readonly
 export interface MergeableState {
   readonly type: MergeableType
   readonly seen: SeenState
-  /** The live changes, sorted by actor and sequence number. */
+  /** The changes that have not been replaced or deleted, sorted by actor and sequence number. */
   readonly changes: readonly ChangeState[]
 }
 

@@ -1,6 +1,9 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
-/** Only the node itself raises its incarnation, and it does so to refute a suspicion. */
+/**
+ * A gossiped claim that a node is alive or suspected, at a given incarnation number. Only the node itself raises its
+ * incarnation, and it does so to refute a suspicion.
+ */
 export interface GossipUpdate {
   readonly node: NodeId
   readonly incarnation: number

@@ -4,14 +4,20 @@ import { type GossipUpdate, GossipUpdates } from './gossip-updates.ts'
 
 export type Liveness = 'alive' | 'suspect' | 'dead'
 
-/** A ping and its ack name both ends, so a third node can relay them without keeping state. */
+/**
+ * The addressing of a ping and its ack. It names both the origin and the target, so a third node can relay them without
+ * keeping state.
+ */
 interface Probe {
   readonly origin: NodeId
   readonly target: NodeId
   readonly sequence: number
 }
 
-/** `sync` carries the sender's full view and requests the receiver's in return. */
+/**
+ * The kinds of SWIM message. `sync` carries the sender's view of all members, and requests the receiver's view in
+ * return.
+ */
 type Body = { readonly kind: 'ping' | 'ack'; readonly probe: Probe } | { readonly kind: 'news' | 'sync' }
 
 /** Sent between nodes as JSON, so the field names are part of the wire protocol. `rumours` are the gossip updates. */
@@ -35,7 +41,10 @@ const DIRECT_TICKS = 2
 const RELAYS = 3
 const FANOUT = 3
 const SYNC_TICKS = 150
-/** With more than 10 members, both constants are multiplied by log10 of the member count. */
+/**
+ * The ticks until a suspected node is declared dead, and the number of times that each gossip update is sent. With more
+ * than 10 members, both are multiplied by log10 of the member count.
+ */
 const SUSPICION_TICKS = 20
 const RETRANSMIT_FACTOR = 6
 const LOCAL_HEALTH_MAX = 3
@@ -61,7 +70,9 @@ export class Swim {
   #relayTick = 0
   #probeTick = 0
   #syncTick: number
-  /** Rises with signs that this node itself is slow, and lengthens its probe timeouts. */
+  /**
+   * A score that rises when there are signs that this node itself is slow. A higher score lengthens its probe timeouts.
+   */
   #localHealth = 0
 
   /** `random` is uniform in [0, 1). */
@@ -71,7 +82,7 @@ export class Swim {
     this.#syncTick = random() * SYNC_TICKS
   }
 
-  /** The other members. */
+  /** This node's view of whether each of the other members is alive. */
   get view(): ReadonlyMap<NodeId, { readonly liveness: Liveness }> {
     return this.#others
   }
@@ -117,7 +128,9 @@ export class Swim {
       for (const node of this.#randomLiveMembers(FANOUT)) this.#send(node, { kind: 'news' })
   }
 
-  /** Dead members are probed too, so that the sides of a network partition find each other again. */
+  /**
+   * Pings the next member. Dead members are probed too, so that the sides of a network partition find each other again.
+   */
   #probeNext(): void {
     const silent = this.#pendingProbe?.target
     if (silent !== undefined && this.#others.get(silent)?.liveness === 'alive') {
@@ -159,7 +172,10 @@ export class Swim {
     }
   }
 
-  /** A higher incarnation wins. Within one incarnation, a suspicion wins. */
+  /**
+   * Applies a gossip update about a member. A higher incarnation number overrides a lower one, and within one
+   * incarnation, "suspected" overrides "alive".
+   */
   #applyUpdate(update: GossipUpdate): void {
     const { node, incarnation, isSuspect } = update
     if (node === this.#self) return this.#applyUpdateAboutSelf(update)
@@ -172,7 +188,10 @@ export class Swim {
     if (!isSuspect && this.#pendingProbe?.target === node) this.#pendingProbe = undefined
   }
 
-  /** A node that restarts begins at incarnation 0, and learns its earlier one here. */
+  /**
+   * Handles gossip about this node, and refutes a suspicion. A node restarts at incarnation 0, and learns its earlier
+   * incarnation number from such gossip.
+   */
   #applyUpdateAboutSelf({ node, incarnation, isSuspect }: GossipUpdate): void {
     if (incarnation < this.#incarnation) return
     this.#incarnation = isSuspect ? incarnation + 1 : incarnation
@@ -186,7 +205,10 @@ export class Swim {
     this.#others.set(node, { liveness, incarnation, sinceTick: this.#tick })
   }
 
-  /** Each message includes the sender's view of the receiver, so that a suspect can refute at once. */
+  /**
+   * Sends a message with gossip attached. It includes the sender's view of the receiver, so that a suspected node can
+   * refute the suspicion at once.
+   */
   #send(to: NodeId, body: Body, news?: readonly GossipUpdate[]): void {
     if (!this.#others.has(to)) return
     const updates = [this.#updateFor(this.#self), this.#updateFor(to), ...(news ?? this.#updates.take())]

@@ -15,8 +15,8 @@ export interface Move {
 }
 
 /**
- * While this row exists, the nodes rebalance automatically. It is stored among the partition maps, under a name that no
- * keyspace can have.
+ * The key of the row that enables automatic rebalancing while it exists. It is stored among the partition maps, under a
+ * name that no keyspace can have.
  */
 export const balancingKey: Uint8Array = utf8('+partitions\0+balancing')
 
@@ -29,7 +29,8 @@ type Placed = Partition & { readonly keyspace: string }
 
 /**
  * Plans the moves that balance first the replicas and then the leaders across `nodes`. Each move goes to a node with at
- * least two fewer, so the sum of squared counts decreases and the plan terminates. Pinned partitions do not move.
+ * least two fewer replicas (or leaderships) than its source, so the sum of squared counts decreases and the plan
+ * terminates. Pinned partitions do not move.
  */
 export function* planMoves(
   maps: ReadonlyMap<string, PartitionMap>,

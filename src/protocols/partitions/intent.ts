@@ -1,31 +1,36 @@
 import { concatBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { GroupId } from '../../foundation/ids.ts'
 
-/** A transaction across partitions. It is decided by a commit in its home partition. */
+/**
+ * Identifies a cross-partition transaction. One commit in its `home` partition decides whether it commits or aborts.
+ */
 export interface TransactionRef {
-  /** Unique; never reused. */
+  /** The transaction's ID, which is unique and never reused. */
   readonly id: string
   readonly home: GroupId
   /**
-   * The client's wall time. Used only to resolve conflicts: of two transactions that want the same key, the older one
-   * wins.
+   * The client's wall-clock time when the transaction started. Used only to resolve conflicts: of two transactions that
+   * want the same key, the older one wins.
    */
   readonly startedMs: number
 }
 
 /**
- * A transaction's pending operation on a key outside its home partition. It locks the key until the transaction is
- * decided.
+ * A cross-partition transaction's pending operation on a key outside the partition that decides the transaction. It
+ * locks the key until the transaction commits or aborts.
  */
 export interface Intent extends TransactionRef {
-  /** `read`: the transaction depends on the key's current value. */
+  /**
+   * The pending operation. `read` writes nothing, but locks the key because the transaction depends on its current
+   * value.
+   */
   readonly kind: 'put' | 'delete' | 'read'
   readonly ttlMs?: number | undefined
-  /** Empty unless it is a put. */
+  /** The value to write if `kind` is `put`; otherwise empty. */
   readonly value: Uint8Array
 }
 
-/** The outcome of a transaction. Without a record, it is undecided. */
+/** The stored outcome of a cross-partition transaction. A transaction that has no such record is still undecided. */
 export type TransactionRecord =
   | { readonly state: 'aborted' }
   | { readonly state: 'committed'; readonly parts: readonly LockedKeys[] }
@@ -37,16 +42,22 @@ export interface LockedKeys {
 }
 
 const INTENT = utf8('+intent\0')
-/** Read intents have their own prefix, because they require only permission to read the key. */
+/**
+ * The key prefix of read intents (read locks). It differs from that of write intents, because creating one requires
+ * only permission to read the key.
+ */
 const READING = utf8('+reader\0')
 const RECORD = '+transaction\0'
 const LINE = 0x0a
 
-/** The row that holds the intent on a key. It is stored in the key's partition. */
+/**
+ * Returns the key of the row that stores a transaction's intent (pending operation and lock) on `key`. That row is in
+ * the same partition as `key`.
+ */
 export const intentKey = (key: Uint8Array, kind: Intent['kind'] = 'put'): Uint8Array =>
   concatBytes([kind === 'read' ? READING : INTENT, key])
 
-/** The key that an intent is on; undefined for any other row. */
+/** Given the key of an intent row, returns the user key that it locks. Returns undefined for any other row. */
 export const keyOfIntent = (row: Uint8Array): Uint8Array | undefined =>
   after(INTENT, row) ?? after(READING, row)
 
@@ -67,9 +78,9 @@ export const isRecordKey = (key: Uint8Array): boolean =>
   key[0] === INTENT[0] && text(key.subarray(0, RECORD.length)) === RECORD
 
 /**
- * While this row exists in a group, no cross-partition transaction is decided there and no record is deleted; every
- * decision compares it. Snapshots of all groups taken meanwhile therefore show each such transaction entirely or not at
- * all.
+ * The key of the row that pauses cross-partition transactions in a Raft group. While it exists, no such transaction is
+ * committed or aborted there, and no outcome record is deleted, because every such commit compares this row. Snapshots
+ * of all groups taken meanwhile therefore show each transaction entirely or not at all.
  */
 export const pauseKey: Uint8Array = utf8('+pause\0decisions')
 

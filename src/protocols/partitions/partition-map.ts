@@ -8,26 +8,31 @@ import { characters, isOneLocality, routingKey, type SplitRule } from './split-r
  */
 export interface Partition {
   readonly id: GroupId
-  /** The first routing key (`routingKey`) that it owns. It ends where the next partition begins. */
+  /**
+   * The lowest routing key (see `routingKey`) that the partition owns. Its range ends where the next partition's
+   * begins.
+   */
   readonly from: string
   /** The partition's initial voters, which every replica uses as the group's first membership. */
   readonly founders: readonly NodeId[]
-  /** The nodes that should hold it now. The first is the preferred leader. */
+  /** The nodes that should hold the partition's replicas now. The first is the preferred leader. */
   readonly members: readonly NodeId[]
-  /** It was placed manually, so a rebalance does not move it. */
+  /** Whether an operator chose the partition's nodes manually. If so, a rebalance does not move it. */
   readonly isPinned?: boolean
-  /** Why Dure chose these members. Absent if it has never moved, or was moved manually. */
+  /** Why Dure moved the partition to these nodes. Absent if it has never moved, or was moved manually. */
   readonly reason?: string
   /**
-   * The partitions that it was split from, most recent first. Its initial state is that of the most recent one at its
-   * seal.
+   * The partitions that this one was split from, most recent first. Its initial data is that of the most recent parent
+   * at the log entry that sealed (froze) that parent.
    */
   readonly parents?: readonly Ancestor[]
 }
 
 /** A partition that was split. */
 export interface Ancestor extends Pick<Partition, 'id' | 'founders'> {
-  /** Whether the partition's successors have started on all nodes, and no node holds it any more. */
+  /**
+   * Whether the partitions that this one was split into have started on all nodes, and no node holds this one any more.
+   */
   readonly isGone?: boolean
 }
 
@@ -35,15 +40,15 @@ export interface Ancestor extends Pick<Partition, 'id' | 'founders'> {
 export interface PartitionMap {
   readonly rule: SplitRule
   /**
-   * An index in the system group's log shortly before the first map was stored. A watch positioned before it has seen no
-   * events of the partitions.
+   * An index in the system Raft group's log, from shortly before the keyspace's first partition map was stored. A watch
+   * whose cursor is before this index cannot have seen any change in the partitions.
    */
   readonly wholeUntil?: number
-  /** Sorted by `from`. The first starts at '', so every key is in exactly one. */
+  /** The partitions, sorted by `from`. The first starts at '', so every key is in exactly one. */
   readonly partitions: readonly Partition[]
   /**
-   * Successors whose rows are being copied while their parents still serve (`planned-splits.ts`). Absent if there are
-   * none.
+   * The new partitions of splits in progress. Their rows are being copied while the old partitions still serve requests
+   * (see `planned-splits.ts`). Absent if there are none.
    */
   readonly planned?: readonly Partition[]
 }
@@ -73,7 +78,10 @@ export function partitionsIn(
 export const hasMembers = ({ members }: Partition, nodes: readonly number[]): boolean =>
   new Set(nodes).size === members.length && members.every((node) => nodes.includes(node))
 
-/** The map with a split partition restored to its initial, unsplit state. */
+/**
+ * Returns the map as if partition `parent` had not been split: its descendants are replaced by it, on its initial
+ * nodes.
+ */
 export function mapBeforeSplit(map: PartitionMap, parent: GroupId): PartitionMap {
   const partitions = map.partitions.flatMap((partition, i): Partition[] => {
     if (!descendsFrom(partition, parent)) return [partition]
@@ -92,7 +100,8 @@ const descendsFrom = ({ parents }: Partition, parent: GroupId): boolean =>
   parents?.some(({ id }) => id === parent) === true
 
 /**
- * The first successor of a split partition. It inherits the rows that belong to no key, such as transaction records.
+ * Returns the first of the partitions that `parent` was split into. That one inherits the rows that belong to no user
+ * key, such as transaction records.
  */
 export const firstSuccessorIn = (map: PartitionMap, parent: GroupId): Partition | undefined =>
   map.partitions.find((partition) => descendsFrom(partition, parent))

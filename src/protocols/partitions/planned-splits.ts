@@ -1,6 +1,6 @@
 /**
- * A split starts as a plan, during which the nodes copy rows while the old partition serves. These functions convert
- * between planned and applied splits.
+ * A partition split starts as a plan: the nodes copy rows to the new partitions while the old one still serves
+ * requests. These functions convert between planned and applied splits in a partition map.
  */
 import type { GroupId } from '../../foundation/ids.ts'
 import type { Partition, PartitionMap } from './partition-map.ts'
@@ -13,7 +13,8 @@ export function applyPlannedSplits({ planned = [], ...map }: PartitionMap, only?
   const left = planned.filter((found) => !due.includes(found))
   const partitions = map.partitions.flatMap((partition) => {
     const successors = due.filter((found) => parentOf(found) === partition.id)
-    // The successors inherit whatever has been recorded about earlier ancestors since the plan was made.
+    // Each new partition takes its older ancestors from its parent's current entry, which may have been updated since
+    // the split was planned.
     const withAncestors = (found: Partition) => ({
       ...found,
       parents: [found.parents![0]!, ...(partition.parents ?? [])],
@@ -24,8 +25,9 @@ export function applyPlannedSplits({ planned = [], ...map }: PartitionMap, only?
 }
 
 /**
- * Returns the map `wanted`, with each split of a `stored` partition turned into a planned split. If a planned successor
- * is split again, both splits happen at once, because the second cannot wait.
+ * Returns the map `wanted`, with each split of a `stored` partition turned into a planned split, so that rows are
+ * copied first. If one of the planned new partitions is itself split in `wanted`, both splits are applied immediately,
+ * because the second cannot wait.
  */
 export function withSplitsAsPlans(stored: PartitionMap, wanted: PartitionMap): PartitionMap {
   const planned: Partition[] = []

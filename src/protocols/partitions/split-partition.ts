@@ -9,8 +9,8 @@ import { routingKey, slotRoutingKey } from './split-rule.ts'
 export type KeyspaceCut = { readonly at: string } | { readonly partition: number }
 
 /**
- * Returns the map with one partition replaced by two. `lastId` is the largest ID ever assigned. Throws `invalid` for an
- * impossible cut.
+ * Returns the map with one partition replaced by two. `lastId` is the largest ID ever assigned. Throws `invalid` if the
+ * partition cannot be split at `cut`.
  */
 export function splitPartition(map: PartitionMap, cut: KeyspaceCut, lastId: GroupId): PartitionMap {
   const { partition, from } = 'at' in cut ? splitPointAt(map, cut.at) : middleSplitPoint(map, cut.partition)
@@ -58,7 +58,8 @@ function withSuccessors(
 ): PartitionMap {
   const parents = [{ id: parent.id, founders: parent.founders }, ...(parent.parents ?? [])]
   const successors = [parent.from, ...cuts].map((from, i): Partition => {
-    // Give each successor a different leader, because the parent's load was too much for one node.
+    // Rotate the members to give each new partition a different leader, because the parent's load was too much for one
+    // node.
     const members = [...parent.members.slice(i), ...parent.members.slice(0, i)]
     return { id: groupId(lastId + 1 + i), from, founders: members, members, parents }
   })

@@ -3,7 +3,10 @@ import { hashAscii } from '../placement/hash.ts'
 import { SLOTS } from '../placement/place-slots.ts'
 import { slotOf } from '../placement/placement.ts'
 
-/** How the keys of a keyspace are partitioned. It never changes, so neither does a key's routing key. */
+/**
+ * The rule that assigns the keys of a keyspace to partitions. It never changes, so a key's routing key (see
+ * `routingKey`) is stable.
+ */
 export interface SplitRule {
   /**
    * - `ring`: by a hash of the key, so that partitions are evenly loaded.
@@ -21,8 +24,9 @@ export interface SplitRule {
 }
 
 /**
- * A key's position in the order that partitions divide, as a Latin-1 string, so that it sorts like its bytes. The key
- * excludes the keyspace name, and starts at offset `start` of `bytes`.
+ * Returns a key's routing key: the string that is compared with partition boundaries to find the key's partition. It is
+ * Latin-1, so that it sorts like its bytes. The key excludes the keyspace name, and starts at offset `start` of
+ * `bytes`.
  */
 export function routingKey(rule: SplitRule, bytes: Uint8Array, start = 0): string {
   if (rule.split === 'ring') return slotRoutingKey(slotOfKey(rule, bytes, start))
@@ -37,7 +41,10 @@ export function routingKey(rule: SplitRule, bytes: Uint8Array, start = 0): strin
   }
 }
 
-/** The client and every replica call this for each write, so an ASCII key is hashed in place. */
+/**
+ * Hashes a key to its slot on the hash ring. The client and every replica call this for each write, so an ASCII key is
+ * hashed without creating a string.
+ */
 function slotOfKey(rule: SplitRule, bytes: Uint8Array, start: number): number {
   const last = rule.until === undefined ? -1 : bytes.indexOf(rule.until.charCodeAt(0), start)
   const end = last === -1 ? bytes.length : last + 1
@@ -45,13 +52,13 @@ function slotOfKey(rule: SplitRule, bytes: Uint8Array, start: number): number {
   return hash === undefined ? slotOf(text(bytes.subarray(start, end))) : hash & (SLOTS - 1)
 }
 
-/** The routing key of a ring slot. */
+/** Formats a hash ring slot's number as four hex digits, the routing key that is compared with partition boundaries. */
 export const slotRoutingKey = (slot: number): string =>
   String.fromCharCode(digit(slot >> 12), digit(slot >> 8), digit(slot >> 4), digit(slot))
 
 const digit = (number: number): number => '0123456789abcdef'.charCodeAt(number & 15)
 
-/** The routing key of a list. */
+/** Returns the routing key for the prefix list with this number, under `list` partitioning. */
 export const listRoutingKey = (list: number): string => slotRoutingKey(list)
 
 const listOf = ({ lists = {} }: SplitRule, beginning: string): number => {
@@ -67,7 +74,7 @@ function localityOf({ until }: SplitRule, key: Uint8Array): Uint8Array {
   return end === -1 ? key : key.subarray(0, end + 1)
 }
 
-/** Whether all keys of a range have the same `localityOf` prefix. */
+/** Whether all keys in the range share the prefix that determines their partition (see `localityOf`). */
 export function isOneLocality(rule: SplitRule, from: Uint8Array, to: Uint8Array | undefined): boolean {
   const { until } = rule
   const locality = localityOf(rule, from)
@@ -84,5 +91,5 @@ export const characters = (bytes: Uint8Array): string =>
     ? Reflect.apply(String.fromCharCode, undefined, bytes)
     : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1')
 
-/** The reverse of `characters`. */
+/** Converts a Latin-1 string to bytes, one per character. It is the inverse of `characters`. */
 export const bytesOf = (found: string): Uint8Array => new Uint8Array(Buffer.from(found, 'latin1'))

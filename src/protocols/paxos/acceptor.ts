@@ -14,7 +14,7 @@ export class Acceptor {
     return this.#promised
   }
 
-  /** Returns whether the promise was made. From then on, lower ballots are rejected. */
+  /** Promises to reject all ballots lower than `ballot`. Returns false if a higher ballot has already been promised. */
   promise(ballot: Ballot): boolean {
     if (ballot < this.#promised) return false
     this.#promised = ballot

@@ -6,7 +6,7 @@ export type Ballot = Branded<number, 'Ballot'>
 
 export const noBallot = 0 as Ballot
 
-/** A ballot of this node in the round after that of `other`. */
+/** Returns a ballot number that belongs to this node and is higher than `other`. */
 export function ballotAbove(other: Ballot, self: NodeId): Ballot {
   const round = Math.floor(other / (NODE_ID_MAX + 1)) + 1
   const ballot = round * (NODE_ID_MAX + 1) + self

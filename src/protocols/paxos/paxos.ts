@@ -208,7 +208,8 @@ export class Paxos implements LogCore<PaxosMessage, PaxosSaved> {
   /** Yields to another node that leads or is campaigning. */
   #follow(ballot: Ballot): Effect[] {
     if (this.#attempt !== undefined && this.#attempt.ballot < ballot) {
-      // The open proposals may be lost, so a client must be able to propose them again.
+      // This node's undecided proposals may be lost now, so remove them from the deduplication set to let clients
+      // propose them again.
       for (const { value } of this.#attempt.open.values()) this.#known.delete(value)
       this.#attempt = undefined
     }

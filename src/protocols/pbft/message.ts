@@ -1,6 +1,6 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
-/** Only the signer can create it, and any node can verify it. */
+/** A digital signature: only the signer can create it, and any node can verify it. */
 export type Signature = string
 
 export interface Signatures {
@@ -22,7 +22,10 @@ export interface Certificate extends Proposal {
   readonly signatures: readonly (readonly [signer: NodeId, signature: Signature])[]
 }
 
-/** A node abandons a view, and lists what it has prepared, because that may have been decided. */
+/**
+ * The message with which a node abandons the current view (leader term). It lists the proposals that the node has
+ * prepared, because any of them may have been decided.
+ */
 export interface ViewChange {
   readonly node: NodeId
   readonly view: number

@@ -45,10 +45,13 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   readonly #prepared: Map<number, Certificate>
   /** The values that this node has voted for in this view. */
   #accepted: Map<number, string>
-  /** The values that this view's primary must propose at the first positions. */
+  /**
+   * The values, by log position, that this view's primary must propose again because earlier views may have decided
+   * them.
+   */
   #required: Map<number, string>
   #view: number
-  /** The node has left the previous view, and this one has not started. */
+  /** Whether a view change is in progress: the node has left the previous view, and the new one has not started yet. */
   #isChanging: boolean
   #newView: Extract<PbftMessage, { type: 'new-view' }> | undefined
   /** The position after the last decided one. */
@@ -150,7 +153,8 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     if (view !== this.#view || this.#isChanging || from !== this.#quorum.primaryOf(view)) return []
     const proposal = { view, place, value }
     if (!this.#isSigned('prepare', proposal, from, signature)) return []
-    // A Byzantine primary could otherwise leave a gap too large to fill.
+    // Ignore a proposal too far past the decided prefix. A Byzantine primary could otherwise leave a gap in the log
+    // that is too large to fill.
     if (place >= this.#log.next + POSITIONS_AHEAD_MAX) return []
     // A Byzantine primary may propose two values for one position, or not the required value. Only the first valid
     // proposal gets a vote.
@@ -216,7 +220,7 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
     if ((known !== undefined && known.view > change.view) || !this.#quorum.isValidChange(change)) return []
     this.#changes.set(change.node, change)
     const later = [...this.#changes.values()].filter(({ view }) => view > this.#view)
-    // At least one of these nodes is honest, so join their view change.
+    // If f + 1 nodes have asked for a later view, at least one of them is honest, so join their view change.
     if (later.length >= this.#quorum.weakQuorumSize)
       return this.#startViewChange(Math.min(...later.map(({ view }) => view)))
     const changes = [...this.#changes.values()].filter(({ view }) => view === this.#view)
@@ -275,8 +279,8 @@ export class Pbft implements LogCore<PbftMessage, PbftSaved> {
   #wait(): Effect[] {
     const hasGap = this.#log.next < this.#end
     if (this.#isWaiting || !(this.#pending.size > 0 || hasGap || this.#isChanging)) return []
-    // Section 4.5.2: a node that has left a view on its own waits for a quorum. Otherwise it would stay several views
-    // ahead of the others, which need its vote.
+    // A node that has started a view change runs its timer only once a quorum has joined it (PBFT paper, section
+    // 4.5.2). Otherwise it would keep advancing, and stay several views ahead of the others, which need its vote.
     const along = [...this.#changes.values()].filter(({ view }) => view >= this.#view)
     if (this.#isChanging && along.length < this.#quorum.size) return []
     this.#isWaiting = true

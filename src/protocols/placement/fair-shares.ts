@@ -1,4 +1,4 @@
-/** A participant in a division: its weight, and its minimum and maximum share. */
+/** One recipient in `fairShares`: its weight, and the minimum and maximum share that it may get. */
 export interface Claimant {
   readonly weight: number
   readonly least: number

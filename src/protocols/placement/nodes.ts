@@ -18,9 +18,9 @@ export interface PlacedNode {
   readonly zone: string | undefined
 }
 
-/** The maximum number of nodes. With more, each would have too few slots for an even load. */
+/** The maximum number of nodes in a ring. With more, each would own too few hash slots for an even load. */
 const NODES_MAX = 1_000
-/** The maximum ratio between two weights. With a larger one, the lightest nodes would get no slots. */
+/** The maximum ratio between two nodes' weights. With a larger one, the lightest nodes would own no hash slots. */
 const WEIGHT_RATIO_MAX = 1_000
 
 const names: Names<RingNode> = { name: 'give the name of the node', weight: true, zone: true }

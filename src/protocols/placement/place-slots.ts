@@ -2,11 +2,15 @@ import { type Claimant, fairShares } from './fair-shares.ts'
 import { claimTime, hashText, mix } from './hash.ts'
 import type { PlacedNode } from './nodes.ts'
 
-/** Must never change: with another number of slots, every ID would move. */
+/**
+ * The number of hash slots. Each ID hashes to a slot, and slots are assigned to nodes. Changing this number would move
+ * every ID, so it must never change.
+ */
 export const SLOTS = 65_536
 
 /**
- * How far a node may exceed its share. A smaller value evens the load, but moves more slots when nodes join or leave.
+ * The fraction by which a node's number of hash slots may exceed its fair share. A smaller value evens the load, but
+ * moves more slots when nodes join or leave.
  */
 const EXCESS_MAX = 0.01
 
@@ -14,7 +18,7 @@ const SLOTS_PER_STEP = 4_096
 /** The number of `next` calls that `placeNextReplica` needs to finish. */
 export const STEPS_PER_REPLICA = SLOTS / SLOTS_PER_STEP + 1
 
-/** For each slot, an index into the list of nodes. */
+/** Maps each hash slot to the node that holds one replica of it, as an index into the list of nodes. */
 export type SlotTable = Uint16Array
 
 /**
@@ -47,8 +51,8 @@ function choose(race: Race, chosen: SlotTable, first: number): void {
 }
 
 function evenOut(race: Race, chosen: SlotTable): SlotTable {
-  // If all eligible nodes of a slot were full, one of them had to exceed its bound. Each such node now gives up slots
-  // for which other nodes are eligible.
+  // Rebalance: when all nodes eligible for a hash slot were full, one of them took it and exceeded its limit. Each such
+  // node now hands other slots to eligible nodes that have room.
   for (let slot = 0; slot < SLOTS && race.room.some((left) => left < 0); slot++) {
     const holder = chosen[slot]!
     if (race.room[holder]! >= 0) continue
@@ -61,7 +65,10 @@ function evenOut(race: Race, chosen: SlotTable): SlotTable {
   return chosen
 }
 
-/** Determines which nodes are eligible for the next replica of a slot, and which of them wins it. */
+/**
+ * Runs rendezvous hashing for the next replica of a hash slot: determines which nodes are eligible, and which of them
+ * gets it.
+ */
 class Race {
   /** How many more slots each node can take before it is full. */
   readonly room: Int32Array
@@ -84,7 +91,7 @@ class Race {
     for (const table of tables) for (const node of table) this.room[node]!--
   }
 
-  /** Returns undefined if all eligible nodes are full. */
+  /** Returns the node that gets this hash slot, or undefined if all eligible nodes are full. */
   winner(slot: number): number | undefined {
     const { room } = this
     const seeds = this.#seeds
@@ -97,7 +104,8 @@ class Race {
     let winnerTime = Number.POSITIVE_INFINITY
     for (let node = 0; node < seeds.length; node++) {
       const hash = mix(slotHash ^ seeds[node]!)
-      // A smaller hash means a longer time, which rules out most nodes without computing it.
+      // A node with no larger hash and no larger weight than the best so far cannot win. This skips the costly
+      // `claimTime` for most nodes.
       if (hash <= winnerHash && weights[node]! <= winnerWeight) continue
       if (room[node]! <= 0 || !isAllowed(node)) continue
       const time = claimTime(hash) / weights[node]!
@@ -110,7 +118,10 @@ class Race {
     return winner
   }
 
-  /** The eligible node with the most room. Zones take priority over load bounds, and some node must take the slot. */
+  /**
+   * Returns the eligible node with the most spare capacity, for a hash slot whose eligible nodes are all full. Some
+   * node must take the slot, and spreading replicas over zones matters more than the load limits.
+   */
   roomiest(slot: number): number {
     const roomOf = (node: number): number => this.room[node]! / this.#slotsMax[node]!
     const allowed = [...this.#seeds.keys()].filter(this.#allowed(slot))
@@ -135,7 +146,7 @@ interface Zones {
   readonly sizes: readonly number[]
 }
 
-/** Without zones, each node is its own zone. */
+/** Groups the nodes by zone. A node without a zone counts as its own zone. */
 function zonesOf(nodes: readonly PlacedNode[]): Zones {
   const names = [...new Set(nodes.map(({ name, zone }) => zone ?? name))]
   const places = new Map(names.map((name, position) => [name, position]))
@@ -145,7 +156,7 @@ function zonesOf(nodes: readonly PlacedNode[]): Zones {
   return { ofNode, sizes }
 }
 
-/** The lowest replica count among the zones that still have a node without a replica. */
+/** Returns the fewest replicas of one hash slot in any zone that still has a node without one. */
 function fewestReplicas(replicasInZone: Uint16Array, sizes: readonly number[]): number {
   let fewest = Number.POSITIVE_INFINITY
   for (let zone = 0; zone < sizes.length; zone++) {

@@ -7,11 +7,11 @@ import { placeNextReplica, SLOTS, type SlotTable } from './place-slots.ts'
 /** The ID to place. A number is converted to a string, so `7` and `'7'` map to the same node. */
 export type PlacedId = string | number | bigint
 
-/** The immutable placement for one set of nodes. */
+/** The immutable assignment of hash slots, and therefore of IDs, to one set of nodes. */
 export class Placement {
   readonly nodes: readonly PlacedNode[]
   readonly #names: readonly string[]
-  /** One table for each replica requested so far. */
+  /** The slot-to-node tables computed so far: one for the first replica, one for the second, and so on. */
   readonly #tables: SlotTable[] = []
   #unfinished: Generator<undefined, SlotTable> | undefined
 
@@ -30,7 +30,7 @@ export class Placement {
     return this.tables(copies).map((table) => this.#names[table[slot]!]!)
   }
 
-  /** The tables of the first `copies` replicas, computed on demand. */
+  /** Returns the slot-to-node tables of the first `copies` replicas, computing them on demand. */
   tables(copies: number): readonly SlotTable[] {
     if (copies > 0 && copies === this.#tables.length) return this.#tables
     this.#checkReplicaCount(copies)
@@ -38,7 +38,10 @@ export class Placement {
     return this.#tables.slice(0, copies)
   }
 
-  /** Performs one of the `STEPS_PER_REPLICA` steps of the next table, unless there are `copies` tables already. */
+  /**
+   * Does a small part of the work of computing the next replica's slot-to-node table, unless `copies` tables exist
+   * already. A table takes `STEPS_PER_REPLICA` calls.
+   */
   advance(copies: number): void {
     if (this.#tables.length >= copies) return
     this.#unfinished ??= placeNextReplica(this.nodes, this.#tables)

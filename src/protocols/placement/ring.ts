@@ -28,7 +28,10 @@ export function ring(nodes: readonly (string | RingNode)[]): Ring {
   return new Ring(placed(nodes))
 }
 
-/** Computes the first table eagerly, so that no lookup has to. */
+/**
+ * Creates the placement for these nodes. It computes the first replica's slot-to-node table now, so that no lookup has
+ * to.
+ */
 function placed(nodes: readonly (string | RingNode)[]): Placement {
   const placement = new Placement(readNodes(nodes))
   placement.tables(1)
@@ -65,7 +68,7 @@ export class Ring {
     return this.#now.nodesFor(id, copies)
   }
 
-  /** Adds nodes. They take their share from all existing nodes, and nothing moves between those. */
+  /** Adds nodes. They take their share of IDs from all existing nodes, and no ID moves between existing nodes. */
   add(...nodes: readonly (string | RingNode)[]): void {
     this.update([...this.#now.nodes, ...nodes])
   }

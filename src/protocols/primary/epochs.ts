@@ -1,4 +1,7 @@
-/** The start of an epoch: right after entry `index`, which belongs to epoch `after`. Both are 0 for the first epoch. */
+/**
+ * Where an epoch (one primary's term) starts in the log: right after entry `index`, which belongs to epoch `after`.
+ * Both are 0 for the first epoch.
+ */
 export interface EpochStart {
   readonly epoch: number
   readonly index: number
@@ -6,9 +9,9 @@ export interface EpochStart {
 }
 
 /**
- * The last index at which a log agrees with the log of the newest epoch. `last` is an entry of the log, and
- * `beginnings` lists the starts of all epochs whose primaries accepted writes. Returns 0 if they do not reach back far
- * enough.
+ * Returns the last index at which a replica's log, ending with entry `last`, agrees with the log of the `newest` epoch
+ * (primary term). `beginnings` lists the start of every epoch whose primary accepted writes. Returns 0 if that list
+ * does not reach back to an epoch that both logs share.
  *
  * An epoch has one primary, so two logs agree up to the last entry of an epoch that both contain.
  */

@@ -9,7 +9,10 @@ export interface ReplicaSetView {
   /** The current in-sync replicas, including the primary. */
   readonly inStep: readonly NodeId[]
   readonly sizes: QuorumSizes
-  /** Whether the replica has left the cluster, or is unresponsive and blocking writes. */
+  /**
+   * Whether the replica must be removed from the in-sync set: it has left the cluster, or is unresponsive and blocking
+   * writes.
+   */
   readonly mustLeave: (copy: NodeId) => boolean
   /** Whether the replica durably holds every acknowledged write. */
   readonly isCaughtUp: (copy: NodeId) => boolean

@@ -18,7 +18,10 @@ export type ValueChange = readonly [
 /** A value's state as a replica stores it: the JSON form of `dure/crdt`. */
 type StateBytes = Uint8Array
 
-/** A placeholder actor name. Merging makes no changes of its own, so it needs no unique name. */
+/**
+ * A placeholder for the CRDT writer (actor) name, used when states are only merged or read. That makes no new change,
+ * so the name need not be unique.
+ */
 const MERGING = 'merging'
 
 const parse = (state: StateBytes | undefined): MergeableState | undefined =>
@@ -38,7 +41,7 @@ export function mergeStates(type: MergingType, left: StateBytes, right: StateByt
   return encode(merged)
 }
 
-/** Applies changes to a state as `actor`. Concurrent changes must never share an actor. */
+/** Applies changes to a CRDT state under the writer name `actor`. Concurrent changes must never use the same name. */
 export function changeState(
   type: MergingType,
   actor: string,
@@ -71,7 +74,9 @@ export function changeState(
   return encode(register)
 }
 
-/** What a reader sees: one value, several siblings, or none. */
+/**
+ * Returns the values that a reader of this CRDT state sees: one, several concurrently written ones (siblings), or none.
+ */
 export function valuesOf(type: MergingType, state: StateBytes): readonly Uint8Array[] {
   if (type === 'counter') return [utf8(`${openers.counter(MERGING, state).value}`)]
   if (type === 'set') return [utf8(JSON.stringify(openers.set(MERGING, state).values()))]
@@ -81,7 +86,10 @@ export function valuesOf(type: MergingType, state: StateBytes): readonly Uint8Ar
   )
 }
 
-/** The dots of all siblings, for a write that replaces them. */
+/**
+ * Returns the version identifiers (dots) of all concurrent values in the state. A write passes them as its context to
+ * replace those values.
+ */
 export const dotsOf = (state: StateBytes | undefined): Uint8Array =>
   utf8(state === undefined ? '' : contextIn(parse(state)!))
 

@@ -3,17 +3,22 @@ import { isSameWrite, mergeReplicaValues, type ReplicaValue } from './replica-va
 import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 
 export interface ReadPlan extends RoundPlan {
-  /** Completes read repair on all responding nodes before returning, so that no later read returns an older value. */
+  /**
+   * Whether to complete read repair on all responding nodes before returning, so that no later read returns an older
+   * value.
+   */
   readonly repairsFirst: boolean
-  /** If too few nodes respond, returns their newest value instead of failing. */
+  /** Whether to return the newest value received, instead of failing, when fewer nodes than the read quorum respond. */
   readonly allowsPartialQuorum: boolean
 }
 
 /**
- * One quorum read. It queries as many home nodes as must respond, and others in place of those that fail or are slow.
- * Nodes with a stale value are sent the newest one (read repair).
+ * The state machine of one quorum read. It queries as many of the key's regular replicas (home nodes) as the quorum
+ * needs, and further nodes in place of those that fail or are slow. Nodes with a stale value are sent the newest one
+ * (read repair).
  *
- * A substitute counts only if it has the key, because it holds only the writes that home nodes missed.
+ * A fallback node (substitute) counts toward the quorum only if it has the key, because it holds only the writes that
+ * the home nodes missed.
  */
 export class ReadRound {
   readonly #plan: ReadPlan
@@ -24,7 +29,7 @@ export class ReadRound {
   readonly #waiting = new Set<NodeId>()
   readonly #found = new Map<NodeId, ReplicaValue | undefined>()
   readonly #unresponsive = new Set<NodeId>()
-  /** The newest value so far, and the nodes that it was sent to. */
+  /** The newest value so far, and the stale nodes that it has been sent to for read repair. */
   #repairedWith: ReplicaValue | undefined
   readonly #repairing = new Set<NodeId>()
   #isOver = false

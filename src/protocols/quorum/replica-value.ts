@@ -20,7 +20,10 @@ export interface ReplicaValueHeader {
   readonly sum?: number | undefined
 }
 
-/** The last-writer-wins order. Deletions are ordered like other writes. No CRDT state is newer than another. */
+/**
+ * Whether `copy` is newer than `than` in last-writer-wins order. Deletions are ordered like other writes. No CRDT state
+ * is newer than another, because those are merged instead.
+ */
 export function isNewerValue(copy: ReplicaValueHeader, than: ReplicaValueHeader | undefined): boolean {
   if (than === undefined) return true
   if (copy.sum !== undefined && than.sum !== undefined) return false
@@ -51,7 +54,7 @@ export function mergeReplicaValues(
   const later = isLater(right, left) ? right : left
   if (left.type === undefined || left.type !== right.type) return later
   const merged = mergeableValue(left.type, later, mergeStates(left.type, left.value!, right.value!))
-  // Often one state already contains the other.
+  // Return `left` itself if the merge added nothing to it, which is common.
   return isSameWrite(merged, left) ? left : merged
 }
 

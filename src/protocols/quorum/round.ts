@@ -5,7 +5,10 @@ import type { ReplicaValue } from './replica-value.ts'
 export interface RoundPlan {
   /** The key's preference list, in the order in which to query it. */
   readonly homes: readonly NodeId[]
-  /** Fallback nodes for unresponsive home nodes (sloppy quorum). Empty for a strict quorum. */
+  /**
+   * Fallback nodes that stand in for unresponsive nodes of the preference list (sloppy quorum). Empty for a strict
+   * quorum.
+   */
   readonly substitutes: readonly NodeId[]
   /** The number of nodes that must respond. */
   readonly needed: number
@@ -21,7 +24,7 @@ export type RoundEvent =
       readonly written: ReplicaValue
       readonly held: ReplicaValue
     }
-  /** The node will not respond. `isSent`: it may have received the request. */
+  /** The request to this node has failed or timed out. `isSent` is true if the node may have received it. */
   | { readonly type: 'silent'; readonly from: NodeId; readonly isSent: boolean }
   /** Responses are slower than usual, so the request is hedged to other nodes. */
   | { readonly type: 'slow' }

@@ -8,20 +8,24 @@ export interface SessionPlan {
   /** All other nodes that may hold the key. */
   readonly substitutes: readonly NodeId[]
   /**
-   * A value with this timestamp or a newer one ends the read. Infinity for CRDTs, whose timestamps do not show which
-   * changes they contain.
+   * The timestamp that the session requires: the read succeeds as soon as it finds a value at least this new. Infinity
+   * for CRDTs, whose timestamps do not show which changes they contain.
    */
   readonly after: number
-  /** How many nodes may fail to respond. Smaller than the number that hold each acknowledged write. */
+  /**
+   * The maximum number of nodes that may fail to respond. It is smaller than the number of nodes that hold each
+   * acknowledged write, so at least one of those responds.
+   */
   readonly silentMax: number
 }
 
 /**
  * A read-your-writes read, for keyspaces whose read and write quorums need not overlap.
  *
- * It queries all nodes, then the home nodes again, because a substitute may have completed a hinted handoff in between.
- * If enough nodes responded and no value is new enough, the session's timestamp is ahead of any write, or its tombstone
- * has been removed.
+ * It queries all nodes, and then the key's regular replicas again, because a fallback node may have handed the write
+ * over to them in between (hinted handoff). If enough nodes responded and no value is as new as the session's
+ * timestamp, the newest value is returned anyway: either that timestamp is ahead of every write to the key, or the
+ * write was a deletion whose tombstone has been removed.
  */
 export class SessionRound {
   readonly #plan: SessionPlan

@@ -4,18 +4,19 @@ import { type Change, Replica } from '../crdt/replica.ts'
 import type { Element, MergeableState } from '../crdt/state.ts'
 
 /**
- * Maximum number of siblings that one node accepts for a key. Each side of a network partition can reach it separately.
+ * The maximum number of concurrent values (siblings) that one node accepts for a key. Each side of a network partition
+ * can reach this limit separately.
  */
 export const SIBLINGS_MAX = 32
 /**
- * The maximum number of dots in a context, because a key stores them permanently. It suffices for a network partition
- * with 32 sides.
+ * The maximum number of version identifiers (dots) in the context that a write supplies. It is bounded because the key
+ * stores them permanently, and suffices for a network partition with 32 sides.
  */
 const DOTS_MAX = 32 * SIBLINGS_MAX
 
 /**
- * The maximum length of a context, which is enough for thousands of dots. A key stores these dots, so their number must
- * be bounded.
+ * The maximum length of the context string that a write supplies, which is enough for thousands of version identifiers
+ * (dots). It is bounded because the key stores them.
  */
 const CONTEXT_LENGTH_MAX = 65_536
 
@@ -35,7 +36,10 @@ export class Siblings extends Replica {
     this.put([], value, this.#values)
   }
 
-  /** Removes the values listed in a context, even if they arrive only later. Errors: `invalid`. */
+  /**
+   * Removes the values that a reader's `context` lists as seen, even those that reach this replica only later. Errors:
+   * `invalid`.
+   */
   supersede(context: string): void {
     this.merge({ type: TYPE, seen: seenIn(context), changes: [] })
   }

@@ -3,7 +3,10 @@ import { mix } from '../placement/hash.ts'
 import { SLOTS } from '../placement/place-slots.ts'
 import type { ReplicaValue } from './replica-value.ts'
 
-/** Slots per group. A group is compared by one checksum before its slots are compared individually. */
+/**
+ * The number of hash slots that share one summary checksum. Anti-entropy compares the checksum of such a group before
+ * those of its individual slots.
+ */
 export const SLOTS_PER_GROUP = 256
 
 /**
@@ -32,7 +35,10 @@ export class SlotChecksums {
   readonly #counts: Int32Array
   /** The size of the keys and values in each slot. */
   readonly #bytes: Int32Array
-  /** For each group, 0 only if the sums of all its slots are 0. */
+  /**
+   * One flag per group of slots. It is 0 only if the checksums of all slots in the group are 0, so the group can be
+   * skipped.
+   */
   readonly #isUsed = new Uint8Array(SLOTS / SLOTS_PER_GROUP)
   #size: { readonly keys: number; readonly bytes: number }
 
@@ -75,14 +81,17 @@ export class SlotChecksums {
     return this.#counts[slot]!
   }
 
-  /** One checksum per group, over the slots that both nodes replicate. */
+  /**
+   * Returns one checksum for each group of hash slots, covering only the slots that both compared nodes replicate
+   * (`isShared`).
+   */
   groups(isShared: (slot: number) => boolean): Int32Array {
     const groups = new Int32Array(SLOTS / SLOTS_PER_GROUP)
     const sums = this.#sums
     for (let group = 0; group < groups.length; group++) {
       if (this.#isUsed[group] === 0) continue
       for (let slot = group * SLOTS_PER_GROUP; slot < (group + 1) * SLOTS_PER_GROUP; slot++) {
-        // An empty slot adds nothing, and `isShared` costs far more than this test.
+        // Test for an empty slot first: it does not affect the checksum, and `isShared` is far more expensive.
         if (sums[slot] !== 0 && isShared(slot)) groups[group]! ^= sums[slot]!
       }
     }

@@ -6,11 +6,12 @@ import type { RoundEffect, RoundEvent, RoundPlan } from './round.ts'
 export type Restamp = (copy: ReplicaValue, than: ReplicaValue) => ReplicaValue
 
 /**
- * One quorum write. It is sent to every home node, and succeeds once enough nodes hold it durably.
+ * The state machine of one quorum write. The write is sent to every node in the key's preference list, and succeeds
+ * once enough nodes hold it durably.
  *
  * A node with a slow clock may give a write an older timestamp than an earlier, acknowledged write. If the responses
- * show that, the write gets a newer timestamp and is sent once more. With read + write > copies, at least one response
- * shows it.
+ * show that, the write gets a newer timestamp and is sent once more. If the read and write quorums overlap (read +
+ * write > copies), at least one response shows it.
  */
 export class WriteRound {
   readonly #plan: RoundPlan
@@ -41,7 +42,7 @@ export class WriteRound {
     if (this.#isOver) return []
     switch (event.type) {
       case 'written': {
-        // Ignore responses to the write with its previous timestamp.
+        // If the write was resent with a newer timestamp, ignore responses to the earlier attempt.
         if (!isSameWrite(event.written, this.#value)) return []
         this.#waiting.delete(event.from)
         this.#written.add(event.from)
@@ -77,7 +78,7 @@ export class WriteRound {
     return again.map((node) => this.#send(node))
   }
 
-  /** Sends to substitutes until enough nodes have acknowledged the write or still may. */
+  /** Sends the write to fallback nodes (sloppy quorum), until enough nodes have acknowledged it or still may. */
   #sendToSubstitutes(expected: number): RoundEffect[] {
     const effects: RoundEffect[] = []
     let missing = this.#plan.needed - this.#written.size - expected

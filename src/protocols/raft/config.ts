@@ -24,8 +24,8 @@ export interface RaftConfig {
   /** Uniform in [0, 1): seeded in simulation. */
   readonly random: () => number
   /**
-   * If set, terms and membership are assigned externally, and these quorum sizes replace majorities; see
-   * `protocols/primary`.
+   * If set, an external authority assigns terms and membership (primary-backup mode), and these quorum sizes replace
+   * majorities; see `protocols/primary`.
    */
   readonly appointed?: QuorumSizes
 }
@@ -34,7 +34,7 @@ export interface RaftConfig {
  * Quorum sizes for a number of voters. Commit and election quorums must intersect, or committed entries can be lost.
  */
 export interface QuorumSizes {
-  /** To commit an entry, and to confirm a read. */
+  /** The number of voters needed to commit an entry, or to confirm leadership for a read. */
   readonly toCommit: (voters: number) => number
   readonly toElect: (voters: number) => number
 }

@@ -10,7 +10,7 @@ import { Persistence } from './persistence.ts'
 import { isVoter } from './quorum/joint.ts'
 import type { RaftLog } from './raft-log.ts'
 
-/** The state that recovery reads from the log and the table. */
+/** The state that a restarting node reads from its Raft log and from the state machine's storage (the table). */
 export interface RestoredState {
   readonly hardState: HardState
   readonly log: {
@@ -39,7 +39,10 @@ export class Core {
   /** The last index handed to the host for applying. */
   appliedIndex: number
   membership: Membership
-  /** The host is installing a snapshot. Meanwhile, no entries are handed out and this node does not campaign. */
+  /**
+   * Whether the host is installing a snapshot. Meanwhile, no entries are passed to it for applying, and this node does
+   * not campaign.
+   */
   installing = false
   #effects: Effect[] = []
 
@@ -65,7 +68,7 @@ export class Core {
     return effects
   }
 
-  /** Sends at once. Only for messages that promise nothing that must be durable. */
+  /** Sends a message without waiting for the disk. Use it only for messages that do not depend on durable state. */
   send(message: Message): void {
     this.#effects.push({ type: 'send', message })
   }
@@ -74,7 +77,10 @@ export class Core {
     this.emit({ type: 'refused', token, reason, leader: this.leader })
   }
 
-  /** The commit index only grows, and never beyond the log. */
+  /**
+   * Advances the commit index to `index`, and returns whether it changed. It never decreases, and never passes the end
+   * of the log.
+   */
   commitTo(index: number): boolean {
     if (index <= this.commitIndex || this.isEmptied) return false
     assert(
@@ -86,8 +92,9 @@ export class Core {
   }
 
   /**
-   * Whether this is a removed node that has discarded its rows and membership. It keeps its term, vote and last log
-   * position, so it breaks no promise. It neither votes nor accepts entries until it receives a newer snapshot.
+   * Whether this node was removed from the group and has discarded its data and membership. It keeps its term, vote and
+   * last log position, so it can never contradict an earlier vote or acknowledgement. It neither votes nor accepts
+   * entries until it receives a newer snapshot.
    */
   get isEmptied(): boolean {
     return this.membership.voters.length === 0 && this.appliedIndex > 0

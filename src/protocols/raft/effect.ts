@@ -17,7 +17,7 @@ export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader'
  * matching `persisted` event, so a host cannot send one too early.
  */
 export type Effect =
-  /** The message may be sent at once. */
+  /** Send this message to a peer. The host need not wait for any disk write first. */
   | { readonly type: 'send'; readonly message: Message }
   /**
    * Write and sync in `sequence` order, then respond with `persisted`. Several writes may share one sync. The first
@@ -26,7 +26,10 @@ export type Effect =
   | {
       readonly type: 'persist'
       readonly sequence: number
-      /** Absent if unchanged. A change of only the commit index does not cause a `persist`. */
+      /**
+       * The term and vote to persist; undefined if unchanged. A change of only the commit index does not cause a
+       * `persist` effect.
+       */
       readonly hardState: HardState | undefined
       readonly entries: readonly Entry[]
       /**
@@ -35,9 +38,12 @@ export type Effect =
        */
       readonly reset: { readonly index: LogIndex; readonly term: Term } | undefined
     }
-  /** Committed and locally durable: apply in order. */
+  /** Apply these entries to the state machine, in order. They are committed, and durable on this node. */
   | { readonly type: 'apply'; readonly entries: readonly Entry[] }
-  /** The commands of `propose` were appended at `firstIndex` … in `term`. Not committed yet. */
+  /**
+   * The commands of a `propose` event were appended to the log in `term`, starting at `firstIndex`. They are not
+   * committed yet.
+   */
   | { readonly type: 'proposed'; readonly token: number; readonly firstIndex: LogIndex; readonly term: Term }
   /** A `propose`, `change-membership` or `read` was rejected, and will never take effect. */
   | {
@@ -46,7 +52,10 @@ export type Effect =
       readonly reason: RefusalReason
       readonly leader: NodeId | undefined
     }
-  /** A `read` is linearizable once the state at `index` is applied. */
+  /**
+   * The `read` request with this token may be served, linearizably, once the state machine has applied the log up to
+   * `index`.
+   */
   | { readonly type: 'read'; readonly token: number; readonly index: LogIndex }
   /** Role, term or leader changed. */
   | { readonly type: 'role'; readonly role: Role; readonly term: Term; readonly leader: NodeId | undefined }
@@ -60,8 +69,8 @@ export type Effect =
   /** The core has dropped the entries up to and including `index`; the host may drop them from its log. */
   | { readonly type: 'compacted'; readonly index: LogIndex; readonly term: Term }
   /**
-   * Read a chunk for a follower: chunk 0 of a fresh snapshot, or the given chunk of the snapshot at `index`. A table
-   * that was never flushed must be flushed first, because an empty snapshot is useless.
+   * Read a snapshot chunk to send to a follower: chunk 0 of a fresh snapshot, or the given chunk of the snapshot at
+   * `index`. If the state machine's storage was never flushed, flush it first, because an empty snapshot is useless.
    */
   | {
       readonly type: 'read-snapshot'
@@ -79,7 +88,7 @@ export type Effect =
       readonly last: boolean
       readonly bytes: Uint8Array
     }
-  /** Replace the table with the received snapshot, in one durable step. */
+  /** Replace the state machine's data with the received snapshot, in one durable step. */
   | { readonly type: 'install-snapshot'; readonly meta: SnapshotMeta }
 
 /**

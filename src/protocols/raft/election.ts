@@ -10,7 +10,10 @@ import { jointVoteResult } from './quorum/joint.ts'
  * leaves time for a reconnect, and for the other followers to see their connections close.
  */
 const RECONNECT_HEARTBEATS = 1
-/** Each further follower waits this many heartbeat intervals longer, so that votes do not split. */
+/**
+ * When the leader's connection closes, the followers campaign one after another, this many heartbeat intervals apart,
+ * so that votes do not split.
+ */
 const TURN_HEARTBEATS = 2
 
 /** The role changes that an election triggers in the node. */
@@ -32,11 +35,17 @@ export class Election {
   /** The votes of the current campaign. Only a voter's first response counts. */
   readonly #votes = new Map<NodeId, boolean>()
   #deadlineMs = 0
-  /** With appointed terms: the node has won the pre-vote and is waiting for a term. */
+  /**
+   * Used when terms are assigned externally (`RaftConfig.appointed`): whether this node has won the pre-vote and is
+   * waiting to be assigned a term.
+   */
   #wantsTerm = false
   /** When the leader of the current term was last heard from. */
   #leaderHeardMs = Number.NEGATIVE_INFINITY
-  /** Set while the leader's connection is closed. `turnMs` is how long this follower lets the others go first. */
+  /**
+   * Set while the connection to the leader is closed. `turnMs` is this follower's extra delay before it campaigns,
+   * which lets other followers go first.
+   */
   #suspicion: { readonly sinceMs: number; readonly turnMs: number } | undefined
 
   constructor(core: Core, outcome: ElectionOutcome) {
@@ -80,9 +89,10 @@ export class Election {
   }
 
   /**
-   * A closed connection suggests that the leader's process has ended. The follower stops rejecting pre-votes on its
-   * behalf, and campaigns early. It still needs a majority, which one broken link cannot provide. With appointed terms
-   * a single node may be a quorum, so those groups wait for the timeout.
+   * Handles a closed connection to the leader, which suggests that its process has ended. The follower stops rejecting
+   * other nodes' pre-votes, and campaigns early. It still needs a majority, so one broken link cannot depose the
+   * leader. With externally assigned terms, a single node may be a quorum, so those groups wait for the election
+   * timeout.
    */
   onDisconnected(member: NodeId, rotation: number): void {
     const { role, leader, id, nowMs, config, membership } = this.#core
@@ -103,7 +113,10 @@ export class Election {
     this.#trustLeader()
   }
 
-  /** Waits for a full timeout, counted from when the leader was last heard. */
+  /**
+   * Cancels an early campaign: the follower again waits a full election timeout, counted from when it last heard the
+   * leader.
+   */
   #trustLeader(): void {
     const { electionTimeoutMs, random } = this.#core.config
     this.#suspicion = undefined
@@ -149,8 +162,8 @@ export class Election {
         core.log.isUpToDate(request.lastLogIndex, request.lastLogTerm)
       // The requester is about to be elected, so an early campaign of our own could only split the vote.
       if (granted && this.#suspicion !== undefined) this.restartTimeout()
-      // Granting a pre-vote promises nothing, so it does not wait for the disk. A rejection carries our term: if that
-      // is higher, the requester adopts it and can campaign above it. Otherwise a former leader could wait forever.
+      // A pre-vote is not binding, so the response does not wait for the disk. A rejection carries our term: if that is
+      // higher, the requester adopts it and can campaign above it. Otherwise a former leader could wait forever.
       core.send(this.#respond(request.from, granted ? request.term : core.term, { preVote: true, granted }))
       return
     }
@@ -222,8 +235,8 @@ export class Election {
 
   #hasRecentLeader(): boolean {
     const core = this.#core
-    // A leader that loses contact with the majority steps down within an election timeout, so it counts as recent while
-    // it leads.
+    // A leader always counts itself as a recently heard leader. That is accurate, because it steps down within an
+    // election timeout of losing contact with the majority.
     if (core.role === 'leader') return true
     if (this.#suspicion !== undefined) return false
     return core.leader !== undefined && core.nowMs - this.#leaderHeardMs < core.config.electionTimeoutMs
@@ -258,14 +271,15 @@ export class Election {
 
   #campaign(transfer: boolean): void {
     const { term, config } = this.#core
-    // With appointed terms, fewer than a majority may elect, so two nodes could win a term that they chose themselves.
+    // In primary-backup mode (`appointed`), wait to be assigned a term. Fewer than a majority may elect there, so two
+    // nodes could both win a term that they chose themselves.
     if (config.appointed === undefined) this.#becomeCandidate(asTerm(term + 1), transfer)
     else this.#wantsTerm = true
   }
 
   /**
-   * A term was assigned to this node alone. The assigner decides who leads, so voters respond even though they hear a
-   * leader.
+   * Campaigns in a term that the external authority assigned to this node alone. That authority decides who leads, so
+   * voters respond even if they still hear from a leader.
    */
   onAppointed(term: Term): void {
     const core = this.#core
@@ -282,8 +296,9 @@ export class Election {
     core.leader = undefined
     this.#votes.clear()
     this.restartTimeout()
-    // Our own vote also counts only once it is durable. The requests wait with it: they describe a log whose tail may
-    // not be synced yet, and a vote for that tail must not be counted after a restart that has lost it.
+    // The candidate's own vote counts only once it is durable. The vote requests also wait for the disk: they describe
+    // a log whose tail may not be synced yet, and votes granted for that tail must not count after a restart that has
+    // lost it.
     core.persistence.hold(this.#respond(core.id, core.term, { preVote: false, granted: true }))
     this.#requestVotes(false, transfer)
   }

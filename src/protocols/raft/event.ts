@@ -14,14 +14,15 @@ export type RaftEvent =
   | { readonly type: 'campaign'; readonly nowMs: number; readonly again?: boolean }
   | { readonly type: 'message'; readonly nowMs: number; readonly message: Message }
   /**
-   * The host heard from a member at `atMs`, in place of a heartbeat or its response. This only postpones timeouts, and
-   * never confirms a read.
+   * The host reports that it heard from a member at `atMs`, which substitutes for a Raft heartbeat or heartbeat
+   * response. This only postpones timeouts, and never confirms leadership for a read.
    */
   | { readonly type: 'heard'; readonly nowMs: number; readonly from: NodeId; readonly atMs: number }
   /**
    * The host of member `from` closed or reset the last connection to this node. If that member leads, this follower
-   * campaigns without waiting for its election timeout. Followers take turns; a host of many groups gives each group a
-   * different `rotation`, the same on all nodes, so that one node does not win them all.
+   * campaigns without waiting for its election timeout. Followers campaign one after another, in an order set by
+   * `rotation`; a host of many groups gives each group a different `rotation`, the same on all nodes, so that one node
+   * does not win them all.
    */
   | {
       readonly type: 'disconnected'
@@ -50,10 +51,14 @@ export type RaftEvent =
   | { readonly type: 'persisted'; readonly nowMs: number; readonly sequence: number }
   | { readonly type: 'transfer-leadership'; readonly nowMs: number; readonly to: NodeId }
   /**
-   * The state up to `index` is durable in the table. Entries up to it may be dropped, except the newest `keepBytes`.
+   * The state machine has durably stored its state up to `index`. Log entries up to it may be dropped, except the
+   * newest `keepBytes` of them.
    */
   | { readonly type: 'compact'; readonly nowMs: number; readonly index: LogIndex; readonly keepBytes: number }
-  /** This node was removed, and its table may be emptied. `bytes` are a snapshot chunk without rows. See `Core.isEmptied`. */
+  /**
+   * This node was removed from the group, so its state machine's data may be discarded. `bytes` is a snapshot chunk
+   * without rows, which replaces that data. See `Core.isEmptied`.
+   */
   | { readonly type: 'empty'; readonly nowMs: number; readonly bytes: Uint8Array }
   /** Answers `read-snapshot`. */
   | {
@@ -74,12 +79,15 @@ export type RaftEvent =
       readonly index: LogIndex
       readonly chunk: number
     }
-  /** Answers `install-snapshot` once the table holds the snapshot durably. */
+  /** Answers the `install-snapshot` effect, once the state machine has durably stored the snapshot. */
   | { readonly type: 'snapshot-installed'; readonly nowMs: number; readonly index: LogIndex }
 
-/** External decisions, for groups whose terms and membership are appointed; see `RaftConfig.appointed`. */
+/**
+ * Commands from the external authority that assigns a group's terms and membership in primary-backup mode; see
+ * `RaftConfig.appointed`.
+ */
 export type Appointment =
-  /** Answers `wantsTerm` with a term in which no other node campaigns. */
+  /** Assigns this node a term in which no other node campaigns. The host sends it when `Raft.wantsTerm` is true. */
   | { readonly type: 'appointed'; readonly term: Term; readonly membership: Membership }
   /** Replaces the membership. */
   | { readonly type: 'members'; readonly membership: Membership }

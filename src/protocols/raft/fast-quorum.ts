@@ -13,7 +13,7 @@ import type { Tracker } from './tracker/tracker.ts'
 export class FastQuorum {
   readonly #core: Core
   readonly #tracker: Tracker
-  /** The peers, most preferred first. */
+  /** The followers in order of preference. The first ones, enough for a quorum, get every message immediately. */
   #order: Progress[] = []
   #lastRequestMs = Number.NEGATIVE_INFINITY
   #dueMs = Number.POSITIVE_INFINITY
@@ -23,12 +23,15 @@ export class FastQuorum {
     this.#tracker = tracker
   }
 
-  /** When the deferred followers must be served. Infinite if nothing is deferred. */
+  /** The time at which the delayed messages for the remaining followers must be sent. Infinite if none are delayed. */
   get dueMs(): number {
     return this.#dueMs
   }
 
-  /** Chooses the quorum for the current members. It starts with the nodes after this one, which spreads the load. */
+  /**
+   * Chooses which followers get messages immediately, for the current members. It starts with the nodes after this one,
+   * so that different leaders choose different followers.
+   */
   reset(): void {
     const { peers } = this.#tracker
     const { id } = this.#core
@@ -37,7 +40,10 @@ export class FastQuorum {
     this.#choose()
   }
 
-  /** Called for each append or read round. Returns whether the followers outside the quorum get it later. */
+  /**
+   * Called for each append or read confirmation. Returns whether it is sent now only to the followers needed for a
+   * quorum, and to the others later.
+   */
   defers(): boolean {
     const { nowMs, config } = this.#core
     const { hedgeIntervalMs = 0 } = config
@@ -45,7 +51,8 @@ export class FastQuorum {
     this.#lastRequestMs = nowMs
     if (!isBusy || this.#order.at(-1)?.isPreferred !== false) return false
     mark('raft/followers-deferred')
-    // Multiples of the interval, so that the batches of many groups on a node share one message.
+    // Round the send time up to a multiple of the interval, so that the delayed batches of many Raft groups on a node
+    // share one message.
     this.#dueMs = Math.min(this.#dueMs, (Math.floor(nowMs / hedgeIntervalMs) + 1) * hedgeIntervalMs)
     return true
   }
@@ -57,11 +64,12 @@ export class FastQuorum {
     return true
   }
 
-  /** Records that the response of this follower completed a quorum. */
+  /** Records that this follower's response completed a quorum, so that it gets messages immediately from now on. */
   completedBy(progress: Progress): void {
     if (progress.isPreferred) return
     mark('raft/fast-quorum-changed')
-    // In a larger quorum, the member that is furthest behind is the one to replace.
+    // This follower replaces one of the preferred followers. If there are several, it replaces the one whose log is
+    // furthest behind.
     const others = this.#order.filter((peer) => peer !== progress)
     others.sort((a, b) => b.match - a.match || b.readContext - a.readContext)
     this.#order = [progress, ...others]

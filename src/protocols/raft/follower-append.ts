@@ -14,7 +14,8 @@ export function acceptAppend(core: Core, request: AppendRequest): void {
   const { entries } = request
   const previous = request.previousLogIndex
   const last = previous + entries.length
-  // Entries before our base are committed and therefore match, so only later ones need checking.
+  // Entries before the start of our compacted log (`baseIndex`) are committed and therefore match the leader's, so only
+  // later ones need checking.
   if (previous >= log.baseIndex && log.termAt(previous) !== request.previousLogTerm) {
     rejectAppend(core, request)
     return
@@ -40,7 +41,8 @@ export function acceptAppend(core: Core, request: AppendRequest): void {
     to: request.from,
     term: core.term,
     accepted: true,
-    // Entries committed here are in every later leader's log, so a leader that probes below them may skip ahead.
+    // If the leader probed below our commit index, report a match up to that index, so that it can skip ahead.
+    // Committed entries are in every later leader's log.
     matchIndex: logIndex(previous < core.commitIndex ? Math.max(last, core.commitIndex) : last),
     hintIndex: logIndex(0),
     hintTerm: core.term,
@@ -61,7 +63,7 @@ function rejectAppend(core: Core, request: AppendRequest): void {
     term: core.term,
     accepted: false,
     matchIndex: request.previousLogIndex,
-    // A hint of 0 makes the leader send a snapshot to an emptied learner.
+    // A node that discarded its data when it was removed hints index 0, which makes the leader send it a snapshot.
     hintIndex: logIndex(core.isEmptied ? 0 : hintIndex),
     hintTerm: log.termAt(hintIndex) ?? log.baseTerm,
   })

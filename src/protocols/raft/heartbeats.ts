@@ -3,7 +3,8 @@ import type { Core } from './core.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
 /**
- * Sends a heartbeat to every peer, or only to the fast quorum, with the commit index capped at the peer's match index, and the newest read context.
+ * Sends a heartbeat to every peer, or only to the preferred followers that suffice for a quorum. It carries the commit
+ * index, capped at the peer's match index, and the ID (context) of the newest round of read confirmation.
  */
 export function sendHeartbeats(
   core: Core,

@@ -11,19 +11,21 @@ import type { MembershipChange } from './membership.ts'
 const LEAVE: MembershipChange = { transition: 'auto', steps: [] }
 
 /**
- * Membership changes (dissertation, chapter 4). A change takes effect on each node when its committed entry is handed
- * out for applying there. Three rules make that safe:
+ * Membership changes (dissertation, chapter 4). A change takes effect on a node when that node passes its committed
+ * entry to the state machine, called applying it below. Three rules make that safe:
  *
- * - A leader accepts a change only after its own first entry and the previous change have been handed out. So an entry
- *   of its own term is committed first, and changes never overlap.
+ * - A leader accepts a change only after it has applied the first entry of its own term, and the previous change. So an
+ *   entry of its own term is committed first, and changes never overlap.
  * - A node that has a change in its log knows that the previous change is committed, from the commit index that arrived
  *   and was persisted with it.
- * - No node campaigns while a committed change has not been handed out. So any two majorities that could decide at the
- *   same time are at most one change apart, and overlap.
+ * - No node campaigns while it has a committed change that it has not applied. So any two majorities that could decide
+ *   at the same time are at most one change apart, and overlap.
  */
 export class MembershipChanges {
   readonly #core: Core
-  /** No further change is accepted until this index has been handed out. */
+  /**
+   * The leader accepts no further membership change until the entry at this index has been passed to the state machine.
+   */
   #pendingIndex = 0
 
   constructor(core: Core) {

@@ -32,7 +32,7 @@ export interface MembershipChange {
   readonly context?: Uint8Array
 }
 
-/** The membership of a node that has no rows of its group. */
+/** The empty membership, used by a node that holds none of its Raft group's data. */
 export const noMembers: Membership = {
   voters: [],
   votersOutgoing: [],

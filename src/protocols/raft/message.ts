@@ -23,8 +23,9 @@ export interface VoteResponse extends Envelope {
   readonly preVote: boolean
   readonly granted: boolean
   /**
-   * The voter's commit index. A candidate that holds this entry learns that it is committed. That matters when the
-   * entry removes the voter, which can then neither lead nor, having the longer log, vote for the candidate.
+   * The voter's commit index. A candidate whose log has this entry learns that it is committed. That matters when the
+   * entry removes the voter from the group: the voter then cannot lead, and its longer log also keeps it from voting
+   * for the candidate.
    */
   readonly commitIndex: LogIndex
   readonly commitTerm: Term
@@ -38,7 +39,9 @@ export interface AppendRequest extends Envelope {
   readonly entries: readonly Entry[]
 }
 
-/** An accepting response is sent only after the entries are synced. */
+/**
+ * A follower's response to an append request. An accepting response is sent only after the entries are synced to disk.
+ */
 export interface AppendResponse extends Envelope {
   readonly type: 'append-response'
   readonly accepted: boolean
@@ -49,12 +52,18 @@ export interface AppendResponse extends Envelope {
   readonly hintTerm: Term
 }
 
-/** Never waits for a disk: it proves that the leader is alive, and carries read confirmation. */
+/**
+ * The leader's heartbeat. It shows that the leader is alive, and its responses confirm leadership for reads. It is sent
+ * without waiting for any disk write.
+ */
 export interface Heartbeat extends Envelope {
   readonly type: 'heartbeat'
-  /** Capped at the follower's match index. */
+  /** The leader's commit index, capped at the last index known to match on this follower. */
   readonly commitIndex: LogIndex
-  /** The newest read round that a response confirms, or 0 for none. Increases within a term and is never reused. */
+  /**
+   * The ID of the newest batch of reads for which a response to this heartbeat confirms leadership, or 0 for none. It
+   * increases within a term and is never reused.
+   */
   readonly readContext: number
 }
 

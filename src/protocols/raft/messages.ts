@@ -36,7 +36,8 @@ export class Messages {
   receive(message: Message): void {
     const core = this.#dependencies.core
     if (message.to !== core.id) return
-    // Vote requests and responses check the term themselves, because not all of them make us adopt it.
+    // Vote requests and responses skip the common term check and do their own, because some of them, such as pre-votes,
+    // must not make this node adopt a higher term.
     if (message.type === 'vote-request') {
       this.#dependencies.election.onVoteRequest(message)
       return
@@ -119,16 +120,23 @@ export class Messages {
     }
   }
 
-  /** The follower is alive, so messages that it has not acknowledged may have been lost. */
+  /**
+   * Retransmits to a follower that has answered a heartbeat. It is alive, so entries or snapshot chunks that it has not
+   * acknowledged may have been lost.
+   */
   #retry(progress: Progress): void {
-    // Less than the heartbeat interval, so that every heartbeat response triggers a retry, not every other one.
+    // Allow the next retry after half a heartbeat interval. With a full interval, only every other heartbeat response
+    // might trigger one.
     progress.retryAtMs =
       this.#dependencies.core.nowMs + this.#dependencies.core.config.heartbeatIntervalMs / 2
     if (progress.state === 'snapshot') this.#dependencies.snapshotSending.retry(progress)
     else this.#dependencies.replication.retry(progress)
   }
 
-  /** A leader of an old term is sent our term. All other stale messages are ignored. */
+  /**
+   * Handles a message from an older term. A stale leader is told our term, so that it steps down. All other such
+   * messages are ignored.
+   */
   #onOldTerm(message: Message): void {
     const core = this.#dependencies.core
     switch (message.type) {

@@ -10,11 +10,17 @@ import type { RaftLog } from './raft-log.ts'
 interface PendingPersist {
   readonly sequence: number
   readonly sinceMs: number
-  /** The last entry, or the reset position, that it writes. The index is -1 if there is neither. */
+  /**
+   * The index of the last entry in this disk write, or of the position that it resets the log to; -1 if it does
+   * neither.
+   */
   readonly lastIndex: number
   readonly lastTerm: Term
   readonly held: Message[]
-  /** Of several acknowledgements only the furthest one matters. */
+  /**
+   * The append response to send once this write is durable. Only the one with the highest index is kept, as it implies
+   * the others.
+   */
   acknowledgement: AppendResponse | undefined
 }
 
@@ -36,21 +42,21 @@ interface PersistenceHost {
  * Tracks the writes to the disk, their completion, and the messages that wait for them.
  *
  * Each step emits at most one `persist`, at its end. A message that promises durability is held with the newest pending
- * `persist`, and released when that completes. If the term has changed by then, the message is dropped: its promise may
- * no longer hold, and no node is waiting for it.
+ * `persist`, and released when that completes. If the term has changed by then, the message is dropped: the vote or
+ * entries that it confirms may be obsolete, and no node is waiting for it.
  */
 export class Persistence {
   readonly #core: PersistenceHost
   #sequence = 0
   readonly #pending: PendingPersist[] = []
-  /** Term, vote and commit index as last emitted. */
+  /** The term, vote and commit index that were last sent to the host for writing to disk. */
   #term: Term
   #vote: NodeId | undefined
   #commitIndex: number
-  /** The last `persist` that changed term or vote. */
+  /** The sequence number of the last disk write (`persist` effect) that changed the term or vote. */
   #hardStateSequence = 0
   #persistedSequence = 0
-  /** The first entry that no `persist` effect has carried. */
+  /** The index of the first log entry that has not been sent to the host for writing yet. */
   #unsentFrom: number
   #durableIndex: number
   #reset = false
@@ -82,13 +88,15 @@ export class Persistence {
     return since !== undefined && this.#core.nowMs - since >= this.#core.config.durableProgressTimeoutMs
   }
 
-  /** Entries from `index` on are new, and replace what was there. */
+  /** Records that the log entries from `index` on are new, replacing any earlier ones, and must be written to disk. */
   appended(index: number): void {
     this.#unsentFrom = Math.min(this.#unsentFrom, index)
     this.#durableIndex = Math.min(this.#durableIndex, index - 1)
   }
 
-  /** Records that the log was reset to its base. */
+  /**
+   * Records that the in-memory log was discarded for a snapshot, so that the next disk write resets the stored log too.
+   */
   wasReset(): void {
     this.#reset = true
     this.#durableIndex = 0
@@ -144,15 +152,15 @@ export class Persistence {
       if (pending.sequence > sequence) break
       count++
       this.#persistedSequence = pending.sequence
-      // An entry that was overwritten meanwhile has a different term now, or is gone. So index and term together show
-      // whether the synced entry is still in our log: terms never decrease along a log, so the same pair is the same
-      // entry.
+      // Advance the durable index only if the synced entry is still in our log. An entry that was overwritten meanwhile
+      // is gone or has a different term, and the same index and term always identify the same entry.
       if (pending.lastIndex > this.#durableIndex && log.termAt(pending.lastIndex) === pending.lastTerm) {
         this.#durableIndex = pending.lastIndex
       } else if (pending.lastIndex > this.#durableIndex) mark('raft/overwritten-persist-not-acknowledged')
       for (const message of pending.held) {
         if (message.term !== term) continue
-        // Another node has won the election meanwhile.
+        // Drop a held vote request if this node is no longer a candidate, because another node has won the election
+        // meanwhile.
         if (message.type === 'vote-request' && this.#core.role !== 'candidate') continue
         if (message.to === this.#core.id) toSelf.push(message)
         else this.#core.send(message)

@@ -8,7 +8,10 @@ export const countedBytes = (data: Uint8Array): number => data.length + ENTRY_BY
 
 const ENTRY_BYTES = 16
 
-/** The array slots of settled entries are reclaimed once they exceed both this number and half of the array. */
+/**
+ * Applied entries leave empty slots at the front of the array of recent entries. The array is compacted once those
+ * exceed both this number and half of its length.
+ */
 const SLACK_MAX = 256
 
 /**
@@ -22,11 +25,15 @@ export class RaftLog {
   #baseIndex: number
   #baseTerm: Term
   #settled: SettledEntries
-  /** The entries after the settled ones. The slots before `#recentHead` are cleared. */
+  /**
+   * The entries that have not been moved to compact storage (`#settled`) yet. The array slots before `#recentHead` are
+   * empty.
+   */
   #recent: (Entry | undefined)[] = []
   #recentHead = 0
   #bytes = 0
-  // The cached result of the last `cut`. Followers at the same position, and our own disk, share the array.
+  // Caches the last batch of entries that `cut` returned, and its first index. Followers at the same position, and the
+  // local disk write, share the array.
   #cutFrom = 0
   #cut: readonly Entry[] = []
   #cutBytes = 0
@@ -64,7 +71,10 @@ export class RaftLog {
     return index < this.#settled.next ? this.#settled.at(index) : this.#recentAt(index)
   }
 
-  /** The term at an index; undefined before the base and after the end. */
+  /**
+   * Returns the term of the entry at `index`; undefined if it is before the last compacted entry, or after the end of
+   * the log.
+   */
   termAt(index: number): Term | undefined {
     if (index === this.#baseIndex) return this.#baseTerm
     if (index < this.#baseIndex || index > this.lastIndex) return undefined
@@ -85,8 +95,8 @@ export class RaftLog {
   }
 
   /**
-   * Moves the entries up to and including `index` to compact storage. They were handed out, and will rarely be read
-   * again.
+   * Moves the entries up to and including `index` to compact storage. They have been passed to the state machine, and
+   * will rarely be read again.
    */
   settle(index: number): void {
     const count = index - this.#settled.next + 1
@@ -96,7 +106,8 @@ export class RaftLog {
       this.#settled.push(this.#recent[this.#recentHead]!)
       this.#recent[this.#recentHead++] = undefined
     }
-    // This threshold makes the copying amortized constant time per entry.
+    // Drop the empty slots at the front only when they are over half of the array, so that copying takes amortized
+    // constant time per entry.
     if (this.#recentHead > SLACK_MAX && this.#recentHead * 2 > this.#recent.length) {
       this.#recent = this.#recent.slice(this.#recentHead)
       this.#recentHead = 0
@@ -185,8 +196,8 @@ export class RaftLog {
 
   /**
    * The largest index up to `index` whose term is at most `term`. It is the last position at which this log can match
-   * one that has `term` at `index`. Terms never decrease along a log, so this is a binary search. Below the base
-   * nothing is known, and `index` is returned.
+   * one that has `term` at `index`. Terms never decrease along a log, so this is a binary search. If `index` is in the
+   * compacted part of the log, its term is unknown, and `index` is returned.
    */
   lastIndexWithTermAtMost(index: number, term: Term): number {
     if (index < this.#baseIndex) return index

@@ -57,8 +57,8 @@ export class Raft {
   readonly #messages: Messages
   #heartbeatDueMs = 0
   /**
-   * Until this time, silence does not count as failure: the process was paused, and has not yet handled the messages
-   * that arrived meanwhile.
+   * The end of the grace period after a process pause. Until then, a silent peer does not count as failed, because its
+   * messages may have arrived during the pause and be unread.
    */
   #catchingUpUntilMs = Number.NEGATIVE_INFINITY
   #started = false
@@ -138,8 +138,8 @@ export class Raft {
   }
 
   /**
-   * Whether the node has won a pre-vote and needs an exclusive term; see `RaftConfig.appointed`. The host responds with
-   * `appointed`.
+   * Whether the node has won a pre-vote and is waiting for the external authority to assign it a term; see
+   * `RaftConfig.appointed`. The host responds with an `appointed` event.
    */
   get wantsTerm(): boolean {
     return this.#election.wantsTerm
@@ -160,12 +160,15 @@ export class Raft {
     return this.#snapshotReceiving.isInProgress
   }
 
-  /** The membership in effect: that of the last entry handed out. */
+  /** The membership in effect, as of the last entry passed to the state machine. */
   get membership(): Membership {
     return this.#core.membership
   }
 
-  /** On a leader: whether another change would be rejected, or would have to leave a joint configuration first. */
+  /**
+   * On a leader: whether a membership change is in progress, so that another would be rejected, or would have to leave
+   * a joint configuration first.
+   */
   get isChangingMembership(): boolean {
     return this.#changes.isBusy || isJoint(this.#core.membership)
   }
@@ -207,7 +210,7 @@ export class Raft {
     return logIndex(this.#core.role === 'leader' ? (this.#tracker.get(member)?.match ?? 0) : 0)
   }
 
-  /** The term of an entry that is in memory, or of the base; undefined elsewhere. */
+  /** Returns the term of an entry that is in memory, or of the last compacted entry; undefined for any other index. */
   termAt(index: LogIndex): Term | undefined {
     return this.#core.log.termAt(index)
   }
@@ -311,8 +314,8 @@ export class Raft {
       this.#reportedLeader = core.leader
       core.emit({ type: 'role', role: core.role, term: core.term, leader: core.leader })
     }
-    // Most messages postpone the deadline. To save timer updates, the host keeps the old one, ticks early, and gets the
-    // new one then.
+    // Computes when the host must next send a `tick`. Most messages only postpone this deadline. To save timer updates,
+    // the host then keeps its earlier timer, and learns the new deadline when that fires.
     const deadlineMs =
       core.role === 'leader'
         ? Math.min(this.#heartbeatDueMs, this.#fastQuorum.dueMs)
@@ -364,7 +367,7 @@ export class Raft {
     this.#fastQuorum.reset()
     for (const progress of removed) {
       this.#snapshotSending.end(progress)
-      // So that the removed node, if reachable, learns of its removal.
+      // Send the commit index to each removed node one last time, so that it learns of its removal if it is reachable.
       if (progress.id !== core.id) this.#replication.lastWord(progress)
     }
     if (!core.isSelfVoter) {
@@ -401,7 +404,8 @@ export class Raft {
       else this.#election.onTick()
       return
     }
-    // A leader that cannot write must not stay in office through heartbeats alone.
+    // Step down if the disk hangs or a majority has gone silent. A leader that cannot write must not keep its
+    // leadership through heartbeats alone.
     if (!catchesUp && (core.persistence.isHung || !this.#isHeardByMajority())) {
       mark(core.persistence.isHung ? 'raft/hung-disk-step-down' : 'raft/check-quorum-step-down')
       this.#becomeFollower(core.term, undefined)
@@ -419,10 +423,10 @@ export class Raft {
   }
 
   /**
-   * A tick that arrives long after its deadline shows that the whole process was paused, so responses may still be
-   * unread. Peers get two heartbeat intervals before their silence counts; otherwise a machine stall would cause an
-   * election among healthy nodes. Safety does not depend on clocks, so this only delays detection. The grace period is
-   * rate-limited, so that a process that is always late cannot count as healthy forever.
+   * Whether the node is in the grace period after a process pause. A tick long after its deadline shows such a pause,
+   * so responses may still be unread. Peers then get two heartbeat intervals before their silence counts; otherwise a
+   * machine stall would cause an election among healthy nodes. Safety does not depend on clocks, so this only delays
+   * detection. Grace periods are rate-limited, so that a process that is always late cannot count as healthy forever.
    */
   #isCatchingUp(): boolean {
     const { nowMs, config } = this.#core
@@ -436,7 +440,7 @@ export class Raft {
   /** Check-quorum: a leader that is partitioned from the majority steps down (dissertation, 6.2). */
   #isHeardByMajority(): boolean {
     const { nowMs, config } = this.#core
-    // With appointed terms, an unreachable leader is replaced by a new appointment instead.
+    // In primary-backup mode (`appointed`), skip this check: the external authority replaces an unreachable leader.
     if (config.appointed !== undefined) return true
     return this.#tracker.hasQuorum((progress) => nowMs - progress.lastHeardMs < config.electionTimeoutMs)
   }
@@ -467,7 +471,8 @@ export class Raft {
     this.#heartbeatDueMs = nextHeartbeatMs(core)
     const index = logIndex(core.log.lastIndex + 1)
     this.#changes.startLeading(index)
-    // Commits an entry of our own term, and with it everything before (paper, 5.4.2 and section 8).
+    // Append a no-op, because committing an entry of the new term also commits all earlier ones (paper, 5.4.2 and
+    // section 8).
     this.#replication.append([{ index, term: core.term, kind: 'no-op', data: NOTHING }])
   }
 
@@ -475,7 +480,8 @@ export class Raft {
     const core = this.#core
     let limit = Math.min(index, core.appliedIndex, core.persistence.durableIndex)
     if (core.role === 'leader') limit = Math.min(limit, this.#snapshotSending.keepAfter())
-    // A follower would need a snapshot if the entries that are deferred for it were discarded.
+    // Before compacting the log, send the entries that were delayed for some followers. Otherwise those would need a
+    // snapshot.
     if (core.role === 'leader' && Number.isFinite(this.#fastQuorum.dueMs)) this.#replication.sendToAll()
     if (!core.log.compact(limit, keepBytes)) return
     core.emit({ type: 'compacted', index: logIndex(core.log.baseIndex), term: core.log.baseTerm })

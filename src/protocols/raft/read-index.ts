@@ -69,7 +69,10 @@ export class ReadIndex {
     this.#confirm()
   }
 
-  /** Asks the followers outside the fast quorum too, if a round is unconfirmed. */
+  /**
+   * If some reads are still unconfirmed, sends their heartbeat to all followers, including those that were skipped at
+   * first.
+   */
   hedge(): void {
     const newest = this.#rounds.at(-1)
     if (newest !== undefined) sendHeartbeats(this.#core, this.#tracker, newest.context)
@@ -85,8 +88,8 @@ export class ReadIndex {
   }
 
   /**
-   * The context for a regular heartbeat. Waiting reads join it as a new round. Responses to this later context also
-   * confirm earlier rounds whose messages were lost.
+   * Returns the read round ID (context) to put in a periodic heartbeat. Any waiting reads become a new round with that
+   * ID. Responses to it also confirm earlier rounds whose messages were lost.
    */
   heartbeatContext(): number {
     if (this.#waiting.length > 0 && this.#isReady()) this.#rounds.push(this.#newRound())
@@ -134,7 +137,10 @@ export class ReadIndex {
     for (const token of round.tokens) this.#core.emit({ type: 'read', token, index: logIndex(round.index) })
   }
 
-  /** Until an entry of our own term is committed our commit index may lag behind what an earlier leader committed. */
+  /**
+   * Whether the leader may serve reads. Until an entry of its own term is committed, its commit index may lag behind
+   * what an earlier leader committed.
+   */
   #isReady(): boolean {
     const { log, commitIndex, term } = this.#core
     return log.termAt(commitIndex) === term

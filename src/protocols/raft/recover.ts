@@ -2,8 +2,9 @@ import { assert } from '../../foundation/assert.ts'
 import type { Core, RestoredState } from './core.ts'
 
 /**
- * Reconciles the log with the table. A crash after a snapshot replaced the table but before the log was reset leaves a
- * log that ends before the table or conflicts with it. The table then wins.
+ * Reconciles the Raft log with the state machine's storage (the table) at startup. A crash after a snapshot replaced
+ * the table but before the log was reset leaves a log that ends before the table or conflicts with it. The log is then
+ * discarded in favour of the table.
  */
 export function recover(core: Core, restored: RestoredState): void {
   const { log } = core
@@ -16,7 +17,7 @@ export function recover(core: Core, restored: RestoredState): void {
   }
   log.settle(applied.index)
   if (applied.term > core.term) {
-    // The snapshot's term was not persisted, so nothing was promised in it.
+    // Adopt the snapshot's term, with no vote. This node never persisted that term, so it cannot have voted in it.
     core.term = applied.term
     core.vote = undefined
   }

@@ -18,7 +18,10 @@ export class Replication {
   readonly #snapshots: SnapshotSender
   readonly #fastQuorum: FastQuorum
   #uncommittedBytes = 0
-  /** Later entries are deferred for the followers outside the fast quorum. */
+  /**
+   * The last log index that may be sent to all followers. Later entries go only to the preferred followers (see
+   * `FastQuorum`) until the next batch is due.
+   */
   #releasedIndex = 0
 
   constructor(core: Core, tracker: Tracker, snapshots: SnapshotSender, fastQuorum: FastQuorum) {
@@ -47,8 +50,8 @@ export class Replication {
   }
 
   /**
-   * Appends to our log, and replicates in parallel with the local write. The leader counts itself only once that is
-   * synced (10.2.1).
+   * Appends to our log, and replicates in parallel with the local write. The leader counts itself toward the commit
+   * quorum only once that write is synced (dissertation, 10.2.1).
    */
   append(entries: readonly Entry[]): void {
     const { log, persistence } = this.#core
@@ -72,15 +75,15 @@ export class Replication {
     return bytes <= this.#core.config.uncommittedBytesMax
   }
 
-  /** Sends to every follower, including the entries that were deferred. */
+  /** Sends pending entries to every follower, including those whose messages `FastQuorum` had delayed. */
   sendToAll(): void {
     this.#releasedIndex = this.#core.log.lastIndex
     for (const progress of this.#tracker.peers) this.send(progress)
   }
 
   /**
-   * Sends as much as the window allows, or one message in `probe`. With `evenEmpty`, sends an empty append to find
-   * where the logs match.
+   * Sends a follower as many entries as its in-flight limit allows, or one message in the `probe` state. With
+   * `evenEmpty`, sends an append even without entries, to find where the logs match.
    */
   send(progress: Progress, evenEmpty = false): void {
     const { log } = this.#core
@@ -121,8 +124,8 @@ export class Replication {
   }
 
   /**
-   * Sends the commit index at once when the follower or the leader is removed. Normally it travels with the next
-   * message.
+   * Sends a follower the commit index immediately, because the follower or the leader is being removed from the group.
+   * Normally the commit index travels with the next message, but there will be none.
    */
   lastWord(progress: Progress): void {
     if (progress.state !== 'snapshot' && progress.next > this.#core.log.baseIndex)
@@ -192,8 +195,8 @@ export class Replication {
   }
 
   /**
-   * A node that joins with an empty log does not know the initial membership, and the log records only changes to it.
-   * So the node starts from a snapshot, even if our log reaches back to the first entry.
+   * Whether the follower is a new learner with an empty log, which must start from a snapshot even if our log reaches
+   * back to the first entry. It does not know the group's initial membership, and the log records only changes to it.
    */
   #needsFoundation(progress: Progress): boolean {
     return progress.isLearner && progress.next === 1 && this.#core.appliedIndex > 0

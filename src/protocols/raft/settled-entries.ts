@@ -5,8 +5,8 @@ const PAGE_ENTRIES = 1_024
 const COLUMNS = 3
 
 /**
- * Columnar storage instead of objects: `numbers` holds each entry's term, and the offset and length of its data in its
- * buffer.
+ * A fixed-size page of applied log entries, stored in columns instead of objects. `numbers` holds each entry's term,
+ * and the offset and length of its data in its buffer.
  */
 interface Page {
   readonly buffers: (ArrayBufferLike | undefined)[]

@@ -5,8 +5,8 @@ import { noMembers } from './membership.ts'
 import type { SnapshotChunk, SnapshotMeta } from './message.ts'
 
 /**
- * An incoming snapshot. Another leader's stream of the same state may have different chunk boundaries, so it starts
- * over.
+ * A snapshot that is being received from one leader. If another leader sends the same snapshot, the transfer starts
+ * over, because its chunk boundaries may differ.
  */
 interface Incoming {
   readonly meta: SnapshotMeta
@@ -20,9 +20,9 @@ interface Incoming {
 }
 
 /**
- * The follower's side of a snapshot transfer. First all chunks are written, then the table is replaced in one durable
- * step, then the log is reset. A crash between the last two steps leaves a table ahead of its log, which `Raft` repairs
- * at startup.
+ * The follower's side of a snapshot transfer. First all chunks are written, then the state machine's data is replaced
+ * in one durable step, then the log is reset. A crash between the last two steps leaves the state machine ahead of its
+ * log, which `Raft` repairs at startup.
  */
 export class SnapshotReceiver {
   readonly #core: Core
@@ -39,7 +39,10 @@ export class SnapshotReceiver {
     return this.#incoming !== undefined && this.#incoming.meta.index > this.#core.commitIndex
   }
 
-  /** Replaces the table with an empty one at the same position. Returns false if the node is busy. */
+  /**
+   * Discards a removed node's data, by installing an empty snapshot at its current applied index. Returns false if the
+   * node is busy.
+   */
   empty(bytes: Uint8Array): boolean {
     const core = this.#core
     const { id, appliedIndex: index } = core
@@ -47,7 +50,7 @@ export class SnapshotReceiver {
     if (isBusy || index === 0 || index !== core.commitIndex) return false
     core.membership = noMembers
     const meta = { index: logIndex(index), term: core.log.termAt(index)!, membership: core.membership }
-    // Term 0 has ended, so no response is sent.
+    // No leader sent this snapshot. Marking it with term 0, which is always in the past, suppresses the responses.
     this.#incoming = { meta, from: id, term: asTerm(0), received: 1, written: 0, lastChunk: 0 }
     this.#writing++
     core.emit({ type: 'write-snapshot', meta, chunk: 0, last: true, bytes })
@@ -59,7 +62,8 @@ export class SnapshotReceiver {
     const { meta } = chunk
     const incoming = this.#incoming
     if (core.installing) {
-      // One installation at a time. This snapshot is acknowledged once it is installed; any other must wait.
+      // Ignore chunks while a snapshot is being installed. That one is acknowledged when it is done, and any other must
+      // wait.
       return
     }
     if (core.isEmptied) {
@@ -82,8 +86,8 @@ export class SnapshotReceiver {
         this.#respond(meta.index, chunk.from, 0)
         return
       }
-      // The host's confirmations name only index and chunk, so those of the previous stream must drain before this one
-      // starts.
+      // Start a new transfer only after all chunk writes of the previous one have completed. The host's confirmations
+      // carry only the snapshot index and chunk number, so they could be mistaken for the new transfer's.
       if (this.#writing > 0) return
       this.#incoming = {
         meta,
@@ -98,8 +102,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Answers the leader's inquiry about an installation. Returns false if none is in progress, so that the leader starts
-   * over.
+   * Answers a leader that asks whether the snapshot at `index` is installed yet. Returns false if no installation is in
+   * progress, so that the leader restarts the transfer.
    */
   onInquiry(index: number): boolean {
     const incoming = this.#incoming
@@ -116,7 +120,8 @@ export class SnapshotReceiver {
     this.#respond(index, incoming.from, incoming.written, incoming.term)
     if (incoming.written <= incoming.lastChunk) return
     if (index <= this.#core.commitIndex && !this.#core.isEmptied) {
-      // Appended entries have overtaken the snapshot, so installing it would roll the state back.
+      // Discard the snapshot: entries appended meanwhile have taken this node past it, so installing it would roll the
+      // state back.
       mark('raft/snapshot-overtaken')
       this.#incoming = undefined
       this.#respondInstalled(index, incoming.from, incoming.term)
@@ -179,7 +184,10 @@ export class SnapshotReceiver {
     this.#core.send({ ...response, installed: false })
   }
 
-  /** This response promises that everything up to the index is durable, so it waits for the disk. */
+  /**
+   * Tells the leader that the snapshot is installed. That implies that everything up to `index` is durable, so the
+   * response waits for pending disk writes.
+   */
   #respondInstalled(index: number, to: NodeId, inTerm: Term = this.#core.term): void {
     const { id, term } = this.#core
     if (inTerm !== term) return

@@ -8,7 +8,10 @@ import type { Progress } from './tracker/progress.ts'
 import { SnapshotTransfer } from './tracker/snapshot-transfer.ts'
 import type { Tracker } from './tracker/tracker.ts'
 
-/** A follower that has been silent for this many election timeouts no longer holds a snapshot open. */
+/**
+ * The leader aborts a snapshot transfer, and releases the snapshot, if the follower is silent for this many election
+ * timeouts.
+ */
 const SILENT_TIMEOUTS_MAX = 10
 
 /**
@@ -36,7 +39,10 @@ export class SnapshotSender {
     if (progress.state === 'snapshot') this.#core.emit({ type: 'snapshot-done', to: progress.id })
   }
 
-  /** Compaction must keep the entries after any in-flight snapshot, or its receiver would need another one. */
+  /**
+   * Returns the lowest index of any snapshot being sent. Log compaction must keep the entries after it, or the receiver
+   * would need another snapshot.
+   */
   keepAfter(): number {
     let index = Number.POSITIVE_INFINITY
     for (const progress of this.#tracker.peers) {
@@ -49,10 +55,11 @@ export class SnapshotSender {
     const progress = this.#tracker.get(event.to)
     const transfer = progress?.transfer
     if (progress === undefined || transfer === undefined) return
-    // Any other chunk belongs to an abandoned transfer.
+    // Ignore any chunk except the one that this transfer is waiting for, because it belongs to an abandoned transfer.
     if (event.chunk !== transfer.reading || (transfer.meta ?? event.meta).index !== event.meta.index) return
     if (transfer.meta === undefined && event.meta.index < Math.max(1, this.#core.log.baseIndex)) {
-      // The snapshot is empty, or our log no longer has the entries after it. The next snapshot will be newer.
+      // Abort the transfer, because the snapshot is empty or our log no longer has the entries after it. A later
+      // attempt will get a newer snapshot.
       this.#abort(progress)
       return
     }
@@ -92,14 +99,17 @@ export class SnapshotSender {
     if (response.nextChunk > transfer.acknowledged) transfer.moved = true
     // This can decrease, because a restarted follower loses the chunks it had received.
     transfer.acknowledged = response.nextChunk
-    // The follower may hold more chunks than this transfer has read, from an abandoned one. Only the preceding chunk
-    // shows whether another follows.
+    // Skip ahead if the follower already holds more chunks, from an abandoned transfer. Resume at the last chunk that
+    // it holds, because only reading a chunk shows whether another follows.
     transfer.requested = Math.max(transfer.requested, response.nextChunk - 1)
     this.#readNextChunks(progress)
     return false
   }
 
-  /** Retransmits at the heartbeat interval, and only while the follower responds to heartbeats. */
+  /**
+   * Retransmits unacknowledged snapshot chunks. This happens at the heartbeat interval, and only while the follower
+   * responds to heartbeats.
+   */
   retry(progress: Progress): void {
     const transfer = progress.transfer
     assert(transfer !== undefined, 'a follower in the snapshot state has a transfer')
@@ -115,7 +125,10 @@ export class SnapshotSender {
     this.#readNextChunks(progress)
   }
 
-  /** The follower rejected our inquiry and is not installing, so it has lost the chunks it had received. */
+  /**
+   * Handles a rejection of the empty append that asks whether the snapshot is installed. The follower is not installing
+   * it, so it has lost the chunks that it had received.
+   */
   onRejected(progress: Progress, index: number): void {
     const transfer = progress.transfer
     if (transfer?.meta?.index !== index || transfer.acknowledged <= transfer.lastChunk) return
@@ -149,7 +162,10 @@ export class SnapshotSender {
     })
   }
 
-  /** Returns to probing, which restarts the transfer if necessary at the follower's next heartbeat response. */
+  /**
+   * Aborts a snapshot transfer, and returns the follower to the `probe` state. If it still needs a snapshot, its next
+   * heartbeat response starts a new transfer.
+   */
   #abort(progress: Progress): void {
     this.end(progress)
     progress.becomeProbe()

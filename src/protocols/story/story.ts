@@ -1,7 +1,7 @@
 import type { NodeId } from '../../foundation/ids.ts'
 import type { ProtocolName } from './protocol-names.ts'
 
-/** The faults that a story can demonstrate. */
+/** The faults that a story (a short, narrated simulation of a protocol) can demonstrate. */
 export const storyFaults = ['no-fault', 'leader-dies', 'network-splits', 'one-lies', 'two-lie'] as const
 export type StoryFault = (typeof storyFaults)[number]
 
@@ -29,7 +29,7 @@ export interface StoryStep {
   readonly atMs: number
   readonly said: Words
   readonly messages: readonly (readonly [from: NodeId, to: NodeId])[]
-  /** The nodes with a local event, without a message. */
+  /** The nodes at which something happens locally in this step, other than sending or receiving a message. */
   readonly at: readonly NodeId[]
   readonly leader: NodeId | null
   readonly nodes: readonly StoryNode[]

@@ -2,8 +2,8 @@ import type { NodeId } from '../../foundation/ids.ts'
 import type { Vote } from './message.ts'
 
 /**
- * Phase 0: the nodes elect the one with the most recent history. The result is only a guess; the later phases ensure
- * safety.
+ * Zab's leader election (phase 0): the nodes vote for the one with the most recent history. The result need not be
+ * right, because the later phases ensure safety.
  */
 export class LeaderElection {
   readonly round: number
@@ -19,7 +19,7 @@ export class LeaderElection {
     this.#votes.set(own.candidate, own)
   }
 
-  /** Records a vote. Returns whether it changed our own. */
+  /** Records another node's vote. Returns whether this node changed its own vote as a result. */
   onVote(from: NodeId, self: NodeId, vote: Vote): boolean {
     this.#votes.set(from, vote)
     if (!isBetter(vote, this.vote)) return false

@@ -1,6 +1,6 @@
 import type { NodeId } from '../../foundation/ids.ts'
 
-/** A value in the history, with the epoch in which a leader assigned its position. */
+/** An entry of the replicated log (Zab's history): a value, and the epoch of the leader that assigned its position. */
 export interface Proposal {
   readonly epoch: number
   readonly value: string
@@ -32,7 +32,10 @@ export type ZabMessage =
   | {
       readonly type: 'epoch-accepted'
       readonly epoch: number
-      /** False if the sender had already promised this epoch, so that this message does not count as a promise. */
+      /**
+       * Whether this message counts toward the new leader's quorum of promises. False if the sender had already
+       * promised this epoch.
+       */
       readonly counts: boolean
       readonly current: number
       readonly history: readonly Proposal[]

@@ -17,7 +17,7 @@ type Effect = CoreEffect<ZabMessage, ZabSaved>
 /** The state of a leader or prospective leader. */
 interface Leading {
   readonly type: 'leading'
-  /** 0 until a majority wants to follow. */
+  /** The leader's epoch number. It is 0 until a majority has offered to follow this node. */
   epoch: number
   /** Whether a majority has promised its epoch and the initial history is chosen. Only then does it accept values. */
   isEstablished: boolean
@@ -53,7 +53,10 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
   #round = 0
   #decided = 0
   #delivered = 0
-  /** The leader to which the accepted epoch was promised. Unknown after a crash. */
+  /**
+   * The prospective leader to which this node promised its newest accepted epoch. It is not persisted, so it is unknown
+   * after a crash.
+   */
   #promisedTo: NodeId | undefined
 
   constructor(options: ZabOptions, saved: ZabSaved | undefined) {
@@ -182,7 +185,7 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
         const { epoch } = message
         if (epoch !== accepted) return []
         role.silent = 0
-        // From the same leader, the longer history is the newer one.
+        // Ignore a stale message: if we already have this epoch's history, adopt the received one only if it is longer.
         const isOld = current === epoch && message.history.length <= history.length
         const saved = isOld ? [] : [this.#save({ current: epoch, history: message.history })]
         return [...saved, answer({ type: 'has', epoch, length: this.#saved.history.length })]
@@ -212,7 +215,8 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
         role.heard.add(from)
         willing.set(from, message.accepted)
         if (epoch === 0) return this.#beginEpoch(role)
-        // The follower has promised a later epoch, so a new election must produce an even later one.
+        // The follower has already promised a later epoch than ours, so it cannot follow us. Start a new election,
+        // which will produce an epoch above both.
         if (message.accepted > epoch) return this.#startElection()
         // The follower is already up to date, or a heartbeat will update it.
         if (role.has.has(from)) return []
@@ -237,7 +241,9 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     }
   }
 
-  /** Phase 1: an epoch above all that a majority has promised. */
+  /**
+   * Phase 1 (discovery): once a majority offers to follow, chooses an epoch higher than any that they have promised.
+   */
   #beginEpoch(role: Leading): Effect[] {
     if (role.willing.size < this.#majority) return []
     const epoch = Math.max(...role.willing.values()) + 1
@@ -253,7 +259,10 @@ export class Zab implements LogCore<ZabMessage, ZabSaved> {
     ]
   }
 
-  /** Phase 2: the newest history within a majority becomes the history of all nodes. */
+  /**
+   * Phase 2 (synchronization): once a majority has promised the epoch, adopts the newest of their histories and sends
+   * it to the followers.
+   */
   #takeOver(role: Leading): Effect[] {
     const { epoch, promised } = role
     if (promised.size < this.#majority || role.isEstablished) return []

@@ -3,7 +3,9 @@ import type { Runtime } from '../runtime.ts'
 
 /** How long each sync of a disk is delayed. */
 export interface DiskStall {
-  /** Applies to syncs that finish from now on. Setting it to 0 also releases the syncs that are already delayed. */
+  /**
+   * The delay of each sync that finishes from now on. Setting it to 0 also releases the syncs that are already delayed.
+   */
   stallMs: number
 }
 

@@ -6,7 +6,8 @@ type Change =
 
 /**
  * The bytes of one file: those on the underlying disk, plus the unsynced changes in memory. Changes are flushed in
- * order, one sync at a time. They are idempotent, so a read may safely see one on both levels.
+ * order, one sync at a time. They are idempotent, so a read is correct even if a change is both on the disk and still
+ * in memory.
  */
 export class UnsyncedBytes {
   readonly #underlying: DiskFile

@@ -14,7 +14,10 @@ import { UnsyncedBytes } from './unsynced-bytes.ts'
  */
 export const unsyncedDisk = (disk: Disk): Disk => new UnsyncedDisk(disk)
 
-/** The directory on the underlying disk for files without a durable name, which are stored under numbers. */
+/**
+ * The directory on the underlying disk that holds files whose directory entry has not been synced yet. They have
+ * numbers as names.
+ */
 const STAGING = '.unsynced'
 
 interface Inode {
@@ -24,18 +27,24 @@ interface Inode {
   handles: number
 }
 
-/** What a name has referred to since the last sync of its directory; null if it was removed. */
+/**
+ * An unsynced change to a directory entry: the file or directory that the name now refers to, or null if it was
+ * removed.
+ */
 type NameChange = Inode | 'directory' | null
 
 class UnsyncedDisk implements Disk {
   readonly #underlying: Disk
   /** Unsynced name changes, in the order in which they were made. */
   readonly #changes = new Map<string, NameChange>()
-  /** Changes whose directory was synced while that itself had no durable name. */
+  /**
+   * Paths whose parent directory has been synced, but whose change cannot reach the disk until that directory's own
+   * entry is durable.
+   */
   readonly #settled = new Set<string>()
   /** Files with open handles or unsynced bytes, by the name that the program sees. */
   readonly #inodes = new Map<string, Inode>()
-  /** Queued name operations, which run one at a time. */
+  /** Queued operations on directory entries, such as creating and renaming files. They run one at a time. */
   readonly #requests: (() => void)[] = []
   #staged = 0
   #hasStaging = false
@@ -222,8 +231,8 @@ class UnsyncedDisk implements Disk {
   }
 
   /**
-   * Applies every synced change whose directory is durable. Removals come last, or they would delete files that were
-   * renamed.
+   * Applies the synced directory changes to the underlying disk, for each directory that is itself durable. Removals
+   * come last, because removing a renamed file's old name first would delete the file.
    */
   #flushNameChanges(touched: Set<string>, done: DiskCallback): void {
     const ready = [...this.#changes].filter(
@@ -245,7 +254,8 @@ class UnsyncedDisk implements Disk {
       (other): other is Inode => typeof other === 'object' && other?.home === path,
     )
     if (moving === undefined) return this.#underlying.remove(path, passed)
-    // It has a new name in another directory, which is not durable yet.
+    // The file was renamed into another directory that has not been synced yet. Move it to the staging directory
+    // instead of deleting it.
     this.#withStaging((error) => {
       if (error !== undefined) return done(error)
       moving.home = `${STAGING}/${++this.#staged}`
@@ -270,7 +280,10 @@ class UnsyncedDisk implements Disk {
     })
   }
 
-  /** Removes the staged files that an earlier process never synced. */
+  /**
+   * Empties the staging directory, which holds files that an earlier process created but whose directory it never
+   * synced.
+   */
   #clearStaging(done: DiskCallback): void {
     this.#withStaging((error) => {
       if (error !== undefined) return done(error)

@@ -1,6 +1,6 @@
 /** A value that only one operation writes to a key, with the operations that observed it. */
 export interface ValueSpan {
-  /** The write's span. `returned` is infinite if its outcome is unknown. */
+  /** The interval from the write's call to its return. `returned` is infinite if the write's outcome is unknown. */
   readonly write: Span
   readonly reads: readonly Span[]
 }
@@ -49,7 +49,9 @@ export function zonesContradict(values: readonly ValueSpan[], writes: readonly S
   })
 }
 
-/** Returns the last zone that begins before the event position `place`. */
+/**
+ * Returns the last zone (an interval in which one value must have existed) that begins before event position `place`.
+ */
 function lastBefore(zones: readonly Zone[], place: number): Zone | undefined {
   let low = 0
   let high = zones.length

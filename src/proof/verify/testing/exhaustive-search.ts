@@ -10,7 +10,7 @@ import type { MicroOperation, Transaction } from '../transactions/transaction.ts
 export type Order = 'none' | 'process' | 'realtime'
 export type Keys = ReadonlyMap<string, readonly HistoryValue[]>
 
-/** Whether an order of all writes is admissible. */
+/** A predicate that says whether a candidate order of the writes to each key is allowed. */
 export type Accepts = (written: Keys) => boolean
 
 /**
@@ -44,7 +44,7 @@ export function keepsKeys(
         })
       )
     })
-  // Memoized, because the same orders recur.
+  // Caches the result for each order of writes, because the search tests the same orders many times.
   const known = new Map<string, boolean>()
   return (written) => {
     const text = canonicalString(written)
@@ -71,7 +71,9 @@ function placesRead(
     .map(({ value }) => values.findIndex((each) => equalValues(each, value!)) + 1)
 }
 
-/** The position of the transaction's last write, if it was applied. */
+/**
+ * Returns the position of the transaction's last write to `key` among the key's `values`, if that write was applied.
+ */
 function placesWritten(transaction: Transaction, key: string, values: readonly HistoryValue[]): number[] {
   const last = writesOf(transaction).get(key)?.at(-1)
   const place = last === undefined ? -1 : values.findIndex((each) => equalValues(each, last))
@@ -79,8 +81,8 @@ function placesWritten(transaction: Transaction, key: string, values: readonly H
 }
 
 /**
- * Whether the transaction's first read of a list follows its own append. That read then shows the version that it
- * installs.
+ * Whether the transaction appended to the list at `key` before it first read that list. Such a read shows the version
+ * of the list that the transaction itself commits.
  */
 export const readsOwnFirst = ({ operations }: Pick<Transaction, 'operations'>, key: string): boolean => {
   const steps = operations.filter((operation) => String(operation.key) === key)
@@ -138,7 +140,7 @@ export function subsets<Item>(items: readonly Item[]): Item[][] {
   return all
 }
 
-/** A string that is equal for the same writes in the same order. */
+/** Serializes the writes of each key, so that the same writes in the same order always give the same string. */
 export function canonicalString(written: Keys): string {
   const keys: string[] = []
   for (const [key, list] of written) if (list.length > 0) keys.push(`${key}: ${list}`)

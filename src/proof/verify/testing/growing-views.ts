@@ -11,8 +11,8 @@ import {
 import { readsSome } from './transaction-orders.ts'
 
 /**
- * Brute-force definitions of the models in which each step of a transaction sees at least as much as the
- * previous one.
+ * Brute-force definitions of the consistency models in which each read or write of a transaction sees at least the
+ * commits that the transaction's previous step saw.
  */
 
 type Sees = 'snapshots' | 'transactions'
@@ -64,7 +64,7 @@ function readsGrowing(
   return search(0, [])
 }
 
-/** The value of each key after the last visible transaction. */
+/** Returns the state that a step sees: each key's value as of its last writer among the `seen` transactions. */
 function viewOf(
   seen: readonly Transaction[],
   committed: readonly Transaction[],

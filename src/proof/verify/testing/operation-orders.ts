@@ -11,8 +11,9 @@ import {
 } from './exhaustive-search.ts'
 
 /**
- * Brute-force definitions of the consistency models that ignore transaction boundaries. Steps of different
- * clients may interleave. No step of an aborted transaction is applied, and all or none of an unknown one.
+ * Brute-force definitions of the consistency models that ignore transaction boundaries. Steps of different clients may
+ * interleave. No step of an aborted transaction is applied, and a transaction with an unknown outcome has all of its
+ * steps applied or none.
  */
 
 /**
@@ -49,7 +50,7 @@ export function hasPipelinedOrders(transactions: readonly Transaction[], accepts
   })
 }
 
-/** Tries every combination of outcomes of the unknown transactions. */
+/** Tries every way in which the transactions with an unknown outcome could have committed or aborted. */
 function someOutcome(
   transactions: readonly Transaction[],
   holds: (committed: readonly Transaction[]) => boolean,
@@ -59,7 +60,7 @@ function someOutcome(
   return subsets(unknown).some((aborted) => holds(all.filter((each) => !aborted.includes(each))))
 }
 
-/** The final states, as strings, of all orders that explain the reads. */
+/** Returns the final state, as a string, of every order of steps that explains the values that were read. */
 function outcomesOf(
   committed: readonly Transaction[],
   order: Order,
@@ -97,7 +98,10 @@ function outcomesOf(
   return outcomes
 }
 
-/** The keys after the step; undefined if its read does not match. */
+/**
+ * Applies one read or write to the state `keys`. Returns the new state, or undefined if the step read a different
+ * value.
+ */
 function take(step: MicroOperation, keys: Keys): Keys | undefined {
   const key = String(step.key)
   const values = keys.get(key) ?? []

@@ -1,7 +1,7 @@
 import type { History, Operation } from '../history/operation.ts'
 import type { KeyValueInput, KeyValueOutput } from '../linearizability/key-value-operation.ts'
 
-/** For tests: uniform in [0, 1), the same for the same seed (mulberry32). */
+/** For tests: returns a seeded generator of random numbers that are uniform in [0, 1) (mulberry32). */
 export function seededRandom(seed: number): () => number {
   let state = seed | 0
   return () => {
@@ -17,7 +17,7 @@ export interface RandomHistoryOptions {
   readonly operations: number
   readonly clients: number
   readonly keys: number
-  /** The fraction of writes that end as unknown. Half of them take effect, some much later. */
+  /** The fraction of writes whose outcome the client never learns. Half of them take effect, some much later. */
   readonly unknownRate: number
   /** The fraction of writes that are commits over two keys. */
   readonly commitRate: number
@@ -36,7 +36,10 @@ type Mutable = {
 
 interface Call {
   readonly operation: Mutable
-  /** The outcome that the client sees. `apply` may run later, or never. */
+  /**
+   * Applies the call to the store and returns its result. If the client sees an unknown outcome, it may run later or
+   * never.
+   */
   apply: (() => KeyValueOutput) | undefined
   answer: KeyValueOutput | undefined
   readonly endsUnknown: boolean

@@ -28,7 +28,7 @@ interface Write extends StepRef {
 
 interface Read extends StepRef {
   readonly value: HistoryValue
-  /** The values that the read's transaction has written to the key since its first read of that key. */
+  /** The values that the reading transaction itself has written to the key since its first read of that key. */
   readonly own: readonly HistoryValue[]
 }
 
@@ -70,7 +70,7 @@ export function hasSessionOrder(
   })
 }
 
-/** The orders of a key's writes that explain the reads and satisfy the guarantee. */
+/** Returns the orders of one key's writes that explain the client's reads and satisfy the session guarantee. */
 function ordersOf(
   key: string,
   done: readonly Transaction[],
@@ -94,7 +94,7 @@ function ordersOf(
       return
     }
     for (const next of left) {
-      // Once the list diverges from this order, no later read can return it.
+      // Prunes the search: every list read that is longer than the order so far must have `next` as its next element.
       const tells = ({ value, own }: Read): boolean =>
         Array.isArray(value) && own.length === 0 && value.length > order.length
       const isRead = reads.every(
@@ -156,7 +156,7 @@ function keeps(guarantee: SessionGuarantee, reads: readonly Read[], order: reado
   }
 }
 
-/** For the reads of a key, the later writes of the same client to any key. */
+/** Finds the writes, to any key, that a client made after one of its `reads` of a key. */
 const writesThatFollow = (
   reads: readonly Read[],
   done: readonly Transaction[],

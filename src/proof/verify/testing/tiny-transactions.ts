@@ -16,8 +16,8 @@ export interface TinyTransactionsOptions {
 }
 
 /**
- * For tests: a few transactions whose reads are chosen at random from what some order of the writes could show, so that
- * about half of the histories are valid.
+ * For tests: generates a history of a few transactions. Each read returns a random value that some order of the writes
+ * could produce, so about half of the histories are valid.
  */
 export function tinyTransactions(options: TinyTransactionsOptions): RecordedHistory {
   const { workload, keys, stepsMax, transactionsMax, lostRate } = options
@@ -29,7 +29,7 @@ export function tinyTransactions(options: TinyTransactionsOptions): RecordedHist
     Array.from({ length: 1 + below(stepsMax) }, () => ({ key: below(keys), writes: random() < 0.5 })),
   )
 
-  // For each key, the write order that most reads respect: that of a random order of the transactions.
+  // Shuffles the transactions to get an order of each key's writes. Most generated reads will agree with that order.
   const order = shuffled(count, below)
   const lists: HistoryValue[][] = Array.from({ length: keys }, () => [])
   const values = new Map<(typeof plans)[number][number], number>()
@@ -93,7 +93,10 @@ export function tinyTransactions(options: TinyTransactionsOptions): RecordedHist
   return recordedHistory(...events, invoke(99, { steps }), end(99, { steps }))
 }
 
-/** Two or three clients each call their transactions sequentially. Calls of different clients overlap at random. */
+/**
+ * Assigns the transactions to two or three clients, which each run theirs sequentially. Calls of different clients
+ * overlap at random.
+ */
 function scheduled(
   transactions: readonly SketchedTransaction[],
   random: () => number,

@@ -5,7 +5,7 @@ import type { RecordedHistory } from '../history/recorded-history.ts'
 export interface SketchedTransaction {
   readonly process?: number | string
   readonly outcome?: 'ok' | 'failed' | 'unknown'
-  /** `['append', key, element]`, `['w', key, value]`, `['r', key, found]`. */
+  /** The transaction's steps, each `['append', key, element]`, `['w', key, value]` or `['r', key, valueRead]`. */
   readonly steps: readonly (readonly HistoryValue[])[]
 }
 

@@ -86,7 +86,7 @@ export function hasUpdateOrder(transactions: readonly Transaction[], accepts: Ac
   return [...serialOutcomes(updates, accepts)].some((outcome) => outcomes.every((each) => each.has(outcome)))
 }
 
-/** The final states, as strings, of all serial orders that explain the reads. */
+/** Returns the final state, as a string, of every serial order of the transactions that explains their reads. */
 function serialOutcomes(transactions: readonly Transaction[], accepts: Accepts): ReadonlySet<string> {
   const outcomes = new Set<string>()
   const search = (left: readonly Transaction[], keys: Keys): void => {
@@ -117,11 +117,16 @@ const visibilityRules = {
   Record<
     ConsistencyModel,
     {
-      /** A transaction that precedes another in this order commits before it, and is visible to it. */
+      /**
+       * The order to respect: none, per client or real time. A transaction that precedes another in it must commit
+       * first, and be visible to the other.
+       */
       readonly order: Order
-      /** Visibility is transitive. */
+      /**
+       * Whether visibility must be transitive: a transaction that sees another also sees everything that the other saw.
+       */
       readonly closed: boolean
-      /** A transaction sees the earlier writes of the keys that it writes. */
+      /** Whether a transaction must see all earlier writes to the keys that it writes. */
       readonly conflicts: boolean
     }
   >
@@ -231,7 +236,8 @@ function view(
 }
 
 /**
- * Whether a step reads a value of one of the states. For a read of its own writes, the underlying value is compared.
+ * Whether a step's read matches the key's value in one of `states`, followed by the transaction's own earlier writes.
+ * If the transaction wrote the key before it first read it, `installedUpon` is used instead of `states`.
  */
 export function readsSome(
   { operations, outcome }: Transaction,
@@ -250,8 +256,9 @@ export function readsSome(
 }
 
 /**
- * The keys after the transaction, or undefined if its reads do not match. It reads from `before`. Writes to a key that
- * it has not read yet are applied on top of `installed`.
+ * Replays a transaction and returns the state after it, or undefined if its recorded reads do not match. It reads from
+ * the snapshot `before`. Writes to a key that it has not read yet are applied on top of `installed`, the state at
+ * commit.
  */
 function run({ operations, outcome }: Transaction, before: Keys, installed: Keys = before): Keys | undefined {
   const keys = new Map(before)
@@ -259,7 +266,8 @@ function run({ operations, outcome }: Transaction, before: Keys, installed: Keys
   for (const operation of operations) {
     const key = String(operation.key)
     if (operation.kind === 'read') {
-      // The installed version contains all earlier elements, so the transaction has seen them.
+      // If the transaction appended before it first read the list, the read shows the version that it commits. That
+      // version contains all earlier commits' elements, so the snapshot must contain them too.
       const ownFirst = readsOwnFirst({ operations }, key)
       const seesInstalled = lengthOf(before, key) === lengthOf(installed, key)
       if (outcome === 'ok' && ownFirst && !seesInstalled) return undefined

@@ -47,9 +47,12 @@ export class TransactionStore {
   readonly #random: () => number
   readonly #elements = new Map<number, Element[]>()
   readonly #open = new Set<StoreTransaction>()
-  /** Under read committed: the transaction that holds each key's write lock until it ends. */
+  /** The transaction that holds each key's write lock, which it keeps until it ends. Used under read committed. */
   readonly #locks = new Map<number, StoreTransaction>()
-  /** How many commits each site has made, and how many each has seen of the other. */
+  /**
+   * For each of the two simulated sites: how many commits it has made, and how many of the other site's it has
+   * received.
+   */
   readonly #commits: [number, number] = [0, 0]
   readonly #seen: [number, number] = [0, 0]
 
@@ -125,7 +128,7 @@ export class StoreTransaction {
   readonly #reads = new Set<number>()
   readonly #writes: { readonly key: number; readonly value: HistoryValue }[] = []
   #written = 0
-  /** The transaction hit a lock, and will abort. */
+  /** Whether a write found its key locked by another transaction. If so, this transaction will abort. */
   #isRefused = false
 
   constructor(store: TransactionStore, site: 0 | 1, snapshot: [number, number]) {
@@ -134,7 +137,7 @@ export class StoreTransaction {
     this.#snapshot = snapshot
   }
 
-  /** The list of the key with the transaction's own elements at its end. */
+  /** Returns the key's list as this transaction sees it, with its own uncommitted elements at the end. */
   read(key: number): HistoryValue[] {
     const store = this.#store
     this.#reads.add(key)
@@ -159,7 +162,7 @@ export class StoreTransaction {
     return this.#writes.filter((write) => write.key === key).map(({ value }) => value)
   }
 
-  /** Whether it committed; undefined while the commit is in progress. */
+  /** Tries to commit. Returns whether the transaction committed, or undefined while the commit is still in progress. */
   commit(): boolean | undefined {
     const store = this.#store
     if (store.fault === 'dirty-write') return this.#end(true)

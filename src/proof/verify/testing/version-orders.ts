@@ -23,10 +23,10 @@ import {
 
 interface Dependency {
   readonly from: Transaction
-  /** The step that causes the dependency: the read for `rw`, otherwise the last write. */
+  /** The index of the step of `from` that causes the dependency: its read for `rw`, otherwise its last write. */
   readonly fromStep: number
   readonly to: Transaction
-  /** The dependent step: the read for `wr`, otherwise the last write. */
+  /** The index of the dependent step of `to`: its read for `wr`, otherwise its last write. */
   readonly toStep: number
   readonly kind: 'ww' | 'wr' | 'rw'
 }
@@ -73,7 +73,10 @@ export const monotonicView: Level = (dependencies, committed, order) => {
   )
 }
 
-/** Whether some version order gives dependencies that the level allows. */
+/**
+ * Whether the committed versions of each key can be ordered so that the isolation level allows the resulting
+ * dependencies.
+ */
 export function hasVersionOrder(
   transactions: readonly Transaction[],
   level: Level,
@@ -99,8 +102,8 @@ export function hasVersionOrder(
 }
 
 /**
- * The dependencies that one key causes under this version order. Undefined if a read saw a version that was never
- * installed.
+ * Returns the dependencies that one key causes under a given order of its versions. Returns undefined if a read saw a
+ * version that no transaction committed.
  */
 function dependenciesAt(
   key: string,
@@ -134,8 +137,8 @@ function dependenciesAt(
         own.push(operation.value)
         continue
       }
-      // A transaction's own writes appear at the end of its reads, and it cannot read its installed version
-      // earlier.
+      // Finds the versions that this read could have seen. The reader's own writes appear at the end of the value, and
+      // it cannot read the version that it will commit itself.
       const place = writers.indexOf(reader)
       const found = versions.flatMap((version, at) =>
         reads(operation, [...version, ...own]) &&
@@ -145,7 +148,7 @@ function dependenciesAt(
           : [],
       )
       if (found.length === 0) return undefined
-      // Reading its own value of a register reveals nothing about other writes.
+      // Several versions match when the transaction read back its own write to a register. That implies no dependency.
       if (found.length > 1) continue
       const version = found[0]!
       if (version > 0) add(writers[version - 1]!, lastWrite(writers[version - 1]!), reader, step, 'wr')
@@ -186,7 +189,8 @@ export function hasWriteOrder(
   order: Order,
   accepts?: Accepts,
 ): boolean {
-  // Assumptions about versions also cover those that were read and then rolled back.
+  // Constraints on the version order (`accepts`) also apply to versions that were read and then rolled back, so aborted
+  // transactions are included when there are such constraints.
   const all = accepts === undefined ? possible(transactions) : transactions
   return subsets(all.filter(({ outcome }) => outcome === 'unknown')).some((aborted) =>
     permutations(all.filter((each) => !aborted.includes(each))).some((committed) => {
@@ -202,7 +206,8 @@ export function hasWriteOrder(
             if (kind !== 'read') return true
             const tried = transactions.flatMap((each) => writesOf(each).get(String(key)) ?? [])
             const steps = operations.slice(0, step).filter((each) => equalValues(each.key, key))
-            // A transaction may see its own writes directly after what it read, even if others wrote in between.
+            // A read may show the list that the transaction read earlier followed directly by its own appends, even if
+            // other transactions appended in between.
             const own = steps[0]?.kind === 'read' ? steps.filter((each) => each.kind !== 'read') : []
             const showsOwn =
               Array.isArray(value) &&

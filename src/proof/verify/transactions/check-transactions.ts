@@ -42,7 +42,10 @@ export interface TransactionsOptions extends RegisterOptions {
   readonly budget?: Budget
   /** How many anomalies of each kind to explain (default 8). */
   readonly examplesMax?: number
-  /** Predicate anti-dependencies that the caller knows about, as pairs of transaction indexes. */
+  /**
+   * Anti-dependencies of predicate reads (a writer changed what a reader's query matches), supplied by the caller as
+   * pairs of transaction indexes.
+   */
   readonly predicateReads?: readonly { readonly reader: number; readonly writer: number }[]
 }
 
@@ -54,11 +57,11 @@ export interface TransactionsResult extends CheckResult {
   readonly anomalies: readonly TransactionAnomaly[]
   /** Anomalies that the requested model allows. */
   readonly notes: readonly TransactionAnomaly[]
-  /** The number of occurrences of each anomaly. For cycles, the number that are shown. */
+  /** The number of occurrences of each anomaly. For dependency cycles, only the reported examples are counted. */
   readonly counts: ReadonlyMap<AnomalyName, number>
   /**
-   * The history's position in the lattice of models. `strongestPossible` holds those that were examined and
-   * not contradicted.
+   * Which consistency models the history violates, and which it may satisfy. `strongestPossible` holds the strongest
+   * models that were checked and not contradicted.
    */
   readonly models: ModelStanding
   /** Every cycle that was found, as data. */
@@ -118,8 +121,8 @@ export function checkTransactions(
 }
 
 /**
- * The budget for testing an assumed version order: a fixed number of steps, plus a multiple of those already
- * spent.
+ * Limits the extra check that guesses an order for each key's versions: it may take `SUPPOSED_STEPS` search steps, plus
+ * `SUPPOSED_SHARE` times the steps that the checker has already spent.
  */
 const SUPPOSED_STEPS = 100_000
 const SUPPOSED_SHARE = 4
@@ -127,7 +130,10 @@ const SUPPOSED_SHARE = 4
 interface Found {
   readonly findings: readonly Finding[]
   readonly cycles: readonly Cycle[]
-  /** The inferred dependencies. Undefined if the budget ran out first. */
+  /**
+   * The inferred dependencies between transactions. Undefined if the checker's budget ran out before inference
+   * finished.
+   */
   readonly inference?: Inference
 }
 
@@ -159,7 +165,10 @@ class Check {
     return this.#result(found, this.#decide(found))
   }
 
-  /** Finds the anomalies in the known dependencies, plus those that an assumed version order adds. */
+  /**
+   * Infers the dependency graph and finds its anomalies. `supposed` can add the edges of a guessed order of each key's
+   * versions.
+   */
   #find(effort: Effort, supposed: SupposedOrder = {}): Found {
     const inference = this.#infer(effort, supposed)
     if (inference === undefined) return { findings: [], cycles: [] }
@@ -171,7 +180,8 @@ class Check {
       builder.add(reader, writer, RW_PREDICATE)
     if (process) addProcessOrder(builder, this.#transactions)
     if (realTime) addRealTimeOrder(builder, this.#transactions)
-    // The memory of the compressed rows, the collected edges, and the per-node state of the component search.
+    // Charges the memory budget for the compressed graph, the collected edges, and the per-node state of the search for
+    // strongly connected components.
     if (!effort.hold(builder.memoryBytes * 2 + builder.nodes * 24))
       return { findings: findings.kept, cycles: [], inference }
     const cycles = findCycles(
@@ -193,8 +203,8 @@ class Check {
   }
 
   /**
-   * Decides which models hold, if the known dependencies can only refute them. Undefined if they can also
-   * confirm.
+   * Runs further checks to establish which consistency models hold, for histories whose inferred dependencies can
+   * refute a model but not confirm it. Returns undefined if no further check is needed, or the budget is spent.
    */
   #decide(found: Found): Decided | undefined {
     if (this.#effort.isOver || found.inference === undefined) return undefined
@@ -202,9 +212,10 @@ class Check {
   }
 
   /**
-   * Without a cycle, the transactions have an order. With one, a weaker model holds if some order of the
-   * unread appends creates no cycle that it forbids. Read uncommitted is a special case, because what was
-   * read may have been rolled back.
+   * Establishes which consistency models a list-append history satisfies. Without a dependency cycle, the transactions
+   * have a serial order. With one, a weaker model holds if the appends that were never read can be ordered without
+   * creating a cycle that the model forbids. Read uncommitted is a special case, because values that were read may have
+   * been rolled back.
    */
   #decideLists(found: Found): Decided | undefined {
     const { cycles, inference } = found
@@ -240,8 +251,8 @@ class Check {
   }
 
   /**
-   * The strongest models that hold if each key's versions are in the return order of their transactions,
-   * which fixes all dependencies.
+   * Returns the strongest consistency models that hold on the assumption that each key's versions were written in the
+   * order in which their transactions returned. That assumption determines every dependency.
    */
   #heldByReturns(): readonly ConsistencyModel[] {
     const effort = new Effort(this.#effort.rest(SUPPOSED_STEPS + SUPPOSED_SHARE * this.#effort.spent.steps))
@@ -255,7 +266,10 @@ class Check {
     return modelStanding(ruledOut, (model) => this.#isExamined(model, undefined)).strongestPossible
   }
 
-  /** Adds the edges that matter only inside cycles, which few histories have. */
+  /**
+   * Adds anti-dependency edges from readers to the later appends that they missed. They matter only for classifying
+   * cycles, so they are added only if the graph has a cycle, which is rare.
+   */
   #complete({ graph: builder, linkMissed }: Inference, graph: Graph, effort: Effort): Graph {
     if (linkMissed === undefined) return graph
     const components = findComponents(graph, 255, effort)
@@ -318,7 +332,10 @@ class Check {
     }
   }
 
-  /** Whether this check, given its budget and the known orders, can confirm the model. */
+  /**
+   * Whether this check is able to confirm that the consistency model holds, given its budget and the ordering
+   * information in the history.
+   */
   #isExamined(model: ConsistencyModel, decided: Decided | undefined): boolean {
     if (this.#effort.isOver) return false
     if (decided === undefined ? isRefutedOnly(model) : !decided.satisfied.has(model)) return false
@@ -335,7 +352,10 @@ class Check {
     }
   }
 
-  /** A model that is only partly checked is confirmed only through a stronger model that holds. */
+  /**
+   * Whether the requested consistency model, or a stronger one, was found possible. Some models can only be refuted
+   * directly, so they are confirmed only through a stronger one.
+   */
   #isPossible({ strongestPossible }: ModelStanding): boolean {
     return strongestPossible.some((model) => model === this.#model || impliedModels(model).has(this.#model))
   }
@@ -384,8 +404,8 @@ class Check {
   }
 
   /**
-   * The anomaly that no order of all transactions explains the reads, shown by a cycle or by exhaustive
-   * search.
+   * Builds the anomaly that reports that no order of all transactions explains the reads. The evidence is a cycle or an
+   * exhaustive search.
    */
   #orderless({ models, name, explanation, drawing, events }: Refutation): TransactionAnomaly {
     return {

@@ -25,7 +25,7 @@ export class Effort {
     return { steps: this.#steps, memoryBytes: this.#memoryBytes }
   }
 
-  /** Returns false when the budget is spent, and the caller must stop. */
+  /** Charges `steps` to the budget. Returns false if the budget is now spent, in which case the caller must stop. */
   spend(steps: number): boolean {
     this.#steps += steps
     if (this.#steps < this.#nextQuestion && !this.#isOver) return true
@@ -36,7 +36,7 @@ export class Effort {
     return !this.#isOver
   }
 
-  /** Whether the caller set a limit. */
+  /** Whether the caller limited the check by a number of steps or by an `isOver` callback. */
   get isBounded(): boolean {
     return this.#budget.steps !== undefined || this.#budget.isOver !== undefined
   }

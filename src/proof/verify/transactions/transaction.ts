@@ -24,7 +24,10 @@ export interface Transaction {
   readonly operations: readonly MicroOperation[]
   /** The `index` of its call event. */
   readonly call: number
-  /** `index` of its `ok` or `fail`; undefined when it may still take effect at any later time. */
+  /**
+   * The index of the transaction's `ok` or `fail` event. Undefined if its outcome is unknown, so that it may still take
+   * effect at any later time.
+   */
   readonly return: number | undefined
 }
 
@@ -62,14 +65,17 @@ export function readTransactions(history: RecordedHistory): Transaction[] {
   return transactions
 }
 
-/** Whether a history has only commits and no calls, like Elle's first examples, and so no timing information. */
+/**
+ * Whether a history has only completion events of commits and no call events, like the first examples of the Elle
+ * checker. Such a history has no timing information.
+ */
 export function hasAnswersAlone({ events }: RecordedHistory): boolean {
   return (
     events.some(({ type }) => type === 'ok') && events.every(({ type }) => type === 'ok' || type === 'info')
   )
 }
 
-/** The transactions of such a history. */
+/** Reads the transactions of a history that has only completion events and no call events. */
 export function readAnswers({ events }: RecordedHistory): Transaction[] {
   return events
     .filter(({ type }) => type === 'ok')
@@ -106,7 +112,10 @@ function readTransaction(operation: RecordedOperation, index: number): Transacti
   }
 }
 
-/** A nil here would be judged as an absent value, although the read's result was simply not recorded. */
+/**
+ * Rejects a committed transaction with a read whose result was not recorded. The checker would otherwise mistake the
+ * missing result for a read of an absent key.
+ */
 function requireNoOpenRead(operation: RecordedOperation, operations: readonly MicroOperation[]): void {
   const open = operations.findIndex(({ kind, value }) => kind === 'read' && value === null)
   if (open < 0) return

@@ -3,7 +3,7 @@
  *
  * - `valid`: nothing that was recorded contradicts the claim.
  * - `invalid`: a correct system cannot have produced this history; the anomalies say why.
- * - `unknown`: the budget was spent first. Never a quiet "valid".
+ * - `unknown`: the checker ran out of budget before it could decide. This is never reported as `valid`.
  */
 export type Verdict = 'valid' | 'invalid' | 'unknown'
 
@@ -30,7 +30,7 @@ export interface Anomaly {
 }
 
 export interface Spent {
-  /** Units of work, each of bounded duration. Each checker defines its own unit. */
+  /** The units of work that the checker performed, each of bounded duration. Each checker defines its own unit. */
   readonly steps: number
   /** The checker's estimate of the peak memory of its own data structures. */
   readonly memoryBytes: number

@@ -20,9 +20,9 @@ export interface WatchedStatistics {
 
 /** A change as the store reported it: `[name, value, version]`. */
 interface Shown {
-  /** Identifies the change. */
+  /** A string that identifies the change, for comparing what different watchers received. */
   readonly change: string
-  /** Identifies the write that made it. */
+  /** A string that identifies the write that caused the change. */
   readonly written: string
   /** The call event of the watch that received the change. */
   readonly by: number
@@ -35,8 +35,8 @@ interface Shown {
 interface Run {
   readonly watcher: string
   /**
-   * The run must include every write that was called after this event. It is -1 for a run that begins at the common
-   * starting position of all watchers.
+   * The watcher must receive every write that was called after this event. It is -1 for a watcher that began at the
+   * starting position that all watchers share.
    */
   readonly after: number
   readonly shown: Shown[]
@@ -114,7 +114,8 @@ function runsOf(operations: readonly RecordedOperation[]): Run[] {
   for (const { f, key, outcome, answer, error, call, return: returned } of operations) {
     if (f !== 'watch') continue
     const watcher = formatValue(key ?? null)
-    // The changes of a failed watch are unknown, and its watcher resumes from the position before it.
+    // The changes that a failed watch received are unknown, so they are ignored, and its watcher resumes from its
+    // previous position. After a `compacted` error, the watcher starts from a new position instead.
     if (outcome === 'failed' && error === 'compacted') begin(watcher, returned!)
     if (outcome !== 'ok') continue
     const run = current.get(watcher) ?? begin(watcher, -1)
@@ -143,8 +144,8 @@ function repetitions({ watcher, shown }: Run): Anomaly[] {
 }
 
 /**
- * All watchers that received a change must agree on the next one. Otherwise one has a gap or a different
- * order.
+ * Reports watchers that received the same change but different changes right after it. One of them then has a gap or a
+ * different order.
  */
 function disagreements(runs: readonly Run[]): Anomaly[] {
   const next = new Map<string, Shown & { readonly watcher: string }>()
@@ -160,7 +161,7 @@ function disagreements(runs: readonly Run[]): Anomaly[] {
           explanation: `After ${before} operation ${other.by} showed ${other.change} to watcher ${other.watcher}, and operation ${found.by} showed ${found.change} to watcher ${watcher}.`,
           events: [other.by, found.by],
         })
-        // Everything after this point would differ too.
+        // Report only this watcher's first disagreement, because all later changes would differ too.
         break
       }
       before = found.change

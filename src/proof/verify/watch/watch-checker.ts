@@ -11,7 +11,7 @@ export interface WatchedChange {
   readonly ordinal: number
 }
 
-/** Right after the change with this index and ordinal. */
+/** A position in the stream of changes: just after the change with this commit index and ordinal. */
 export interface WatchPosition {
   readonly index: number
   readonly ordinal: number
@@ -30,10 +30,13 @@ export class WatchChecker {
   readonly #committed: readonly WatchedChange[]
   readonly #from: Uint8Array
   readonly #to: Uint8Array | undefined
-  /** Everything of the range before this was shown. */
+  /** An index into the committed changes. The watch has delivered every earlier change in its key range. */
   #next: number
 
-  /** `committed`: in order; the same array for as long as the watch is checked. */
+  /**
+   * `committed` lists the committed changes in commit order. The checker keeps this array, so append later changes to
+   * it.
+   */
   constructor(
     committed: readonly WatchedChange[],
     { from, to }: { readonly from: Uint8Array; readonly to?: Uint8Array | undefined },

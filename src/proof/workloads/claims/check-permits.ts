@@ -5,7 +5,7 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
 interface Hold {
   readonly start: number
-  /** The call event of the last accepted use. The permit was certainly held until then. */
+  /** The call event of the holder's last write that the store accepted. The permit was certainly held until then. */
   end: number
 }
 

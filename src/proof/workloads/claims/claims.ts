@@ -15,26 +15,29 @@ import type { Answer, WorkerContext, Workload, WorkloadPlan } from '../workload.
 import { checkPermits } from './check-permits.ts'
 
 const RELEASE_RATE = 0.2
-/** The probability that a former holder writes with its old claim. */
+/** The probability that a worker tries to write under a lock or leadership that it no longer holds. */
 const LATE_RATE = 0.3
 
-/** The mean interval between the calls of the final phase. */
+/** The mean interval between calls in the final phase, in which every worker acquires the lock once more. */
 const LAST_TURN_MS = 20
 
 /** A lock or leadership that a worker holds, and the function that releases it. */
 interface Had {
   readonly claim: Claim
-  /** For a remote holder, whose `claim` is only a token: runs a commit with the claims that the token represents. */
+  /**
+   * Runs a commit on behalf of a remote lock holder, passing it the claims (proofs of ownership) that the holder's
+   * token represents. A remote holder's own `claim` is only that token.
+   */
   holding?(commit: (claims: readonly Claim[]) => Promise<void>, timeoutMs: number): Promise<void>
   end(): Promise<unknown>
 }
 
-/** Acquires the claim, or rejects if others hold it until the timeout. */
+/** Acquires the named lock or leadership, or rejects if others hold it until the timeout. */
 type Take = (context: WorkerContext, session: ClaimSession, name: string, timeoutMs: number) => Promise<Had>
 
 /**
- * The holder writes to a row with `holding`. Occasionally it writes again after losing the claim, as a paused process
- * would, and the store must reject that write.
+ * Builds a workload in which workers acquire a lock or leadership, and write a row fenced by it (`holding`).
+ * Occasionally a worker writes again after losing it, as a paused process would, and the store must reject that write.
  */
 const workloadOf = (
   name: string,
@@ -45,9 +48,11 @@ const workloadOf = (
   name,
   description,
   plan({ prefix }) {
-    /** The claim that each worker believes it holds. */
+    /** The lock or leadership that each worker believes it holds. */
     const held = new Map<number, Had>()
-    /** The latest claim that each worker has used, which may be stale. */
+    /**
+     * The lock or leadership that each worker used last, which it may have lost since. It is kept to test stale writes.
+     */
     const late = new Map<number, Had>()
     // Lock names cannot contain zero bytes, and keyspace names cannot contain slashes.
     const place = prefix.replaceAll('/', '-')
@@ -83,7 +88,7 @@ const workloadOf = (
             const had = held.get(worker) ?? late.get(worker)!
             const { claim } = had
             late.set(worker, had)
-            // A lost claim is used for this one call, and then dropped.
+            // If the worker has lost the lock, it still makes this one call with it, and then forgets it.
             if (f === 'release' || claim.signal.aborted) held.delete(worker)
             if (f === 'release') {
               await had.end()
@@ -113,8 +118,8 @@ const workloadOf = (
 })
 
 /**
- * After the faults are healed, every worker releases its claim and acquires it once more. This shows that no leftover
- * of a fault blocks a worker permanently.
+ * Generates the final phase, after the faults are healed: every worker releases its lock and acquires it once more.
+ * This shows that no state left by a fault blocks a worker permanently.
  */
 function lastTurns(tokenOf: (worker: number) => number | undefined): Generator {
   const asked = new Set<number>()
@@ -133,7 +138,10 @@ function lastTurns(tokenOf: (worker: number) => number | undefined): Generator {
   }
 }
 
-/** A process has one `Locks`, which reuses row keys and watches from one acquisition to the next. */
+/**
+ * One `Locks` instance per session, as in a real process. It reuses row keys and watches from one acquisition to the
+ * next.
+ */
 const locksBySession = new WeakMap<ClaimSession, Locks>()
 function locksOf(context: WorkerContext, session: ClaimSession): Locks {
   const found = locksBySession.get(session) ?? new Locks(context, session)
@@ -163,7 +171,7 @@ const takeLock =
       run.catch(reject)
     })
 
-/** Mutual exclusion with `lock`, held across several calls. */
+/** Tests mutual exclusion with `lock`. Each holder keeps the lock across several calls. */
 export const locks: Workload = workloadOf(
   'locks',
   'holds a lock and writes with it; fencing tokens increase, and no write with an older token is accepted',
@@ -172,7 +180,9 @@ export const locks: Workload = workloadOf(
 
 const REMOTE_LEASE_MS = 1_000
 
-/** Mutual exclusion between remote holders, which every second worker serves, and `lock`. */
+/**
+ * Tests mutual exclusion between remote lock holders, which every second worker serves, and local callers of `lock`.
+ */
 export const remoteLocks: Workload = workloadOf(
   'remote-locks',
   'holds a lock by token and heartbeats, beside holders that use lock; no write with an older token is accepted',
@@ -191,7 +201,7 @@ export const remoteLocks: Workload = workloadOf(
         })
         await locks.remote.holding([lock], commit, { timeoutMs }).finally(() => heartbeat)
       },
-      // A lock whose release has failed expires.
+      // A failed release can be ignored, because the lock's lease then expires.
       end: () => locks.remote.release(lock, { timeoutMs: REMOTE_LEASE_MS }).catch(() => undefined),
     }
   },
@@ -199,7 +209,7 @@ export const remoteLocks: Workload = workloadOf(
 
 const PERMITS = 3
 
-/** A semaphore with `lock`. */
+/** Tests `lock` as a semaphore, with several permits. */
 export const permits: Workload = workloadOf(
   'permits',
   `holds one of ${PERMITS} permits of a lock and writes with it; no more holders than that write at a time`,
@@ -207,7 +217,7 @@ export const permits: Workload = workloadOf(
   (history) => checkPermits(history, PERMITS),
 )
 
-/** Mutual exclusion with `elect`. */
+/** Tests that `elect` has at most one leader at a time. */
 export const elections: Workload = workloadOf(
   'elections',
   'wins elections and writes as the leader; fencing tokens increase, and no write of a former leader is accepted',

@@ -10,7 +10,7 @@ import type { WorkerContext, Workload } from '../workload.ts'
 import { checkDatabases } from './check-databases.ts'
 import { FlakyDatabase } from './flaky-database.ts'
 
-/** After the faults are healed, some prepared transaction must be resolved within this time. */
+/** After the faults are healed, the run counts as stalled if no prepared transaction is resolved for this long. */
 const END_MS_MAX = 30_000
 const MEAN_MS = 100
 /** The share of transactions during which the process dies, and how soon it dies. */
@@ -62,7 +62,8 @@ export const databases: Workload = {
               void die()
               return { type: 'info', error: 'killed' }
             }
-            // A process starts recovering the transactions of others at its first call of `transact`.
+            // Run an empty, failing transaction, because a process starts recovering other processes' prepared
+            // transactions only at its first call of `transact`.
             await both.transact(() => Promise.reject()).catch(() => undefined)
             const left = [...shop.prepared.values(), ...bank.prepared.values()].flat()
             if (left.length > 0 && !standstill.isReached(left.length, runtime.clock.monotonicMs())) {

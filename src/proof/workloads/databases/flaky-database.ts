@@ -15,7 +15,7 @@ export class FlakyDatabase {
   readonly committed: number[] = []
   readonly prepared = new Map<string, readonly number[]>()
 
-  /** The connection of one process. It sends nothing once `isDead` returns true. */
+  /** Returns one process's connection to the database. It sends nothing once `isDead` returns true. */
   connect(runtime: BlockRuntime, isDead: () => boolean): JoinableDatabase {
     const { random } = runtime
     const travel = async (): Promise<void> => {

@@ -22,8 +22,8 @@ const names = [
 ] as const
 
 /**
- * Checks the final streams: the state that each decision saw, the result of each read, and that a state loaded from a
- * snapshot equals the fold of all events.
+ * Checks the history against the final event streams: the state that each decision (a command that appends events) saw,
+ * the result of each read, and that a state loaded from a snapshot equals the fold of all events.
  */
 export function checkStreams(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(names, {})
@@ -36,7 +36,7 @@ export function checkStreams(history: RecordedHistory): CheckResult {
 
   /** For each event, the number of its occurrences and the position of the first. */
   const places = new Map<number, { readonly stream: string; readonly number: number; count: number }>()
-  /** For each stream and program, the state after each number of events. */
+  /** For each stream and program release, the expected state after each prefix of the stream's events. */
   const states = new Map<string, readonly number[]>()
   let events = 0
   for (const [name, value] of found) {
@@ -136,7 +136,10 @@ export function checkStreams(history: RecordedHistory): CheckResult {
   })
 }
 
-/** Returns one operation for each decision. A `together` call returns a separate outcome for each of its decisions. */
+/**
+ * Returns one operation for each event-store decision in the history. A `together` call makes several decisions at
+ * once, and is split into one operation for each.
+ */
 function decisionsOf(history: RecordedHistory): ReturnType<typeof operationsOf> {
   return operationsOf(history, ['decide', 'once', 'together']).flatMap((operation) => {
     const { f, value, outcome, answer } = operation

@@ -10,16 +10,18 @@ import { checkStreams } from './check-streams.ts'
 import { type Decided, decidedTogether, fold, type Program, programs } from './programs.ts'
 
 const STREAMS = 6
-/** Small enough that most loads start from a snapshot. */
+/** The number of events between snapshots of a stream. It is small, so that most loads start from a snapshot. */
 const SNAPSHOT_EVERY = 7
 const TWO_EVENTS_EVERY = 5
 
-/** `evolve` mutates it in place, and a snapshot has to preserve the Map. */
+/**
+ * The state of a stream. It is a Map to test that `evolve` may mutate state in place, and that snapshots preserve Maps.
+ */
 type Digest = Map<'digest', number>
 
 /**
- * Returns the digest and then overwrites the state. Mutating a state that the event store returned must have no
- * effect.
+ * Returns the digest in a stream's state, and then overwrites it. This tests that mutating a state that the event store
+ * returned has no effect on the store.
  */
 function consumed(state: Digest): number {
   const digest = state.get('digest')!
@@ -48,7 +50,7 @@ export const eventStore: Workload = {
       count += decidedTogether(value).length
       return { f: 'together', value }
     })
-    // Each odd number is used by two calls, which therefore repeat one idempotency key.
+    // Generates each odd decision number twice, so that two calls use the same idempotency key.
     const once = repeat(() => ({ f: 'once', value: 2 * Math.floor(repeated++ / 2) + 1 }))
     const read = repeat(({ random }) => ({ f: 'read', value: random.integer(0, STREAMS - 1) }))
     return {
@@ -94,7 +96,9 @@ function eventsOf(number: number, saw: number, program: Program): Decided[] {
   return [first, { event: 2 * number + 1, saw: fold(program, saw, first.event), program }]
 }
 
-/** The outcome of each decision. Throws if none was acknowledged, so that the call does not count as served. */
+/**
+ * Returns the outcome of each decision. Throws if none was acknowledged, so that the call is not counted as successful.
+ */
 async function outcomesOf(decisions: readonly Promise<unknown>[]): Promise<string[]> {
   const errors = (await Promise.allSettled(decisions)).map((ended) => {
     if (ended.status === 'fulfilled') return undefined

@@ -1,22 +1,34 @@
-/** What one decision saw and did. */
+/**
+ * The data of an event in this workload: which decision (a command that appends events) wrote it, and the state that it
+ * saw.
+ */
 export interface Decided {
-  /** Twice the number of the decision. A decision with two events also uses the next odd number. */
+  /**
+   * The event's id: twice the decision's number. If a decision appends two events, the second has the next odd number.
+   */
   readonly event: number
   /** The state that the program computed from all earlier events. */
   readonly saw: number
   readonly program: Program
 }
 
-/** Two releases of a program that run side by side with different folds. Neither may use a snapshot of the other. */
+/**
+ * Two releases of a program that run side by side and compute a stream's state differently. Neither may load a snapshot
+ * that the other wrote.
+ */
 export const programs = [1, 2] as const
 export type Program = (typeof programs)[number]
 
 const FACTORS = { 1: 31, 2: 37 } as const
 const MODULUS = 1_000_003
 
-/** The result depends on the order of the events. */
+/**
+ * Computes a stream's next state from one event. It is a rolling hash, so the state depends on the order of the events.
+ */
 export const fold = (program: Program, digest: number, event: number): number =>
   (digest * FACTORS[program] + event + 1) % MODULUS
 
-/** The decisions of a `together` call, each on a different stream. */
+/**
+ * Returns the numbers of the three decisions that a `together` call makes simultaneously, each on a different stream.
+ */
 export const decidedTogether = (first: number): number[] => [first, first + 2, first + 4]

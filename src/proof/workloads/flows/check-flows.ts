@@ -5,10 +5,10 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import { alwaysFails, isConfirmed, jobCountOf, resultOf } from './flow-process.ts'
 
 interface Found {
-  /** The state of each saga, by id. The saga that continues as new has the id `loop`. */
+  /** The state of each saga, by id. The id `loop` is the saga that restarts itself with continue-as-new. */
   readonly states: ReadonlyMap<string, string>
   readonly results: ReadonlyMap<string, readonly (number | null)[]>
-  /** How often each confirmed job had its effect, by `saga/index`. */
+  /** How often each job that confirms itself with `tx.confirm` had its effect, keyed by `saga/index`. */
   readonly effects: ReadonlyMap<string, number>
   /** The number of jobs that have not ended. */
   readonly jobs: number
@@ -25,7 +25,10 @@ const names = [
 ] as const
 type Problem = readonly [name: (typeof names)[number], explanation: string]
 
-/** Checks the final state: how each saga ended, the results and effects of its jobs, and the messages of the loop. */
+/**
+ * Checks the final state: how each saga ended, the results and effects of its jobs, and the messages received by the
+ * looping saga, which uses continue-as-new.
+ */
 export function checkFlows(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(names, {})
   const end = operationsOf(history, ['end']).find(({ outcome }) => outcome === 'ok')

@@ -15,16 +15,19 @@ const WORK_MS_MAX = 200
 const CLOSE_MS = 20
 /** How long a process that has lost its session keeps running. */
 const UNAWARE_MS = 5_000
-/** The message that ends the loop. */
+/** The message that tells the looping saga to finish instead of continuing as new. */
 const STOP = -1
-/** More steps than the commit that continues a saga can delete. */
+/** A number of saga steps that makes the journal too long to delete in the single commit of a continue-as-new. */
 const LONG_JOURNAL = 34
 
-/** The number of jobs of a saga. Some need two commits to add them. */
+/** The number of jobs that a saga fans out to. Some sagas get 65, which take two commits to enqueue. */
 export const jobCountOf = (saga: number): number => (saga % 8 === 2 ? 65 : 1 + (saga % 4))
 /** Whether the first job of the saga is dead-lettered. */
 export const alwaysFails = (saga: number): boolean => saga % 5 === 3
-/** Whether the job counts its effect in a transaction with `tx.confirm`. Its result is lost if its process dies then. */
+/**
+ * Whether the job records its effect in the transaction that completes it (`tx.confirm`). If its process dies right
+ * after that commit, the job's return value is lost.
+ */
 export const isConfirmed = (index: number): boolean => index % 16 === 0 || index === 1
 export const resultOf = (saga: number, index: number): number => saga * 1_000 + index
 
@@ -78,7 +81,10 @@ export class FlowProcess {
     return this.#fanOut.get(`${saga}`).cancel('cancelled', { timeoutMs })
   }
 
-  /** Sends the number twice, so that the deduplication has to span generations. */
+  /**
+   * Sends a number to the looping saga twice. The saga continues as new after each number, so this tests that message
+   * deduplication survives a continue-as-new.
+   */
   async tell(value: number, timeoutMs: number): Promise<void> {
     const run = await this.#loop.start([], { id: 'loop', timeoutMs })
     for (const _ of [1, 2]) await run.send('number', value, { idempotencyKey: `${value}`, timeoutMs })
@@ -104,14 +110,15 @@ export class FlowProcess {
     const isOpen = (state: string): boolean => !['done', 'undone', 'stuck'].includes(state)
     if (isOpen(loopState))
       await loop.send('number', STOP, { idempotencyKey: 'stop', timeoutMs }).catch((error: unknown) => {
-        // The loop has ended since its state was read.
+        // Ignore `invalid`, which means that the looping saga ended after its state was read.
         if (!(error instanceof DureError && error.code === 'invalid')) throw error
       })
     const left = [...states.values()].filter(isOpen).length
-    // Read after the states: a saga cancels its jobs before it ends.
+    // Count the jobs after reading the saga states. A saga cancels its jobs before it ends, so an ended saga must have
+    // none left.
     const { waiting, delayed, running } = await this.#parts.count({ timeoutMs })
     const jobs = waiting + delayed + running
-    // Each generation of the loop counts as progress.
+    // Subtracting `generation` makes each continue-as-new of the looping saga count as progress for the stall detector.
     if (left > 0 && !isLate(1_000_000 + left + jobs - generation))
       throw new DureError('unavailable', `${left} sagas have not ended`)
     const results = new Map<string, HistoryValue>()
@@ -144,15 +151,19 @@ export class FlowProcess {
   }
 }
 
-/** Receives one number per generation. */
+/**
+ * The body of the looping saga. It receives one number, and then continues as new (a new generation) with the numbers
+ * so far.
+ */
 async function collect(steps: Steps, numbers: readonly number[]): Promise<readonly number[]> {
   const next = await steps.receive<number>('number')
   if (next === STOP) return numbers
   if (next % 7 === 3)
     await Promise.all(Array.from({ length: LONG_JOURNAL }, (_, i) => steps.step(`padding ${i}`, () => next)))
-  // A record that survived from an earlier generation would return that generation's number.
+  // Checks that continue-as-new clears the journal: a step record left from an earlier run would return that run's
+  // number.
   const stored = await steps.step('store', () => next)
-  // A losing branch may take the next message, which has to move along too.
+  // The losing branch of this race may receive the next message. Continue-as-new must still carry that message over.
   if (next % 3 === 0)
     await steps.race('peek', {
       loser: () => steps.receive('peeked', { sentAs: 'number' }).then(() => steps.receive('never')),

@@ -5,14 +5,20 @@ import type { Workload } from '../workload.ts'
 import { checkFlows } from './check-flows.ts'
 import { FlowProcess } from './flow-process.ts'
 
-/** Once the faults are healed, some saga or job must end within this time, which exceeds the lease of a dead process. */
+/**
+ * Once the faults are healed, the run counts as stalled if no saga or job ends for this long. It exceeds the lease of a
+ * dead process.
+ */
 const END_MS_MAX = 40_000
 /** The mean interval between calls. Each call causes many commits. */
 const MEAN_MS = 200
 /** The number of clients that also run workers. */
 const WORKING = 3
 
-/** Sagas fan out to jobs, and others continue as new while messages arrive. Processes die, or close their workers. */
+/**
+ * A workload in which sagas fan out to jobs, and a looping saga uses continue-as-new while messages arrive. Meanwhile
+ * processes die or close their workers.
+ */
 export const flows: Workload = {
   name: 'flows',
   description: 'sagas that fan out to jobs or continue as new, in processes that die',

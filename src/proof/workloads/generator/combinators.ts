@@ -61,7 +61,10 @@ export function retried(part: Generator): Generator {
   }
 }
 
-/** Chooses a random part for each call, and drops parts that are done. Weights are relative, and 1 by default. */
+/**
+ * Picks one of the generators in `parts` at random for each call, and drops those that are done. Weights are relative
+ * (default 1).
+ */
 export function mix(parts: readonly (Generator | readonly [weight: number, part: Generator])[]): Generator {
   const left = parts.map((part) =>
     'next' in part ? { weight: 1, part } : { weight: part[0], part: part[1] },
@@ -107,7 +110,7 @@ export function limit(calls: number, part: Generator): Generator {
   }
 }
 
-/** Starts `delayMs` after the first call of `next`. */
+/** Delays the generator `part` until `delayMs` after the first call of `next`. */
 export function after(delayMs: number, part: Generator): Generator {
   let beginMs: number | undefined
   return {
@@ -118,7 +121,7 @@ export function after(delayMs: number, part: Generator): Generator {
   }
 }
 
-/** Ends `limitMs` after the first call of `next`. */
+/** Ends the generator `part` once `limitMs` have passed since the first call of `next`. */
 export function timeLimit(limitMs: number, part: Generator): Generator {
   let endMs: number | undefined
   return {
@@ -140,7 +143,7 @@ export function stagger(meanMs: number, part: Generator): Generator {
       nextMs ??= asking.nowMs
       if (asking.nowMs < nextMs) return wait(nextMs - asking.nowMs)
       const draw = part.next(asking)
-      // A load that has fallen behind does not catch up with a burst.
+      // If calls are behind schedule, move the schedule forward instead of catching up with a burst of calls.
       if (draw.kind === 'call')
         nextMs = Math.max(nextMs, asking.nowMs - meanMs) + 2 * meanMs * asking.random.next()
       return draw
@@ -148,7 +151,7 @@ export function stagger(meanMs: number, part: Generator): Generator {
   }
 }
 
-/** Runs the parts in sequence. Each starts when all calls of the previous one have returned. */
+/** Runs the generators in `parts` in sequence. Each starts when all calls of the previous one have returned. */
 export function phases(parts: readonly Generator[]): Generator {
   let at = 0
   const finished = new Set<number>()

@@ -5,11 +5,11 @@ export interface Item {
   readonly n: number
   /** The value of the unique index. Most rows have none. */
   readonly code?: number
-  /** Whether the writer declared no indexes. */
+  /** Whether the row was written by a process that declared no indexes, and so did not update them. */
   readonly isForeign: boolean
   /** Whether the row had this code already. Such a write adds no duplicate, so the unique index accepts it. */
   readonly keptCode?: boolean
-  /** Whether it has a TTL. Once that has passed, its entries may be removed before the row is. */
+  /** Whether the row has a TTL. Once it expires, the row's index entries may be removed before the row is. */
   readonly expires?: boolean
 }
 
@@ -35,7 +35,10 @@ export interface Observation {
   readonly after: readonly Row[]
 }
 
-/** A row with the same version in both scans did not change during the read, so the index must return it exactly once. */
+/**
+ * Compares an index read with full scans taken before and after it. A row with the same version in both scans did not
+ * change during the read, so the index must return it exactly once.
+ */
 export function compareWithScans({
   index,
   selects,
@@ -79,8 +82,9 @@ export function compareWithScans({
 }
 
 /**
- * Finds writes that the unique index should have rejected. Of two rows in one snapshot, the older already had its value
- * when the newer was written. Without change tracking, a foreign row can slip in just before a write, so it is exempt.
+ * Finds writes that the unique index should have rejected. If two rows in one snapshot have the same value, the older
+ * already had it when the newer was written. Without change tracking, the index can miss a row that was just written by
+ * a process that declares no indexes, so such rows are exempt.
  */
 export function findDuplicates(snapshot: readonly Row[], hasChangeTracking: boolean): Difference[] {
   const holders = snapshot.filter(({ value }) => value.code !== undefined && !value.expires)

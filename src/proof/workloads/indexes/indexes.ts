@@ -19,11 +19,16 @@ import {
   type Row,
 } from './compare-with-scan.ts'
 
-/** The load writes these rows. Their keys start with `hot`, and their `n` is below `VALUES`. */
+/**
+ * The number of rows that the load keeps writing. Their keys start with `hot`, and their field `n` is below `VALUES`.
+ */
 const HOT_ROWS = 12
 const VALUES = 8
 const CODES = 6
-/** Rows that are written only at first, so that a build takes many commits and stores its progress. */
+/**
+ * The number of rows that are written only during setup. They make an index build take many commits and store its
+ * progress.
+ */
 const COLD_ROWS = 350
 const TTL_MS = 150
 /** The number of calls between releases of the program. Each release rebuilds the index `late`. */
@@ -39,7 +44,8 @@ export const indexes: Workload = {
   name: 'indexes',
   description:
     'writes rows with and without their indexes, during online builds; index reads agree with full scans',
-  // This workload does not append, but indexes also require a cluster whose nodes are all upgraded.
+  // This workload does not append. It sets the flag because indexes, like appends, require that all cluster nodes are
+  // upgraded.
   appends: true,
   plan({ prefix }) {
     const name = `indexes-${prefix.replaceAll(/[^a-z0-9]/g, '-')}`.slice(0, NAME_CHARACTERS_MAX)
@@ -98,7 +104,10 @@ function answerTo(error: unknown): Answer {
   throw error
 }
 
-/** One process. It upgrades only when it reads the index `late`, so several releases write at the same time. */
+/**
+ * One simulated application process. It upgrades to the newest release only when it reads the index `late`, so
+ * processes of several releases write at the same time.
+ */
 class Program {
   readonly #context: BlockContext
   readonly #plain: Keyspace<Item>
@@ -106,7 +115,8 @@ class Program {
   #release = -1
 
   constructor(context: BlockContext, name: string) {
-    // Foreign duplicates and undeclared indexes are intended here.
+    // Use a monitor that reports nothing: this workload deliberately writes without declaring the indexes, which can
+    // create duplicates.
     this.#context = { ...context, monitor: new Monitor(undefined) }
     this.#plain = new Keyspace<Item>(context.store, name)
     this.#upgrade(0)
@@ -145,7 +155,8 @@ class Program {
   ): Promise<Difference[]> {
     if (index === 'late') this.#upgrade(release)
     const by = this.#definitions[index].by
-    // Only reads of the index `late` cover the cold rows too, and those reads always use large pages.
+    // Only reads of the index `late` also cover the many rows written during setup, so those reads always use large
+    // pages.
     const [to, prefix] = index === 'late' ? [Number.MAX_SAFE_INTEGER, ''] : [VALUES, 'hot']
     const range = { from, to, reverse: style % 2 === 1, limit: style < 2 || index === 'late' ? 1_000 : 3 }
     const before = await this.#scan(prefix, timeoutMs)
@@ -167,7 +178,7 @@ class Program {
     ]
   }
 
-  /** Reads every index, as a release that is newer than all others. */
+  /** Compares every index with a full scan, acting as a program release that is newer than all others. */
   async compareAll(timeoutMs: number): Promise<Difference[]> {
     const differences: Difference[] = []
     for (const index of ['n', 'code', 'late'] as const)
@@ -180,7 +191,7 @@ class Program {
     return {
       n: { by: ({ n }: Item) => n },
       code: { by: ({ code }: Item) => code, unique: true },
-      // Each version orders the rows differently, so an entry of an older one is noticed.
+      // Each version of this index orders the rows differently, so the check notices an entry left by an older version.
       late: { by: ({ n }: Item) => (n + version) % 13, version },
     }
   }

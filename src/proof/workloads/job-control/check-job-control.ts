@@ -21,7 +21,10 @@ const ANOMALIES = [
 type Report = (name: (typeof ANOMALIES)[number], explanation: string, call?: number) => void
 type Calls = readonly RecordedOperation[]
 
-/** Checks who won each race, by the logs of the handlers and the final state of each job. */
+/**
+ * Checks the outcomes of cancellations, timeouts, shutdowns and debounced adds that raced with running jobs, using the
+ * handlers' logs and the final state of each job.
+ */
 export function checkJobControl(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(ANOMALIES, {})
   const drain = operationsOf(history, ['drain']).find(({ outcome }) => outcome === 'ok')
@@ -52,7 +55,7 @@ export function checkJobControl(history: RecordedHistory): CheckResult {
   for (const { outcome, answer, call } of operationsOf(history, ['shutdown'])) {
     if (outcome !== 'ok' || !Array.isArray(answer)) continue
     const [state, attempts] = answer as [string, number]
-    // A debounced job may be delayed, if the clock has stepped back.
+    // The state `delayed` is allowed too, because a debounced job is delayed if the clock has stepped back.
     if (attempts !== 0 || (state !== 'waiting' && state !== 'delayed'))
       report(
         'used-attempt',
@@ -73,7 +76,10 @@ export function checkJobControl(history: RecordedHistory): CheckResult {
 const precedes = (first: RecordedOperation, second: RecordedOperation): boolean =>
   first.outcome === 'ok' && first.return! < second.call
 
-/** Only the attempt that started last may confirm. For a debounce key, this also shows that its jobs do not overlap. */
+/**
+ * Checks that only a job's most recently started attempt confirmed (completed) it. For a debounce key, this also shows
+ * that its jobs did not overlap.
+ */
 function checkFencing(name: string, log: readonly LogEntry[], report: Report): void {
   for (const [at, [event, token]] of log.entries()) {
     const previous = log[at - 1]

@@ -17,26 +17,36 @@ import type { WorkerContext } from '../workload.ts'
 import { RemoteWorkers } from './remote-workers.ts'
 
 const TIMEOUT_MS = 500
-/** Handlers ignore their signal. Most end quickly, and the others confirm around their timeout, or well after it. */
+/**
+ * How long handlers run; they ignore their abort signal. Most end quickly, and the others try to complete their job
+ * around its timeout, or well after it.
+ */
 const WORK_MS = { quick: 150, slow: 2 * TIMEOUT_MS } as const
 const SLOW_RATE = 0.3
 const CLOSE_MS_MAX = 50
 const TRANSACTION_MS = 2_000
-/** The adds of a debounce key are about this far apart, so that many arrive while its job starts. */
+/**
+ * The debounce delay. Adds with one debounce key are about this far apart, so that many arrive just as its job starts.
+ */
 const DEBOUNCE_MS = 60
 const ADDS_PER_DEBOUNCE_KEY = 4
 const PROBE_WAIT_MS = 1_000
 const JOBS_OPTIONS = { perKey: { concurrency: 2 } } as const
 const DEBOUNCED_OPTIONS = { keepMs: 0 } as const
-/** No job is dead-lettered, so a debounced add always ends in a confirmed run. */
+/**
+ * Worker options with so many attempts that no job is dead-lettered, so every debounced add ends in a completed run.
+ */
 const WORK_OPTIONS = { timeoutMs: TIMEOUT_MS, attempts: 1_000, backoffMs: 20, outageMs: 0 } as const
 
-/** The name of the log of a debounced add, which is also its debounce key. */
+/** Returns the debounce key for an added value. The handlers' log for that key has the same name. */
 export const debounceKeyOf = (value: number): string =>
   `debounce ${Math.floor(value / ADDS_PER_DEBOUNCE_KEY)}`
 export const jobLogOf = (value: number): string => `job ${value}`
 
-/** A handler writes `start` while it holds its claim, and `confirm` in the transaction that confirms its job. */
+/**
+ * An entry in a handler's log. It writes `start` while it still owns the job, and `confirm` in the transaction that
+ * completes the job.
+ */
 export type LogEntry = readonly [event: 'start' | 'confirm', token: number, data: number]
 
 /** A process that adds and cancels jobs, and runs workers for them. */
@@ -89,7 +99,8 @@ export class ControlProcess {
 
   async debounce(value: number, timeoutMs: number): Promise<void> {
     const debounce = { key: debounceKeyOf(value), delayMs: DEBOUNCE_MS, delayMsMax: 2 * DEBOUNCE_MS }
-    // Only adds with the same key are merged, so all adds of a debounce key have one, or none has.
+    // Debounced adds are merged only if they also have the same job `key`, so either all adds of a debounce key set one
+    // or none does.
     const hasKey = Math.floor(value / ADDS_PER_DEBOUNCE_KEY) % 3 === 0
     const options = { debounce, key: hasKey ? debounce.key : undefined }
     if (this.#context.runtime.random.next() < 0.5) await this.#debounced.add(value, { ...options, timeoutMs })
@@ -120,10 +131,14 @@ export class ControlProcess {
     return [job?.state ?? 'absent', job?.attempts ?? 0]
   }
 
-  /** Ends the session. The jobs of this process pass to others, while its handlers keep running. */
+  /**
+   * Simulates a crash by closing the session. Other processes take over this one's jobs, while its handlers keep
+   * running.
+   */
   die(): Promise<void> {
     this.#workers.stopStarting()
-    // The dead process is not awaited. Its polls are aborted, and its handlers keep running.
+    // Close the remote workers without waiting, as the process is meant to be dead. This aborts their polls, while
+    // their handlers keep running.
     if (this.#hasRemoteWorkers) void this.#workers.close()
     return this.#session.close()
   }
@@ -134,8 +149,8 @@ export class ControlProcess {
   }
 
   /**
-   * Returns the logs by their names, the state of each job by its id, and `left`. Throws while jobs or debounce rows are
-   * left, unless `isStalled` says that they will stay.
+   * Returns the final state: the logs by name, each job's state by id, and the number of unfinished items as `left`.
+   * Throws while jobs or debounce rows remain, unless `isStalled` reports that no progress is being made.
    */
   async drained(timeoutMs: number, isStalled: (left: number) => boolean): Promise<Map<string, HistoryValue>> {
     const call = { timeoutMs }

@@ -7,14 +7,18 @@ import { ControlProcess } from './control-process.ts'
 
 /** The mean time between two calls. Most of them cause a job, which takes several commits. */
 const MEAN_MS = 40
-/** A cancellation picks one of this many latest jobs, which are likely to be running. */
+/** Each cancellation targets one of the `RECENT_JOBS` most recently added jobs, which are likely to be running. */
 const RECENT_JOBS = 3
-/** After the faults have ended, some job must end within this time. It exceeds the lease of a dead process. */
+/**
+ * After the faults are healed, the run counts as stalled if no job ends for this long. It exceeds the lease of a dead
+ * process.
+ */
 const STALL_MS_MAX = 45_000
 
 /**
- * Races that end an attempt from outside: cancellations, timeouts and shutdowns against `tx.confirm`, and debounced adds
- * against a job that is starting. Each client is a process that also runs workers, and occasionally dies.
+ * A workload in which cancellations, timeouts and shutdowns race with a handler that completes its job (`tx.confirm`),
+ * and debounced adds race with a job that is starting. Each client is a process that also runs workers, and
+ * occasionally dies.
  */
 export const jobControl: Workload = {
   name: 'job-control',
@@ -22,7 +26,10 @@ export const jobControl: Workload = {
   plan: ({ prefix }) => planOf(prefix, false),
 }
 
-/** The same races, with most jobs claimed through the pull API, under leases that end while their handlers run. */
+/**
+ * The `job-control` workload with most jobs claimed through the pull API, under leases that expire while their handlers
+ * run.
+ */
 export const remoteJobs: Workload = {
   name: 'remote-jobs',
   description: 'races remote workers and their leases against library workers and cancellations',

@@ -5,7 +5,7 @@ import type { Queue } from '../../../blocks/queue/queue.ts'
 import type { RemoteJob } from '../../../blocks/queue/remote/remote-types.ts'
 import { DureError } from '../../../foundation/errors.ts'
 
-/** The lease is shorter than the slow handlers, so that some confirm around its end. */
+/** The lease is shorter than the slow handlers, so that some try to complete their job just as the lease expires. */
 const CLAIM_OPTIONS = { max: 3, waitMs: 1_000, leaseMs: 500, attempts: 1_000, backoffMs: 20 } as const
 const CALL = { timeoutMs: 2_000 } as const
 const RETRY_MS = 100
@@ -13,12 +13,15 @@ const HEARTBEAT_AFTER_MS = 100
 const FAILURE_RATE = 0.15
 const POLLS_PER_QUEUE = 2
 
-/** Gets the claim for the transactions of an attempt. */
+/** A job handler. It receives the claim (proof that this attempt owns the job) to use in its transactions. */
 type Handler = (job: RemoteJob<number>, claim: Claim) => Promise<void>
 
 /** The workers of one process that use the pull API, as HTTP workers do. */
 export class RemoteWorkers implements AsyncDisposable {
-  /** The queues to work on must have this context. Its monitor knows their dispatchers, which have to be closed. */
+  /**
+   * Create the queues for these workers with this context. Its monitor tracks their dispatchers, so that they can be
+   * closed.
+   */
   readonly context: BlockContext & { readonly monitor: Monitor }
   readonly #stopping = new AbortController()
   readonly #loops: Promise<void>[] = []
@@ -60,7 +63,10 @@ export class RemoteWorkers implements AsyncDisposable {
   }
 }
 
-/** Faults of the store and lost claims are expected: the job runs again when its lease has ended. */
+/**
+ * Turns the expected errors, store faults and loss of the job's claim, into undefined. The job runs again when its
+ * lease expires.
+ */
 function unlessFaulted<Value>(call: Promise<Value>): Promise<Value | undefined> {
   return call.catch((error: unknown) => {
     if (error instanceof DureError && error.code !== 'invalid') return undefined

@@ -18,7 +18,10 @@ const ANOMALIES = [
   'starved-key',
 ] as const
 
-/** Round-robin lets at most one job of the other key go first. */
+/**
+ * How many backlogged jobs of one key may start before a newly added job of another key. Round-robin scheduling allows
+ * one.
+ */
 const JOBS_AHEAD_MAX = 1
 
 type Report = (name: (typeof ANOMALIES)[number], explanation: string, call?: number) => void
@@ -59,7 +62,10 @@ export function checkJobs(history: RecordedHistory): CheckResult {
 const jobsOf = ({ f, value }: Calls[number]): number[] =>
   Array.from({ length: f === 'sequence' ? SEQUENCE_LENGTH : 1 }, (_, at) => (value as number) + at)
 
-/** An acknowledged job has ended, a refused one does not exist, and a transaction has all of its writes or none. */
+/**
+ * Checks that every acknowledged job has ended, that no rejected job exists, and that each transaction made all of its
+ * writes or none.
+ */
 function checkCalls(calls: Calls, found: FinalState, report: Report): void {
   const dead = new Set(found.get('dead'))
   const changed = new Set(found.get('changed'))
@@ -91,7 +97,10 @@ function checkCalls(calls: Calls, found: FinalState, report: Report): void {
   }
 }
 
-/** Tokens increase, and nothing follows a confirmation. */
+/**
+ * Checks one job's log: the fencing tokens of its attempts must increase, and no attempt may follow the one that
+ * completed it.
+ */
 function checkJobLog(job: number, log: readonly number[], dead: ReadonlySet<number>, report: Report): void {
   const attempts = `Job ${job} was started with the tokens ${log.map((entry) => (entry < 0 ? `${-entry} (done)` : entry)).join(', ')}`
   const tokens = log.filter((entry) => entry > 0)
@@ -109,8 +118,9 @@ function checkJobLog(job: number, log: readonly number[], dead: ReadonlySet<numb
 }
 
 /**
- * A job occupies a slot of its key at least from its first entry in the log to its last one. The `sequenced` jobs of a key
- * were added one after another, in the order of their values.
+ * Checks the concurrency limit and job order of one key. A job counts as running at least from its first entry in the
+ * key's log to its last. The `sequenced` jobs were added one after another, so they must start in the order of their
+ * values.
  */
 function checkKeyLog(
   key: string,

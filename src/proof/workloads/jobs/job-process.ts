@@ -13,21 +13,27 @@ import { probeFairness } from './probe-fairness.ts'
 /** One job in this many never succeeds. */
 const HOPELESS_ONE_IN = 20
 /**
- * The share of the attempts of these jobs that `onError` dead-letters. When only such jobs are left, the circuit breaker
- * opens, and their failures use no attempts.
+ * The share of the attempts of always-failing jobs that `onError` dead-letters. Without that, they might never end:
+ * when only such jobs are left, the circuit breaker opens, and their failures do not count as attempts.
  */
 const DEAD_LETTER_RATE = 0.5
-/** Keeps the time for which the circuit breaker holds back a retry well below the time that counts as starvation. */
+/**
+ * The workers' `outageMs`. It keeps the circuit breaker's delay of a retry well below the time after which the check
+ * reports a starved job.
+ */
 const OUTAGE_MS = 10_000
 /** The fractions of attempts that fail before and after their effect. */
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40
-/** Some attempts take so long that they are still running when another process has taken over their job. */
+/**
+ * The maximum duration and the share of slow attempts, which may still be running when another process takes over their
+ * job.
+ */
 const LONG_WORK_MS_MAX = 3_000
 const LONG_RATE = 0.1
 const DELAY_MS_MAX = 500
-/** The timeout of a handler's transaction. The job is retried afterwards. */
+/** The timeout of a handler's transaction. If it expires, the job is retried. */
 const TRANSACTION_MS = 2_000
 const TENANTS = 7
 const TENANT = 'tenant '
@@ -38,19 +44,22 @@ export const SEQUENCE_LENGTH = 3
 /** The `perKey.concurrency` of the queue that has this key. */
 export const limitOf = (key: string): number => (key.startsWith(TENANT) ? 2 : 1)
 
-/** Whether the job is confirmed in the same transaction as its effect. Otherwise the effect may be repeated. */
+/** Whether the job is marked complete in the same transaction as its effect. Otherwise the effect may be repeated. */
 export const isConfirmed = (value: number): boolean => value % 2 === 0
 
 const isHopeless = (value: number): boolean => value % HOPELESS_ONE_IN === 7
 
-/** The caller and the handler add `OVERWRITTEN` to their copies. If that reached the stored job, the check would miss the real one. */
+/**
+ * A job's data. The caller and the handler mutate their copies by adding `OVERWRITTEN`, to test isolation: if the
+ * mutation reached the stored job, the check would report the original job as lost.
+ */
 interface JobData {
   value: number
 }
 
 const OVERWRITTEN = 1e9
 
-/** A third of the jobs have no key. */
+/** Returns the job's concurrency key, a tenant name. A third of the jobs have none. */
 const tenantOf = ({ value }: JobData): string | undefined =>
   value % 3 === 0 ? undefined : `${TENANT}${Math.abs(value) % TENANTS}`
 
@@ -58,9 +67,9 @@ const tenantOf = ({ value }: JobData): string | undefined =>
 export const KEY_LOG = 'key '
 
 /**
- * A process that adds jobs, and runs three workers. Handlers write two kinds of logs. That of a job has the token of each
- * attempt, and the negated token for each effect. That of a key has the value of a job at the start and at the end of each
- * attempt, written only while the claim holds.
+ * A process that adds jobs, and runs three workers. Handlers write two kinds of logs for the checker. A job's log has
+ * the fencing token of each attempt, and the negated token for each effect. A key's log has the job's value at the
+ * start and at the end of each attempt, written only while the attempt still owns the job.
  */
 export class JobProcess {
   readonly #context: WorkerContext
@@ -135,7 +144,10 @@ export class JobProcess {
     return probeFairness(this.#context.runtime, queue, timeoutMs)
   }
 
-  /** Ends the session. The jobs of this process pass to others, while its handlers keep running. */
+  /**
+   * Simulates a crash by closing the session. Other processes take over this one's jobs, while its handlers keep
+   * running.
+   */
   die(): Promise<void> {
     this.#workers.stopStarting()
     return this.#session.close()

@@ -9,7 +9,10 @@ import { JobProcess, SEQUENCE_LENGTH } from './job-process.ts'
 const REPETITIONS = 3
 /** The mean time between two calls. Each adds a job, which takes several commits and leaves some rows. */
 const MEAN_MS = 60
-/** After the faults have ended, some job must end within this time. It exceeds the lease of a dead process. */
+/**
+ * After the faults are healed, the run counts as stalled if no job ends for this long. It exceeds the lease of a dead
+ * process.
+ */
 const STALL_MS_MAX = 30_000
 
 /**

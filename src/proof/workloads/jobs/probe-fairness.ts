@@ -6,10 +6,10 @@ const BACKLOG = 5
 const WAIT_MS = 2_000
 
 /**
- * Gives one key a backlog in an empty queue, and adds a job of another key while the first job runs. Returns how many more
- * jobs of the backlog start before that job, or undefined if a fault has made the result meaningless.
+ * Gives one key a backlog in an empty queue, and adds a job of another key while the first job runs. Returns how many
+ * more jobs of the backlog start before that job, or undefined if a fault has made the result meaningless.
  *
- * The queue has a single worker. With several, a stalled worker could hold the turn of a key for any length of time.
+ * The queue has a single worker. With several, a stalled worker could delay one key's next job for any length of time.
  */
 export async function probeFairness(
   runtime: BlockRuntime,
@@ -34,8 +34,8 @@ export async function probeFairness(
   })
   await pause(runtime, WAIT_MS, ended.signal)
   void worker[Symbol.asyncDispose]()
-  // After a lost session, one key waits for its claim to be recovered while the other continues, so the order says
-  // nothing about fairness.
+  // Discard the result if the session was lost. One key then waits until its claimed job is recovered while the other
+  // key continues, so the start order says nothing about fairness.
   if (claimSignal?.aborted !== false) return undefined
   return (started.includes('quiet') ? started.indexOf('quiet') : started.length) - 1
 }

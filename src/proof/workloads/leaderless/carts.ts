@@ -11,7 +11,10 @@ const CARTS = 32
 /** This many consecutive items go into one cart, so that clients conflict. */
 const ITEMS_IN_A_ROW = 8
 
-/** Clients add items to carts that are sets, or lists that they merge themselves. `isCurrent`: no read may miss an acknowledged item. */
+/**
+ * A workload in which clients add items to shopping carts. A cart is a set (`isSet`), or a list whose conflicting
+ * versions the clients merge themselves. With `isCurrent`, no read may miss an acknowledged item.
+ */
 export const cartsLoad = ({ isSet = false, isCurrent = false }): Workload => ({
   name: 'carts',
   description:

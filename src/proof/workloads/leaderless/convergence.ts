@@ -7,11 +7,14 @@ import { checkConvergence } from './check-convergence.ts'
 
 const settings = { copy: 'quorum', copies: 3, write: 1, read: 1, conflicts: 'newest' } as const
 
-/** Keys are retired after this many writes, because a lost write is visible only if no newer one follows. */
+/**
+ * The number of writes after which the load moves to a new key. A lost write is detectable only if no newer one
+ * overwrites it.
+ */
 const WRITES_PER_KEY = 20
 /** The number of keys in use at a time. */
 const KEYS_AT_ONCE = 4
-/** The reads come from different clients, and so from different nodes. */
+/** The number of final reads of each key. They come from different clients, and so from different nodes. */
 const FINAL_READS = 3
 /** The time that nodes get to converge after a partition heals. */
 export const SETTLED_AFTER_MS = 5_000

@@ -6,7 +6,7 @@ import { mix, repeat } from '../generator/combinators.ts'
 import { inKeyspace } from '../run-keyspace.ts'
 import type { Workload } from '../workload.ts'
 
-/** More keys than a session token tracks individually. */
+/** The number of keys in the workload. It exceeds the number of keys that a session token tracks individually. */
 const KEYS = 20
 
 /** A read-your-writes workload. Each client passes a session token from call to call, as services would. */

@@ -62,7 +62,7 @@ export const lease: Workload = {
   },
 }
 
-/** Returns undefined if another client holds the lock. */
+/** Tries to take the lock by writing its row under a new lease. Returns undefined if another client holds the lock. */
 async function acquire(store: KeyValueStore, rows: Rows, timeoutMs: number): Promise<Lease | undefined> {
   const granted = await store.lease({ ttlMs: TTL_MS, timeoutMs })
   try {
@@ -76,7 +76,10 @@ async function acquire(store: KeyValueStore, rows: Rows, timeoutMs: number): Pro
   }
 }
 
-/** The fenced resource, which stores the greatest token that it has seen. */
+/**
+ * Uses the resource that the lock protects. The resource stores the greatest fencing token that it has seen, and
+ * rejects smaller ones.
+ */
 async function use(rows: Rows, token: number): Promise<Answer> {
   const { value, version } = await rows.read('resource')
   if (value !== null && (value as number) > token) return fail('fenced')

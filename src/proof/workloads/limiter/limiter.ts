@@ -10,13 +10,19 @@ import { ok } from '../client.ts'
 import { mix, repeat } from '../generator/combinators.ts'
 import type { Workload } from '../workload.ts'
 
-/** The period outlasts a run and every clock fault, so the check needs no clock. */
+/**
+ * The rate limit under test. Its period is longer than a run and any injected clock jump, so the check can just count
+ * grants.
+ */
 const RATE = { count: 12, perMs: 300 * 86_400_000 }
 const CALLS_PER_KEY = 10
-/** A `take` makes this many simultaneous calls, which share a commit. */
+/** The number of simultaneous limiter calls in one `take` operation. The limiter batches them into one commit. */
 const BURST = 2
 
-/** Processes take from the same keys, directly and in transactions. Each call asks for `BURST` units, and returns how many it got. */
+/**
+ * A workload in which processes take units from the same rate limiter keys, directly and in transactions. Each call
+ * asks for `BURST` units, and returns how many it got.
+ */
 export const limiter: Workload = {
   name: 'limiter',
   description: 'takes from a rate limiter in many processes; no key gets more than its allowance',

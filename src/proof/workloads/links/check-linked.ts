@@ -4,16 +4,19 @@ import type { HistoryValue } from '../../verify/history/event.ts'
 import type { RecordedHistory } from '../../verify/history/recorded-history.ts'
 import type { CheckResult } from '../../verify/verdict/verdict.ts'
 
-/** A write stores its number. */
+/**
+ * The arguments of a call: which of the two linked keyspaces it uses, the key, and a number that a write stores as the
+ * value.
+ */
 export type LinkedCall = readonly [side: number, key: string, number: number]
-/** The last value of each key on each side; null where it is absent. */
+/** The final value of each key in each of the two linked keyspaces; null where it is absent. */
 export type Ends = ReadonlyMap<string, readonly (number | null)[]>
 
 const names = ['diverged', 'lost-write', 'failed-write', 'replaced-value'] as const
 
 /**
- * Checks that two linked sides end with the same value, that some client wrote it, and that no client overwrote it
- * after seeing it.
+ * Checks that two linked keyspaces end with the same value for each key, that some client wrote that value, and that no
+ * client overwrote it after seeing it.
  */
 export function checkLinked(history: RecordedHistory): CheckResult {
   const anomalies = new AnomalyList(names, {})

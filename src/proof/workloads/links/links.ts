@@ -10,7 +10,7 @@ import type { InvokeOptions, WorkerContext, Workload } from '../workload.ts'
 import { checkLinked, type Ends, type LinkedCall } from './check-linked.ts'
 
 const CALLS_PER_KEY = 12
-/** The connection is down for the first third of each cycle. */
+/** The period of the link's simulated outages: its connection is down for the first third of each period. */
 const CYCLE_MS = 1_500
 
 /**
@@ -62,7 +62,7 @@ export const links: Workload = {
   },
 }
 
-/** Both sides, as one process sees them. */
+/** One process's access to the two linked keyspaces, which represent two regions. */
 class Regions {
   readonly keyspaces: readonly Keyspace<number>[]
   readonly #context: WorkerContext
@@ -106,7 +106,7 @@ class Regions {
     )
   }
 
-  /** The values of each key on both sides, once the link has nothing left to copy. */
+  /** Returns the values of each key in both keyspaces, once the link has nothing left to replicate. */
   async drained(call: InvokeOptions): Promise<Ends> {
     this.copy()
     const ends = new Map<string, (number | null)[]>()
@@ -121,7 +121,10 @@ class Regions {
     return ends
   }
 
-  /** Whether the sides have different values that the link considers equal. */
+  /**
+   * Whether the two keyspaces have different values for the key although the link considers them equal, so that they
+   * will never converge.
+   */
   async #staysApart(key: string): Promise<boolean> {
     const nowMs = (): number => this.#context.runtime.clock.wallMs()
     const [eu, us] = await Promise.all(this.#sides.map((side) => new TaggedRows(side, nowMs).read(utf8(key))))

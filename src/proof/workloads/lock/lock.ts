@@ -6,7 +6,10 @@ import { limit, mix, perKey, repeat } from '../generator/combinators.ts'
 import type { Workload } from '../workload.ts'
 
 const WORKERS_PER_LOCK = 5
-/** A lock stays held if its holder got no response, so the load moves to a new lock after this many calls. */
+/**
+ * The number of calls after which the load moves to a new lock. A lock stays held forever if its holder got no
+ * response.
+ */
 const CALLS_PER_LOCK = 60
 
 /** The client that creates the row holds the lock, and the version of the row is its fencing token. */

@@ -78,7 +78,7 @@ class MixedClient implements WorkloadClient {
   }
 }
 
-/** Returns the worst verdict of the parts, with the anomalies of each under its name. */
+/** Checks each of the combined workloads. Returns the worst verdict, with each workload's anomalies under its name. */
 function judge(
   history: RecordedHistory,
   plans: readonly NamedPlan[],

@@ -51,7 +51,7 @@ export class FlakyLog implements EventLog {
     return found
   }
 
-  // The workload never reads through the port.
+  // Throws, because the workload only publishes to this log and never reads it through the `EventLog` interface.
   read = (): never => {
     throw new Error('this log is write-only')
   }

@@ -24,7 +24,7 @@ import { Splitter } from './splitter.ts'
 
 const settings = { copy: 'consensus', split: 'ring', partitions: 2 } as const
 
-/** The guarantees of single keys and ranges must hold however the keyspace is split. */
+/** A workload that checks single-key and range guarantees while the keyspace's partitions are split. */
 export const partitions: Workload = {
   name: 'partitions',
   description:
@@ -39,7 +39,7 @@ const parts: readonly Workload[] = [
   { ...transfers, plan: transfersOver({ ...settings, partitions: 4 }) },
 ]
 
-/** The guarantees of transactions must hold however the keyspace is split. */
+/** A workload that checks the guarantees of transactions that span partitions, while the partitions are split. */
 export const spanning: Workload = {
   name: 'spanning',
   description: 'lists and transfers over several partitions, each checked separately',
@@ -48,7 +48,7 @@ export const spanning: Workload = {
   plan: planOf(parts),
 }
 
-/** All watched keys are in one partition, which is split repeatedly. */
+/** A watch workload whose keys all start in one partition, which is split repeatedly. */
 export const splitWatch: Workload = {
   name: 'split-watch',
   description: 'the same as watch, on a keyspace whose partitions are split',
@@ -87,8 +87,8 @@ const onPartitions = ({ name, plan }: Pick<Workload, 'name' | 'plan'>, split?: S
 })
 
 /**
- * `split-bank` and the other `split-` workloads. The keys of a log must stay in one partition. So must those of
- * `watch`, which `split-mixed` therefore omits.
+ * Workloads such as `split-bank` that run while partitions are split. The keys of the `log` workload must stay in one
+ * partition. So must those of the `watch` workload, which `split-mixed` therefore omits.
  */
 export const splitWorkloads: readonly Workload[] = [
   ...scattered.map((workload) => onPartitions(workload)),

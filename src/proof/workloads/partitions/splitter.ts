@@ -4,7 +4,7 @@ import { splitKeyspace } from '../../../cluster/client/partitions/split-keyspace
 import type { NodeId } from '../../../foundation/ids.ts'
 import type { WorkerContext, WorkloadClient } from '../workload.ts'
 
-/** The interval between two changes, in virtual or real time. */
+/** The interval between two splits or moves of partitions, in virtual or real time. */
 const CHANGE_EVERY_MS = 2_000
 const TIMEOUT_MS = 2_000
 /** The maximum number of partitions, which is enough for one minute of splits. */
@@ -22,7 +22,7 @@ export class Splitter {
     this.#keyspace = keyspace
   }
 
-  /** Wraps a client, so that each of its calls starts a change if one is due. */
+  /** Wraps a client, so that each of its calls also starts a partition split or move if one is due. */
   beside(client: WorkloadClient, worker: WorkerContext): WorkloadClient {
     return {
       invoke: (request, options) => {
@@ -40,7 +40,8 @@ export class Splitter {
     if (nowMs - this.#lastMs < CHANGE_EVERY_MS) return
     this.#isSplitting = true
     this.#lastMs = nowMs
-    // Under faults the change may fail or have an unknown outcome. Either is acceptable.
+    // Errors are ignored: under faults, the split or move may fail or have an unknown outcome, and either is
+    // acceptable.
     this.#split(worker)
       .catch(() => {})
       .finally(() => {

@@ -5,7 +5,9 @@ import type { Workload } from '../workload.ts'
 const semiSynchronous = { copy: 'primary', copies: 3, acknowledge: 2 } as const
 const synchronous = { copy: 'primary', copies: 3, acknowledge: 'all' } as const
 
-/** A write is acknowledged once two of three replicas have it, so every new primary has it. */
+/**
+ * A primary-backup workload. A write is acknowledged once two of three replicas have it, so every new primary has it.
+ */
 export const primary: Workload = {
   name: 'primary',
   description:
@@ -17,7 +19,10 @@ export const primary: Workload = {
   },
 }
 
-/** A write is acknowledged once all in-sync replicas have it, so any one of them can become the primary. */
+/**
+ * A primary-backup workload. A write is acknowledged once all in-sync replicas have it, so any of them can become the
+ * primary.
+ */
 export const inStep: Workload = {
   name: 'in-step',
   description:

@@ -15,7 +15,9 @@ const KEYS = 8
 /** The interval between releases of the program. Each release rebuilds all rows, while readers still see the old ones. */
 const RELEASE_MS = 2_500
 
-/** An object, so that the handler can mutate it. */
+/**
+ * The data of an event. It is an object, so that the workload can test that a handler's mutation of it has no effect.
+ */
 interface Numbered {
   value: number
 }

@@ -10,8 +10,8 @@ import type { Answer, Workload } from '../workload.ts'
 
 /**
  * Jobs are enqueued as rows. A dequeue is one commit that deletes the first row and records who took it. No job may be
- * dequeued twice, and none may be missing in the end. The record resolves dequeues with an unknown outcome, just as a
- * restarted worker would find the jobs that it had claimed.
+ * dequeued twice, and none may be missing in the end. That record shows whether a dequeue with an unknown outcome took
+ * a job, just as a restarted worker would find the jobs that it had claimed.
  */
 export const queue: Workload = {
   name: 'queue',
@@ -73,8 +73,8 @@ export const queue: Workload = {
 }
 
 /**
- * Without a drain, it is unknown which jobs were taken by dequeues with an unknown outcome. This is derived from the
- * history, because the check may run in another process.
+ * Whether the final `drain` read succeeded. Without it, the check cannot know which jobs were taken by dequeues with an
+ * unknown outcome. This is derived from the history, because the check may run in another process.
  */
 const wasDrained = ({ events }: RecordedHistory): boolean =>
   events.some(({ f, type }) => f === 'drain' && type === 'ok')

@@ -11,7 +11,7 @@ const CALLS_PER_KEY = 150
 /** The number of distinct values. It is small, so that a compare-and-set often succeeds. */
 const VALUES = 5
 
-/** Each value is written once, so a read identifies the write that it saw. */
+/** A read/write register workload. Each value is written only once, so a read identifies the write that it saw. */
 export const register: Workload = {
   name: 'register',
   description: 'reads and writes single keys; each key is linearizable',

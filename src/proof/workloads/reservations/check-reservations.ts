@@ -6,7 +6,7 @@ import { isRefused, SERVICES, type ServiceEffect } from './reserving-process.ts'
 
 interface Found {
   readonly decisions: ReadonlyMap<string, string>
-  /** The effects, by reservation and service. */
+  /** The actions that each service performed for each reservation. */
   readonly holds: ReadonlyMap<string, readonly ServiceEffect[]>
 }
 

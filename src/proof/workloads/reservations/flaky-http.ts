@@ -9,7 +9,7 @@ const WAY_MS_MAX = 20
 /** The maximum delay of a request. It exceeds the timeout of a reservation. */
 const LATE_MS_MAX = 4_000
 
-/** Handles a request, and returns the status and the body. */
+/** An HTTP request handler, which returns the response's status and body. */
 export type Served = (
   url: string,
   init: RequestInit,
@@ -36,7 +36,7 @@ export class FlakyHttp {
     this.#serving.splice(this.#serving.indexOf(served), 1)
   }
 
-  /** The `fetch` of the process that owns `runtime`. */
+  /** Returns a `fetch` function over this unreliable network, for the process that owns `runtime`. */
   fetchOf(runtime: BlockRuntime): NonNullable<BlockRuntime['fetch']> {
     const { random } = runtime
     const bring = async (url: string, init: RequestInit): Promise<Response> => {

@@ -8,8 +8,8 @@ import { FlakyHttp } from './flaky-http.ts'
 import { ReservingProcess } from './reserving-process.ts'
 
 /**
- * After the faults are healed, some reservation must end within this time. Requests may still be lost, and are retried
- * with backoff.
+ * After the faults are healed, the run counts as stalled if no reservation ends for this long. Requests may still be
+ * lost then, and are retried with backoff.
  */
 const END_MS_MAX = 30_000
 /**

@@ -19,9 +19,15 @@ export const SERVICES = 3
 const PAUSED_RATE = 0.05
 const PAUSE_MS_MAX = 3_000
 const FAILS_RATE = 0.02
-/** The maximum clock skew of a process. The process that runs the saga decides when it has timed out. */
+/**
+ * The maximum clock skew of a process. It matters because the process that runs a reservation's saga uses its own clock
+ * for the timeout.
+ */
 const CLOCK_OFF_MS_MAX = 1_000
-/** A marker that callers and services write into bodies after passing or receiving them. No other party may see it. */
+/**
+ * A value that callers and services write into request bodies after sending or receiving them. If another party sees
+ * it, a body was shared instead of copied.
+ */
 const MUTATED = -1
 const UNAWARE_MS = 5_000
 
@@ -80,7 +86,10 @@ export class ReservingProcess {
     }
   }
 
-  /** Ends the session. The sagas of this process pass to others, and it does not notice for a while. */
+  /**
+   * Simulates a crash by closing the session. Other processes take over this one's sagas, and it does not notice for a
+   * while.
+   */
   async die(): Promise<void> {
     await this.#session.close()
     void sleep(this.#context.runtime, UNAWARE_MS).then(() => this.close())
@@ -88,7 +97,7 @@ export class ReservingProcess {
 
   async close(): Promise<void> {
     this.#http.leave(this.#served)
-    // The session closes first, because requests that wait for a service would delay that.
+    // Close the session first. Closing the reservations can take long while requests are waiting for a service.
     await this.#session.close()
     await this.#reservations.close()
   }
@@ -106,7 +115,8 @@ export class ReservingProcess {
     if ((left > 0 || this.#http.isBusy) && !isLate(left)) {
       throw new DureError('unavailable', `${left} reservations have not ended, or requests are in flight`)
     }
-    // One range read, because with many single reads some response would be lost on every attempt.
+    // Use one range read. The network loses some responses, so with many single reads, every attempt would fail on one
+    // of them.
     const ends = rowKey('dure-reserve', 'end', this.#place)
     for await (const row of this.#context.store.range(prefixRange(ends), { timeoutMs })) {
       const id = text(row.key.subarray(ends.length))
@@ -138,7 +148,7 @@ export class ReservingProcess {
     if (runtime.random.next() < FAILS_RATE) throw new Error('the function has failed')
   }
 
-  /** All services run in each process. */
+  /** Creates the HTTP handler for all participating services. Every process runs all of them. */
   #services(): Served {
     const { store } = this.#context
     const transactions = new Transactions(this.#context)

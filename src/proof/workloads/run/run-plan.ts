@@ -32,11 +32,11 @@ export interface RunOptions {
   readonly ratePerSecond: number
   /** The duration of the load, excluding the preparation and the final reads. */
   readonly timeLimitMs: number
-  /** Ends the load early. */
+  /** The maximum number of calls. Reaching it ends the load before its time limit. */
   readonly callsMax?: number
   /** The timeout of one call. */
   readonly timeoutMs: number
-  /** No faults are injected by default. */
+  /** The faults to inject during the load. By default there are none. */
   readonly faults?: {
     readonly kinds: readonly FaultKind[]
     readonly everyMs: number
@@ -145,7 +145,10 @@ export async function runPlan(
   return { ...shown, history: log.history, result, acknowledged, faults, finalFrom, unfinished }
 }
 
-/** A store that does not respond after the faults are healed does not pass, whatever it did before. */
+/**
+ * Detects that the store did not answer the final reads after the faults were healed. Such a run does not pass, even if
+ * its history has no anomaly.
+ */
 export function unansweredIn(
   { events }: RecordedHistory,
   finalFrom: number | undefined,
@@ -164,13 +167,13 @@ export function unansweredIn(
   return 'The final state is not known: no final read succeeded after the faults were healed.'
 }
 
-/** What a run did, and what it was required to do. */
+/** The calls and faults that a run achieved, and the minimum that it needs in order to pass. */
 export interface RunAmounts {
   readonly atLeast: Readonly<Record<string, number>>
   readonly acknowledged: ReadonlyMap<string, number>
   readonly kinds: readonly FaultKind[]
   readonly faults: ReadonlyMap<FaultKind, number>
-  /** The reason why the final state is unknown. */
+  /** Why the final reads could not establish the store's final state; undefined if they did. */
   readonly unfinished: string | undefined
 }
 

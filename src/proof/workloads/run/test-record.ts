@@ -16,7 +16,7 @@ import type { Anomaly, Spent, Verdict } from '../../verify/verdict/verdict.ts'
 export interface TestRecord {
   readonly setup: TestSetup
   readonly results: TestResults
-  /** Includes the faults, as events of the process `nemesis`. See `faultSpans`. */
+  /** The run's history. It includes the injected faults, as events of the process `nemesis`. See `faultSpans`. */
   readonly history: RecordedHistory
 }
 
@@ -72,7 +72,7 @@ export interface TestResults {
   readonly calls: Readonly<Record<string, CallStatistics>>
   /** The number of injected faults, by kind. */
   readonly faults: Readonly<Partial<Record<FaultKind, number>>>
-  /** Ordered by their start. */
+  /** The injected faults, ordered by their start time. */
   readonly faultSpans: readonly FaultSpan[]
   /** Other files of the run, such as the logs of the nodes. */
   readonly files: readonly string[]
@@ -92,7 +92,9 @@ export interface CallStatistics {
 /** One fault, from its injection until it is healed. */
 export interface FaultSpan {
   readonly kind: FaultKind
-  /** For display: `3`, `halves 1,2 | 3,4,5`. */
+  /**
+   * A description of the fault's target, for display: a node such as `3`, or a partition such as `halves 1,2 | 3,4,5`.
+   */
   readonly described: string
   readonly beginMs: number
   /** Absent if the run ended before the fault was healed. */

@@ -84,7 +84,7 @@ function judge(value: number, state: string, effects: readonly Effect[]) {
       return { name: 'changed-result', why: `${step} was given a mutated result` } as const
     const isWrong =
       state === 'done' ? !isDone(step) || undone.includes(step) : isDone(step) !== undone.includes(step)
-    // A step that may have had no effect is compensated too.
+    // A compensation without its action is allowed, because a saga also compensates a step that may have had no effect.
     if (isWrong && (state === 'done' || isDone(step)))
       return { name: 'half-done-saga', why: `that is wrong for ${step}` } as const
   }

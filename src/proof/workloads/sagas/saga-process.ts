@@ -15,16 +15,19 @@ import type { WorkerContext } from '../workload.ts'
 const FAILS_BEFORE = 0.05
 const FAILS_AFTER = 0.05
 const WORK_MS_MAX = 40
-/** Some steps take so long that they are still running when another process has taken over their saga. */
+/**
+ * The maximum duration and the share of slow steps, which may still be running when another process takes over their
+ * saga.
+ */
 const LONG_WORK_MS_MAX = 3_000
 const LONG_RATE = 0.1
 const RESULT_MAX = 1_000_000
 const MUTATION = 10_000_000
 const TRY_MS = 2_000
 const AGAIN_MS = 100
-/** The message that ends the list that a saga collects. */
+/** The message that tells a number-collecting saga to finish and return its list. */
 const STOP = -1
-/** Begins the ids of sagas that collect numbers. */
+/** The id prefix of the sagas that collect the numbers sent to them into a list. */
 const LIST = 'list '
 const UNAWARE_MS = 5_000
 const TENANTS = 7
@@ -51,7 +54,10 @@ const unpack = (box: Box): number => {
   return value
 }
 
-/** Passes a value, and mutates its box as soon as the call has returned. */
+/**
+ * Passes a value to `call` in a mutable object, and mutates the object right after the call, to test that the callee
+ * copied it.
+ */
 function pass<Result>(value: number, call: (box: Box) => Result): Result {
   const box = { value }
   const result = call(box)
@@ -62,7 +68,10 @@ function pass<Result>(value: number, call: (box: Box) => Result): Result {
 /** Whether the saga's last step always fails, or its function throws before that step. */
 export const alwaysFails = (value: number): boolean => value % 5 === 3
 
-/** A third of the bookings have no key. The lists share one, so that messages wake sagas that have a key. */
+/**
+ * Returns a saga's concurrency key. A third of the booking sagas have none. The list-collecting sagas share one key, to
+ * test that messages wake sagas that have a key.
+ */
 function tenantOf(input: Box | null): string | undefined {
   if (input === null) return 'lists'
   return input.value % 3 === 0 ? undefined : `tenant ${input.value % TENANTS}`
@@ -106,14 +115,17 @@ export class SagaProcess {
     return this.#sagas.get(`${value}`).cancel('cancelled', { timeoutMs })
   }
 
-  /** Sends a number to one of the lists twice, with the same idempotency key. */
+  /** Sends a number to one of the list-collecting sagas twice, with the same idempotency key. */
   async tell(list: number, value: number, timeoutMs: number): Promise<void> {
     const run = await this.#sagas.start(null, { id: `${LIST}${list}`, timeoutMs })
     for (const _ of [1, 2])
       await pass(value, (box) => run.send('number', box, { idempotencyKey: `${value}`, timeoutMs }))
   }
 
-  /** Ends the session. The sagas of this process pass to others, while its worker keeps running for a while. */
+  /**
+   * Simulates a crash by closing the session. Other processes take over this one's sagas, while its worker keeps
+   * running for a while.
+   */
   async die(): Promise<void> {
     await this.#session.close()
     void sleep(this.#context.runtime, UNAWARE_MS).then(() => this.close())
@@ -166,7 +178,10 @@ export class SagaProcess {
     return effect('pay', seat)
   }
 
-  /** Returns a different result in each attempt. The next step must receive the one that the journal has. */
+  /**
+   * Runs one saga step. Each attempt returns a different result, to test that the next step receives the result
+   * recorded in the journal.
+   */
   async #act(value: number, name: StepName, given: number, { signal }: Step): Promise<Box> {
     const { random } = this.#context.runtime
     if ((name === 'pay' && alwaysFails(value)) || random.next() < FAILS_BEFORE) throw new Error('no effect')
@@ -182,7 +197,10 @@ export class SagaProcess {
     await this.#note(value, [name, 'undo', 0], new AbortController().signal)
   }
 
-  /** Retries errors of the store, because an external service would not depend on it. */
+  /**
+   * Records a step's effect, simulating an external service. Store errors are retried, because a real service would not
+   * depend on the store under test.
+   */
   async #note(value: number, effect: Effect, signal: AbortSignal): Promise<void> {
     const [name, kind] = effect
     while (!signal.aborted) {
@@ -211,7 +229,8 @@ async function collect(all: Steps): Promise<readonly number[]> {
   for (;;) {
     const count = numbers.length
     const receive = (name: string) => all.receive<Box>(`${name} ${count}`, { sentAs: 'number' })
-    // Every other number is first received by a branch that loses, which must not consume it.
+    // Every other message is first received by the losing branch of a race, to test that a losing branch does not
+    // consume it.
     if (count % 2 === 1) {
       const received = withResolvers<void>()
       await all.race(`race ${count}`, {

@@ -6,7 +6,10 @@ import type { Workload } from '../workload.ts'
 import { checkSagas } from './check-sagas.ts'
 import { SagaProcess } from './saga-process.ts'
 
-/** After the faults have ended, some saga must end within this time. It exceeds their sleeps, and the lease of a dead process. */
+/**
+ * After the faults are healed, the run counts as stalled if no saga ends for this long. It exceeds the sagas' sleeps,
+ * and the lease of a dead process.
+ */
 const END_MS_MAX = 30_000
 /** The mean time between two calls. Most start a saga, which takes many commits. */
 const MEAN_MS = 150

@@ -7,10 +7,13 @@ import { DureError } from '../../../foundation/errors.ts'
 import type { WorkerContext } from '../workload.ts'
 
 export const EVERY_MS = 1_000
-/** A schedule that is further behind than this has not caught up. */
+/** The maximum lag between a schedule's next firing and the current time for the schedule to count as caught up. */
 const LAG_MS_MAX = 3 * EVERY_MS
 
-/** A process that puts schedules and works on their queue. Each job records its occurrence in the transaction that confirms it. */
+/**
+ * A process that creates or updates schedules, and runs a worker for their queue. Each job records which firing it
+ * belongs to, in the transaction that completes the job.
+ */
 export class ScheduleProcess {
   readonly #context: WorkerContext
   readonly #session: ClaimSession
@@ -37,7 +40,7 @@ export class ScheduleProcess {
   }
 
   put(id: string, inTransaction: boolean, timeoutMs: number): Promise<void> {
-    // A priority that changes makes some puts rewrite the definition while it fires.
+    // The priority varies, so that some calls rewrite the schedule's definition while the schedule is firing.
     const options = {
       catchUp: 'all',
       spreadMs: 100,
@@ -49,7 +52,10 @@ export class ScheduleProcess {
     return this.#transactions.run((tx) => schedules.put(id, when, id, { ...options, tx }), { timeoutMs })
   }
 
-  /** Ends the process's claims. The process does not know that yet, and keeps firing schedules. */
+  /**
+   * Simulates a crash by closing the session, so that the process loses its claims. It does not notice yet, and keeps
+   * firing schedules.
+   */
   die(): Promise<void> {
     return this.#session.close()
   }
@@ -59,7 +65,10 @@ export class ScheduleProcess {
     await this.#session.close()
   }
 
-  /** Pauses the schedules. Returns for each how often it has fired, followed by the occurrence of each run. */
+  /**
+   * Pauses the schedules and returns the final state: for each schedule, its number of firings, followed by the firing
+   * that each job run belonged to.
+   */
   async drain(timeoutMs: number): Promise<Map<string, number[]>> {
     const { schedules } = this.#queue
     const call = { timeoutMs }

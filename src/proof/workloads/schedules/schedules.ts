@@ -9,7 +9,7 @@ import type { Workload } from '../workload.ts'
 import { EVERY_MS, ScheduleProcess } from './schedule-process.ts'
 
 const SCHEDULES = 4
-/** This many calls in a row put the same schedule, usually from different processes. */
+/** The number of consecutive calls that create or update the same schedule, usually from different processes. */
 const REPETITIONS = 3
 const MEAN_MS = 60
 

@@ -120,7 +120,8 @@ export class DefectiveStore implements KeyValueStore {
 
   async commit(transaction: Transaction): Promise<CommitResult> {
     const { operations, ranges = [] } = transaction
-    // Forgotten rows are also absent in comparisons.
+    // With the `forgotten-row` defect, drop comparisons that require a row to be absent, so that a forgotten row can be
+    // created again.
     const comparisons = (transaction.comparisons ?? []).filter(
       ({ version }) => this.#defect !== 'forgotten-row' || version !== absent,
     )
@@ -154,7 +155,7 @@ export class DefectiveStore implements KeyValueStore {
       yield* later.slice(half)
       return
     }
-    // Omits the most recently written rows.
+    // With the `stale-read` defect, omit the most recently written rows from the range.
     const newest = rows.map(({ version }) => version).sort((a, b) => b - a)
     const tooNew = this.#isWrong('stale-read') ? newest[Math.min(ROWS_BEHIND, newest.length) - 1]! : Infinity
     yield* rows.filter(({ version }) => version < tooNew)

@@ -39,7 +39,10 @@ export class DistantStore implements KeyValueStore {
   readonly #store: KeyValueStore
   readonly #runtime: Runtime
   readonly #leases: SharedLeases
-  /** As on a cluster, a commit may use the lease of another client. Lock handovers need that. */
+  /**
+   * Looks up any client's lease by id. As on a cluster, a commit may use another client's lease, which lock handovers
+   * need.
+   */
   readonly manualLeases: { named(id: string): Lease } | undefined
 
   constructor(store: KeyValueStore, runtime: Runtime, leases?: SharedLeases) {

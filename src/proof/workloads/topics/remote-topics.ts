@@ -15,7 +15,10 @@ const GROUP = 'group'
 const MEMBER = { attempts: 1_000, backoffMs: 20, outageMs: 0 }
 const LEASE_MS = 1_000
 const WAIT_MS = 50
-/** The shares of the deliveries that are failed, that are renewed, and that are acknowledged as their lease expires. */
+/**
+ * The shares of deliveries that the consumer reports as failed, whose lease it renews, and that it acknowledges just as
+ * the lease expires.
+ */
 const [FAILS, RENEWS, RACES_EXPIRY] = [0.1, 0.2, 0.03]
 
 const keyOf = (value: number): string => `${value % KEYS}`
@@ -88,10 +91,10 @@ class Server {
     this.#consumers = new RemoteConsumers(topicContext)
   }
 
-  /** Ends the deliveries that other calls have received, and receives more. */
+  /** Acknowledges or fails the deliveries that earlier calls have received, and then polls for more. */
   async consume(timeoutMs: number): Promise<void> {
     const { delivered } = this.#shared
-    // The check judges what these calls have done. An event whose call failed is delivered again.
+    // Errors are ignored, because the final check verifies the results. If a call fails, its event is delivered again.
     await Promise.allSettled(delivered.splice(0).map((each) => this.#end(each, timeoutMs)))
     const deadline = new AbortController()
     const timer = this.#context.runtime.timer(timeoutMs, () => deadline.abort())
@@ -118,7 +121,8 @@ class Server {
     }
     for await (const { data } of this.topic.read({ follow: false })) add('published', data)
     for await (const { data } of this.topic.deadLetters(GROUP)) add('dead', data)
-    // An ack with an unknown outcome counts only if no other ack of its event does.
+    // An acknowledgement with an unknown outcome is counted as successful only if no other acknowledgement of its event
+    // is.
     const { acks } = this.#shared
     const counted = new Set(acks.filter(({ outcome }) => outcome === 'ok').map(({ value }) => value))
     for (const { value, outcome } of acks) {

@@ -22,8 +22,8 @@ const GROUP = 'group'
 const FAILS_BEFORE = 0.06
 const FAILS_AFTER = 0.03
 /**
- * An attempt that fails before its effect leaves work running, as one that times out does. That work confirms the event
- * up to this much later.
+ * The maximum delay of background work left by an attempt that failed before its effect. That work tries to confirm the
+ * event late, as a handler that has timed out would.
  */
 const LATE_MS_MAX = 8_000
 /** The time limit of a handler. */
@@ -31,14 +31,17 @@ const TIMEOUT_MS = 1_500
 /** The share of attempts that confirm within `RACE_MS` before their timeout, or just after it. */
 const RACES_TIMEOUT = 0.05
 const RACE_MS = 60
-/** The share of members that stop waiting for their handlers when they leave. */
+/** The share of consumer group members that do not wait for their running handlers when they leave the group. */
 const LEAVES_AT_ONCE = 0.3
 /** The share of calls before which a member leaves the group and rejoins it. */
 const REJOINS = 0.05
 /** The share of events that are published twice under one idempotency key. */
 const REPEATED = 0.1
 
-/** So small that keys are evicted, refilled and checkpointed all the time. */
+/**
+ * Consumer group limits so small that buffered events are evicted and re-read, and checkpoints are written, all the
+ * time.
+ */
 const LIMITS: GroupLimits = {
   bufferBytes: 12 * EVENT_OVERHEAD_BYTES,
   retryBytes: 30,
@@ -47,13 +50,19 @@ const LIMITS: GroupLimits = {
   doneRows: 2,
 }
 
-/** Publishers and handlers overwrite `value`. That must reach neither the log nor another attempt. */
+/**
+ * The data of an event. Publishers and handlers overwrite `value` after use, to test that this affects neither the log
+ * nor a retry.
+ */
 interface Data {
   value: number
 }
 const OVERWRITTEN = -1
 
-/** Two keys always fail. Their slots also hold other keys. */
+/**
+ * Returns an event's key. The handler always fails for the two `blocked-` keys, which share their hash slots with
+ * healthy keys.
+ */
 const keyOf = (value: number): string => (isBlocked(value) ? `blocked-${value % 2}` : `${value % KEYS}`)
 
 /**
@@ -138,7 +147,8 @@ class Member {
       onError: (error) => ((error as Error).message === 'poison' ? 'dead-letter' : undefined),
     })
     this.#subscription = joined
-    // A defective store can make the group look removed, which ends the member. It joins again, and the check reports what was missed.
+    // A defective store can make the consumer group appear deleted, which stops this member. It then rejoins, and the
+    // check reports any missed events.
     joined
       .then(({ ended }) => ended)
       .catch(() => {
@@ -161,7 +171,9 @@ class Member {
     if (isRepeated) this.#later(() => this.#topic.publish({ value }, options))
   }
 
-  /** The event exists if and only if the change does. */
+  /**
+   * Records a change and publishes its event in one transaction, so the event exists if and only if the change does.
+   */
   async change(value: number, timeoutMs: number): Promise<void> {
     await this.#transactions.run(
       async (tx) => {
@@ -214,7 +226,10 @@ class Member {
     await subscription?.close(leavesAtOnce ? { timeoutMs: 0 } : undefined)
   }
 
-  /** The check judges what the work has done to the store, so its error does not matter. */
+  /**
+   * Runs `work` in the background after a delay. Its errors are ignored, because the check looks only at its effect on
+   * the store.
+   */
   #later(work: () => Promise<unknown>): void {
     const { runtime } = this.#context
     sleep(runtime, runtime.random.next() * LATE_MS_MAX, this.#closing.signal)
@@ -249,7 +264,7 @@ class Member {
     if (random.next() < FAILS_AFTER) throw new Error('after the effect')
   }
 
-  /** Records the value as the next one of its key. */
+  /** Appends the value, within the transaction, to the list of values recorded for its key. */
   async #note(
     tx: Parameters<Parameters<Transactions['run']>[0]>[0],
     notes: Keyspace<number>,

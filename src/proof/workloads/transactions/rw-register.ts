@@ -3,8 +3,8 @@ import type { Workload } from '../workload.ts'
 import { transactions, transactionsClient } from './transactions.ts'
 
 /**
- * Registers that are overwritten, like most real data. A read reveals less than that of a list, and exercises other
- * defects.
+ * A workload of transactions on registers that are overwritten, like most real data. A register read reveals less about
+ * the order of writes than a list read, but this workload exercises other defects.
  */
 export const rwRegister: Workload = {
   name: 'rw-register',

@@ -30,7 +30,10 @@ export const transfers: Workload = {
   plan: transfersOver(undefined),
 }
 
-/** `split` has the settings of the accounts' keyspace, or is undefined for an ordinary keyspace. */
+/**
+ * Builds the plan of the `transfers` workload. `split` has the partitioning settings of the accounts' keyspace, or is
+ * undefined for an ordinary keyspace.
+ */
 export function transfersOver(split: SplitSettings | undefined): Workload['plan'] {
   return ({ prefix }) => {
     const place = prefix.replaceAll('/', '-')
@@ -80,7 +83,8 @@ export function transfersOver(split: SplitSettings | undefined): Workload['plan'
             try {
               await transactions.run(move, once).catch((error: unknown) => {
                 const isLost = error instanceof DureError && error.outcome === 'unknown'
-                // Some callers do not retry.
+                // Retry when the response was lost, except for every third transfer, which simulates a caller that
+                // gives up.
                 if (!isLost || count % 3 === 0) throw error
                 return transactions.run(move, once)
               })
@@ -99,7 +103,7 @@ export function transfersOver(split: SplitSettings | undefined): Workload['plan'
 
 const reads = (): Generator => repeat(() => ({ f: 'read', value: null }))
 
-/** A read that fails has changed nothing, so its outcome is always `failed`. */
+/** Reports a read's error with the outcome `failed` instead of unknown, because a read cannot have changed anything. */
 async function failing<Value>(call: Promise<Value>): Promise<Value> {
   try {
     return await call

@@ -36,15 +36,15 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
     let values = 0
     let start: Cursor | undefined
     /**
-     * The value of the last write, once it is acknowledged. It is reset if a watcher may have restarted after that
-     * write.
+     * The value of the final marker write, which tells watchers that the run is over, once it is acknowledged. It is
+     * reset if a watcher may have restarted after that write.
      */
     let last: HistoryValue | undefined
     /** The number of new cursors that watchers took after a `compacted` error. */
     let taken = 0
     /** The cursor of each watcher, which survives the replacement of its client. */
     const places = new Map<number, Cursor>()
-    /** The watchers that have seen the last write. */
+    /** The watchers that have received the final marker write, which ends the run. */
     const ended = new Set<number>()
 
     const watches = eachWorker((key) => repeat(() => ({ f: 'watch', value: null, key })))
@@ -79,7 +79,8 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
           if (f !== 'watch') {
             const takenBefore = taken
             const written = await write(worker, value, timeoutMs)
-            // A cursor that was taken meanwhile may be past this write.
+            // Count this as the final marker write only if no watcher took a new cursor meanwhile, because that cursor
+            // may be past it.
             if (f === 'last' && taken === takenBefore) last = written[1]
             return ok(written)
           }
@@ -87,7 +88,8 @@ export function watchFrom(findPlace: FindPlace): Workload['plan'] {
           const watched = await watchFor(worker, prefix, places.get(watcher) ?? start!, WATCH_MS)
           if (watched === 'compacted') {
             places.set(watcher, await findPlace(worker, prefix, timeoutMs))
-            // The new cursor may be past the last write, so another one is needed.
+            // The new cursor may be past the final marker write, so the watcher would never see it. Another marker
+            // write is needed.
             taken++
             last = undefined
             return fail(watched)

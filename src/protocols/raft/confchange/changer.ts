@@ -57,7 +57,10 @@ export function simpleChange(
   return draft.finish(false)
 }
 
-/** Keeps the current voters as the outgoing half, and applies any number of changes to the incoming half (4.3). */
+/**
+ * Enters a joint configuration: keeps the current voters as the outgoing set, and applies any number of changes to the
+ * incoming set (Raft dissertation, 4.3).
+ */
 export function enterJoint(
   membership: Membership,
   options: { readonly autoLeave: boolean },
@@ -72,7 +75,7 @@ export function enterJoint(
   return draft.finish(options.autoLeave)
 }
 
-/** Drops the outgoing half; its voters that were to become learners do so now. */
+/** Leaves a joint configuration: drops the outgoing voter set, and turns its demoted voters into learners. */
 export function leaveJoint(membership: Membership): Membership | MembershipProblem {
   if (!isJoint(membership)) return new MembershipProblem('not-joint')
   const draft = new Draft(membership)
@@ -111,7 +114,8 @@ class Draft {
         return
       case 'add-learner':
         this.#remove(step.node)
-        // A voter of the outgoing half still votes there: it becomes a learner when the joint configuration is left.
+        // A demoted node that is in the outgoing voter set must keep voting, so it becomes a learner only when the
+        // joint configuration ends.
         if (this.votersOutgoing.has(step.node)) this.learnersNext.add(step.node)
         else this.learners.add(step.node)
         return

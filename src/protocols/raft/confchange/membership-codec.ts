@@ -10,8 +10,8 @@ const FORMAT_WITH_CONTEXT = 2
 const headerBytesOf = (format: number): number => (format === FORMAT_WITH_CONTEXT ? 4 : 2)
 
 /**
- * Encodes the data of a `membership` entry: format, transition, then each step's kind and node (big-endian). If there
- * is a context, it comes last, and the number of steps precedes the steps.
+ * Encodes the data of a `membership` log entry: a format byte, the transition type, then each step's kind and node ID
+ * (big-endian). If the change has opaque `context` bytes, they come last, and a step count precedes the steps.
  */
 export function encodeMembershipChange(change: MembershipChange): Uint8Array {
   const { steps, context } = change

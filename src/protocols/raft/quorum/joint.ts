@@ -8,13 +8,19 @@ import {
   type VoteResult,
 } from './majority.ts'
 
-/** The voters of a membership: both halves must agree while the outgoing one is not empty (dissertation, 4.3). */
+/**
+ * The voters of a membership. During a joint configuration, `votersOutgoing` is not empty, and a decision needs a
+ * quorum of both sets (dissertation, 4.3).
+ */
 export interface JointVoters {
   readonly voters: readonly NodeId[]
   readonly votersOutgoing: readonly NodeId[]
 }
 
-/** `sizeOf` returns the quorum size for a number of voters (a majority by default). */
+/**
+ * Returns the highest log index that a quorum of both the incoming and the outgoing voters has acknowledged. `sizeOf`
+ * gives the quorum size for a number of voters (a majority by default).
+ */
 export function jointCommittedIndex(
   joint: JointVoters,
   acknowledged: AcknowledgedIndex,
@@ -29,7 +35,7 @@ export function jointVoteResult(joint: JointVoters, voteOf: VoteOf, sizeOf = maj
   const incoming = majorityVoteResult(joint.voters, voteOf, sizeOf)
   const outgoing = majorityVoteResult(joint.votersOutgoing, voteOf, sizeOf)
   if (incoming === outgoing) return incoming
-  // One lost half is enough to lose; otherwise one of them is still pending.
+  // The vote is lost if it is lost in either voter set. Otherwise it is still pending in one of them.
   return incoming === 'lost' || outgoing === 'lost' ? 'lost' : 'pending'
 }
 

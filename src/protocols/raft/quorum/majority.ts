@@ -11,8 +11,8 @@ export type VoteResult = 'won' | 'lost' | 'pending'
 export const majoritySize = (voters: number): number => (voters >> 1) + 1
 
 /**
- * The highest index that a majority has acknowledged. Infinite if there are no voters, so that an empty half of a joint
- * configuration never holds the other back.
+ * The highest index that a majority has acknowledged. Infinite if there are no voters, so that an empty voter set in a
+ * joint configuration never limits the other set's result.
  *
  * The algorithm is quadratic in the number of voters, which is small, and allocates nothing.
  */
@@ -34,7 +34,10 @@ export function majorityCommittedIndex(
   return committed
 }
 
-/** With no voters the result is `won`, so that an empty half of a joint configuration never blocks the other. */
+/**
+ * Tallies a vote as `won`, `lost` or `pending`. With no voters the result is `won`, so that an empty voter set in a
+ * joint configuration never blocks the other set.
+ */
 export function majorityVoteResult(
   voters: readonly NodeId[],
   voteOf: VoteOf,

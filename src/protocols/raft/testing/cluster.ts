@@ -20,7 +20,7 @@ export interface ClusterOptions {
 }
 
 /**
- * A few cores wired together in memory, with the network, the disks and the clock in the test's hands. The safety
+ * An in-memory cluster of Raft nodes, in which the test controls the network, the disks and the clock. The safety
  * invariants are checked after every step.
  */
 export class Cluster {
@@ -175,14 +175,14 @@ export class Cluster {
     }
   }
 
-  /** Makes a node campaign, and settles. */
+  /** Makes a node campaign, and then delivers messages and completes disk writes until the cluster is idle. */
   elect(id: number): void {
     this.stand(id)
     this.settle()
     assert(this.leader?.id === id, 'the node that was to be elected leads')
   }
 
-  /** Lets time pass in steps, settling after each. */
+  /** Advances time in steps. After each step, delivers messages and completes disk writes until the cluster is idle. */
   run(forMs: number, loses?: (message: Message) => boolean): void {
     for (const end = this.nowMs + forMs; this.nowMs < end; ) {
       this.advance(10)

@@ -2,7 +2,7 @@
 export interface DataDrivenCase {
   readonly comment: string
   readonly command: string
-  /** `name=value` and `name=(a, b)` of the first line. */
+  /** The options on the test case's command line, written as `name=value` or `name=(a, b)`. */
   readonly options: ReadonlyMap<string, readonly string[]>
   /** Words of the first line that are not options. */
   readonly words: readonly string[]

@@ -14,7 +14,7 @@ interface Seen {
 
 interface Committed {
   readonly term: Term
-  /** The lowest term in which it was seen to be committed. */
+  /** The lowest term in which any node was seen to have committed this entry. */
   readonly inTerm: Term
 }
 
@@ -46,7 +46,10 @@ export class Safety {
     return this.#committed.length
   }
 
-  /** Records the current commit index: every write that finished before the read is at or below it. */
+  /**
+   * Records the commit index at the start of a read. Every write that finished earlier is at or below it, so the read
+   * must reflect at least this index.
+   */
   readBegins(token: number): void {
     this.#readFloors.set(token, this.committedIndex)
   }

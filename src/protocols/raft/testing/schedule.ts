@@ -117,7 +117,8 @@ export function runSchedule(seed: number, steps: number): ScheduleReport {
     [
       cutWeight,
       () => {
-        // Safety must not depend on these reports being true.
+        // Inject false reports about the connection to the leader, because Raft's safety must not depend on them being
+        // true.
         const type = random() < 0.8 ? 'disconnected' : 'reconnected'
         cluster.step(anyNode(), { type, nowMs: cluster.nowMs, from: someLeader() })
       },

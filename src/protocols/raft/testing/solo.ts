@@ -98,7 +98,10 @@ export class Solo {
     return token
   }
 
-  /** Campaigns and wins with the votes of all other nodes. Its no-op is then in flight. */
+  /**
+   * Makes the node campaign and win with the votes of all other nodes. The new leader's no-op entry is then sent but
+   * not yet acknowledged.
+   */
   lead(): void {
     this.tick(2 * testConfig.electionTimeoutMs)
     const inTerm = term(this.raft.term + 1)
@@ -164,7 +167,7 @@ export class Solo {
     return this.receive({ type: 'heartbeat-response', from: nodeId(from), term: this.raft.term, readContext })
   }
 
-  /** The terms of its log. */
+  /** The term of each entry in the node's log. */
   get terms(): readonly (Term | undefined)[] {
     return Array.from({ length: this.raft.lastIndex }, (_, i) =>
       this.raft.termAt(logIndex(i + 1) as LogIndex),

@@ -32,7 +32,10 @@ export class TestDisk {
     return this.entries[index - this.base.index - 1]?.term
   }
 
-  /** Whether the disk holds this entry: in the log, or covered by the table or the log's base. */
+  /**
+   * Whether the disk holds this entry, either in the log or as part of the state machine's data or the compacted log
+   * prefix.
+   */
   holds(index: number, entryTerm: Term): boolean {
     return index <= this.table.index || index < this.base.index || this.termAt(index) === entryTerm
   }
@@ -60,14 +63,17 @@ export class TestDisk {
   }
 }
 
-/** A manually driven host: nothing is written, read or flushed until the test requests it. */
+/**
+ * A Raft node with a host that the test drives by hand: no disk write, read or flush happens until the test requests
+ * it.
+ */
 export class TestNode {
   readonly id: NodeId
   readonly config: RaftConfig
   readonly disk: TestDisk
   raft: Raft
   isUp = true
-  /** In memory: applied, perhaps not flushed. */
+  /** The in-memory state machine. It includes applied entries that may not have been flushed to disk. */
   table: TestTable
   deadlineMs = 0
   readonly logWrites: LogWrite[] = []
@@ -122,7 +128,7 @@ export class TestNode {
     if (work === undefined) return undefined
     switch (work.type) {
       case 'read-snapshot': {
-        // An empty joining node needs a snapshot even if the table was never flushed.
+        // Flush the state machine if it never was, because a joining node needs a snapshot that is not empty.
         if (this.disk.table.index === 0) this.flushTable()
         if (work.chunk === 0 && work.index === undefined) this.#opened.set(work.to, this.disk.table)
         const table = this.#opened.get(work.to)

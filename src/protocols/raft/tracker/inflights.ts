@@ -23,7 +23,10 @@ export class Inflights {
     this.#sizesBytes = new Float64Array(limits.inflightMessagesMax)
   }
 
-  /** A message larger than the byte limit can still be sent, because the limit is checked before sending. */
+  /**
+   * Whether the window is full, so that no further append may be sent. A single message larger than the byte limit can
+   * still be sent, because this is checked before sending.
+   */
   get isFull(): boolean {
     return this.#count === this.#limits.inflightMessagesMax || this.#bytes >= this.#limits.inflightBytesMax
   }

@@ -22,13 +22,13 @@ export class Progress {
   match = 0
   /** The first index to send next. */
   next: number
-  /** In `probe` only: a message is in flight. */
+  /** Whether an append is in flight to this member. Used only in the `probe` state, which allows one at a time. */
   probeSent = false
-  /** In `snapshot` only. */
+  /** The snapshot transfer in progress. Set only in the `snapshot` state. */
   transfer: SnapshotTransfer | undefined
   /** When the last message of this term arrived from the member. */
   lastHeardMs: number
-  /** The newest read context that it answered in this term. */
+  /** The ID of the newest round of reads for which this member has confirmed our leadership in this term. */
   readContext = 0
   /** The earliest time for a retransmission, which limits them to the heartbeat rate however many responses arrive. */
   retryAtMs = 0

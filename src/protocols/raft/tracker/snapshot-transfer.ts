@@ -8,7 +8,10 @@ const SNAPSHOT_WINDOW = 4
  * requested from the host one at a time, because only reading a chunk reveals whether another follows.
  */
 export class SnapshotTransfer {
-  /** Known once the first chunk is read. Its index identifies the snapshot in the follower's responses. */
+  /**
+   * The snapshot's metadata, known once the first chunk is read. Its index identifies the snapshot in the follower's
+   * responses.
+   */
   meta: SnapshotMeta | undefined
   acknowledged = 0
   requested = 0

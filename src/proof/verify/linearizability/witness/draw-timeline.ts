@@ -1,6 +1,6 @@
 import type { Timeline, TimelineBar } from './witness.ts'
 
-/** Leaves two columns of an 80-column terminal free. */
+/** The default maximum width of a timeline drawing. It leaves two columns of an 80-column terminal free. */
 export const COLUMNS_MAX = 78
 /** The width limit of a label that is printed beside its bar. */
 const TEXT_COLUMNS_MAX = 36
@@ -35,7 +35,7 @@ export function pictureOf(timeline: Timeline, columnsMax = COLUMNS_MAX): Picture
 
 const widthOf = (lines: readonly string[]): number => Math.max(0, ...lines.map((line) => line.length))
 
-/** One row per process, with the labels inside the bars. */
+/** Draws the timeline with one row per process, and each operation's label inside its bar. */
 function drawByProcess({ events, rows }: Timeline): string[] {
   const bars = rows.flatMap((row) => row.bars)
   const endingAt = new Map(bars.map((bar) => [bar.to, bar]))
@@ -56,7 +56,7 @@ function drawByProcess({ events, rows }: Timeline): string[] {
   return [...lines, drawAxis(events, columns, margin)]
 }
 
-/** One row per operation, with the labels before the bars. */
+/** Draws the timeline with one row per operation, and each label before its bar. */
 function drawByOperation(timeline: Timeline, columnsMax: number): Picture {
   const all = timeline.rows
     .flatMap(({ process, bars }) => bars.map((bar) => ({ bar, process })))
@@ -64,7 +64,7 @@ function drawByOperation(timeline: Timeline, columnsMax: number): Picture {
   const textColumns = Math.min(TEXT_COLUMNS_MAX, Math.max(...all.map(({ bar }) => bar.text.length)))
   const processColumns = Math.max(...all.map(({ process }) => `process ${process}`.length))
   const margin = processColumns + textColumns + 4
-  // Each bar needs two columns, and the bar of the blocked operation needs three more for its mark.
+  // Each bar needs two columns, and the ✗ mark of the operation that cannot be ordered needs three more.
   const room = columnsMax - margin - 3
   const shown = all.slice(-Math.max(1, room >> 1))
   const places = [...new Set(shown.flatMap(({ bar }) => [bar.from, bar.to]))].sort(
@@ -92,7 +92,7 @@ function drawBar(bar: TimelineBar, columns: readonly number[], label: string): s
   return `${from}${line.repeat(left)}${label}${line.repeat(room - left - label.length)}${to}`
 }
 
-/** The number of each event below its column, where there is room for it. */
+/** Draws the time axis: the number of each event below its column, where there is room for it. */
 function drawAxis(
   events: readonly number[],
   columns: readonly (number | undefined)[],

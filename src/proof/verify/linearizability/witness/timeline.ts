@@ -1,6 +1,6 @@
 import type { Timeline, TimelineBar, WitnessOperation } from './witness.ts'
 
-/** Rows are ordered by the first appearance of their process. */
+/** Lays out operations as a timeline with one row per process, in the order in which the processes first appear. */
 export function timelineOf(operations: readonly WitnessOperation[], blockedCall: number): Timeline {
   const events = operations.flatMap(({ call, return: returned }) => [call, returned!]).sort((a, b) => a - b)
   const placeOf = new Map(events.map((event, place) => [event, place]))

@@ -1,33 +1,34 @@
 /** Explains why a part of a history is not linearizable. It is plain data. */
 export interface Witness {
   readonly key: string
-  /** One sentence. */
+  /** A one-sentence summary of the linearizability violation. */
   readonly summary: string
-  /** A longer explanation, over several lines. */
+  /** A multi-line explanation of the linearizability violation. */
   readonly explanation: string
-  /** The conflict on a time line, at most 100 columns wide. */
+  /** A text drawing of the conflicting operations on a timeline, at most 100 columns wide. */
   readonly drawing: string
   /** The explanation and the drawing. */
   readonly text: string
   /** The drawing as data. */
   readonly timeline: Timeline
   /**
-   * One valid order of the longest linearizable prefix, as call events. Operations that had not returned by
-   * its end count as unknown, and are omitted if they had no visible effect.
+   * One valid order of the operations in the history's longest linearizable prefix, given as their call events.
+   * Operations that had not returned by the end of the prefix are treated as having an unknown outcome, and are omitted
+   * if they had no visible effect.
    */
   readonly prefix: readonly number[]
-  /** The last of these, with the state that each led to. */
+  /** The last few operations of `prefix`, each with the object's state after it. */
   readonly lastSteps: readonly WitnessStep[]
-  /** The operation that returned right after the prefix, and cannot be ordered. */
+  /** The first operation to return after the longest linearizable prefix of the history. No valid order includes it. */
   readonly blocked: WitnessOperation
   /**
-   * The operations, in call order, whose results contradict each other even if every other write is optional
-   * between its call and its return.
+   * The operations, in call order, whose results contradict each other. The contradiction remains even if every other
+   * write is free either to take effect between its call and its return, or not to take effect at all.
    */
   readonly conflict: readonly WitnessOperation[]
   /**
-   * True if making any one of them unknown would allow an order. False if the budget ran out before that was
-   * established.
+   * True if `conflict` is minimal: treating the outcome of any one of its operations as unknown would allow a valid
+   * order. False if the checker's budget ran out before that was established.
    */
   readonly isIrreducible: boolean
 }

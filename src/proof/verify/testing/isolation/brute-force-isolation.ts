@@ -3,7 +3,7 @@ import type { Sketch } from './sketch.ts'
 
 interface Plain {
   readonly session: number
-  /** Key → last value written. */
+  /** The last value that the transaction wrote to each key. */
   readonly writes: ReadonlyMap<number | string, number | null>
   readonly reads: readonly Read[]
 }
@@ -47,8 +47,8 @@ function keepsSessionsAndReads(transactions: readonly Plain[], commits: Commits)
 }
 
 /**
- * The axiom schema: a transaction that is visible to a reader and writes the key committed before the writer that was
- * read.
+ * Checks the axiom of an isolation level against one commit order: if a transaction is visible to a reader and writes
+ * the key being read, it must commit before the transaction whose write the reader returned.
  */
 function keeps(level: IsolationLevel, transactions: readonly Plain[], commits: Commits): boolean {
   for (let reader = 1; reader < transactions.length; reader++) {

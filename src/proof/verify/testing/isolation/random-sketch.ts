@@ -2,10 +2,10 @@ import { seededRandom } from '../random-history.ts'
 import type { Sketch, SketchedOperation } from './sketch.ts'
 
 /**
- * Generates a tiny history. Reads return any value of the key, or only values of earlier transactions
- * (because a cycle violates every level), or what the session's causally consistent replica has, or, most
- * often, values from a snapshot. So each level often holds where the next does not. Occasionally one read
- * violates every level.
+ * Generates a tiny random history for testing the isolation checker. Its reads return one of: any value of the key;
+ * only values of earlier transactions (because a cycle violates every isolation level); the value at the session's
+ * causally consistent replica; or, most often, values from a snapshot. This mix often satisfies one isolation level and
+ * violates the next stronger one. Occasionally one read violates every level.
  */
 export function randomSketch(seed: number): Sketch {
   const random = seededRandom(seed)
@@ -33,7 +33,7 @@ export function randomSketch(seed: number): Sketch {
   for (let at = 0; at < transactions; at++) {
     const session = below(sessions)
     const oldest = random() < 0.9 ? (newestOf.get(session) ?? 0) : 0
-    // The transactions whose writes are in the snapshot.
+    // The snapshot contains the writes of the first `cut` transactions.
     const cut = random() < staleRate ? oldest + below(at - oldest + 1) : at
     newestOf.set(session, at + 1)
     const known = heard[session]!

@@ -4,7 +4,7 @@ import { IsolationHistoryBuilder } from '../../isolation/history/isolation-histo
 /** For tests: `['r', key, value]` or `['w', key, value]`; null is the initial state. */
 export type SketchedOperation = readonly ['r' | 'w', number | string, number | null]
 export type SketchedTransaction = readonly SketchedOperation[]
-/** For tests: sessions of transactions, as plain data. */
+/** For tests: a compact description of a history, as a list of sessions that each hold a list of transactions. */
 export type Sketch = readonly (readonly SketchedTransaction[])[]
 
 export function historyOf(sketch: Sketch): IsolationHistory {
@@ -23,7 +23,7 @@ export function historyOf(sketch: Sketch): IsolationHistory {
   return builder.build()
 }
 
-/** The sketch in AWDIT's text format, where the initial state is 0. */
+/** Formats a test history in the text format of the AWDIT isolation checker, where the initial value is 0. */
 export function textOf(sketch: Sketch): string {
   const sessions = sketch.map((session) =>
     session
@@ -36,8 +36,8 @@ export function textOf(sketch: Sketch): string {
 }
 
 /**
- * `T0: w x 1 | T1: r x 1, w y 2 / T2: r y 2`: sessions are divided by `/`, transactions by `|`, operations by commas;
- * `-` is the initial state.
+ * Parses a test history such as `T0: w x 1 | T1: r x 1, w y 2 / T2: r y 2`. Sessions are separated by `/`, transactions
+ * by `|` and operations by commas; `-` is the initial value.
  */
 export function sketch(text: string): Sketch {
   return text.split('/').map((session) =>

@@ -32,8 +32,8 @@ export interface StoreHistorySink {
 }
 
 /**
- * Generates a large valid history for that kind of store, deterministically for a seed. Sessions are
- * interleaved at random and emitted one after another. Every value is written once.
+ * Generates a large valid history of the simulated store that `options` selects, deterministically for a seed. Sessions
+ * are interleaved at random and emitted one after another. Every value is written once.
  */
 export function storeHistory(options: StoreHistoryOptions, sink: StoreHistorySink): void {
   const { sessions, operationsPerTransaction } = options
@@ -85,7 +85,7 @@ function give(bySession: readonly (readonly number[])[][], sink: StoreHistorySin
 interface Store {
   /** The snapshot for the session's next transaction, as a number that only this store interprets. */
   begin(session: number): number
-  /** -1 for the initial state. */
+  /** Returns the key's value in the snapshot, or -1 if the key still has its initial value. */
   read(snapshot: number, key: number): number
   mayWrite(snapshot: number, key: number): boolean
   commit(session: number, writes: ReadonlyMap<number, number>): void
@@ -102,7 +102,7 @@ function newStore(options: StoreHistoryOptions, below: (count: number) => number
   }
 }
 
-/** All versions of each key, with the number of the commit that wrote them. */
+/** A multi-version store: keeps all versions of each key, each with the number of the commit that wrote it. */
 class VersionedStore implements Store {
   readonly #versions: { readonly commits: number[]; readonly values: number[] }[]
   readonly #lastOf: number[]
@@ -140,7 +140,10 @@ class VersionedStore implements Store {
   }
 }
 
-/** One replica per session. Each has applied a prefix of every session's commits. */
+/**
+ * A causally consistent store with one replica per session. Each replica has applied a prefix of every session's
+ * commits.
+ */
 class ReplicatedStore implements Store {
   readonly #replicas: Int32Array[]
   readonly #log: { readonly writes: ReadonlyMap<number, number>; readonly heard: Int32Array }[][]
@@ -155,7 +158,7 @@ class ReplicatedStore implements Store {
   }
 
   begin(session: number): number {
-    // Receives a prefix of another session's commits, and everything that they depend on.
+    // This session's replica receives a prefix of a random session's commits, and all commits that they depend on.
     const other = this.#below(this.#log.length)
     const log = this.#log[other]!
     const known = this.#heard[session]![other]!
@@ -195,7 +198,10 @@ class ReplicatedStore implements Store {
     }
   }
 
-  /** Values are numbered by a global clock: the greatest wins. */
+  /**
+   * Applies writes to a session's replica. Values are numbered by a global clock, so the greatest is the last write and
+   * wins.
+   */
   #apply(session: number, writes: ReadonlyMap<number, number>): void {
     const replica = this.#replicas[session]!
     for (const [key, value] of writes) if (value > replica[key]!) replica[key] = value

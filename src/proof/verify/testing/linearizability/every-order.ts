@@ -10,8 +10,8 @@ export interface TriedOperation<Input, Output> extends Operation<Input, Output> 
 }
 
 /**
- * For tests: whether a linearization exists. Tries every subset of the free operations in every order that real time
- * allows.
+ * For tests: decides by brute force whether a linearization exists. Tries every subset of the operations that need not
+ * take effect (`isFree`), in every order that real time allows.
  */
 export function hasOrder<State, Input, Output>(
   operations: readonly TriedOperation<Input, Output>[],

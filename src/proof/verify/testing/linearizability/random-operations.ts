@@ -13,11 +13,11 @@ export interface RandomOperationsOptions {
   readonly seed: number
   readonly operations: number
   readonly processes: number
-  /** The fraction of calls that end as unknown. Half of them take effect, some much later. */
+  /** The fraction of calls whose outcome the client never learns. Half of them take effect, some much later. */
   readonly unknownRate: number
 }
 
-/** A history that is linearizable by construction, with calls that overlap at random. */
+/** Generates a history that is linearizable by construction, with calls that overlap at random. */
 export function randomOperations<State, Input, Output>(
   object: Simulated<State, Input, Output>,
   { seed, operations, processes, unknownRate }: RandomOperationsOptions,
@@ -73,7 +73,9 @@ export function randomOperations<State, Input, Output>(
   return history
 }
 
-/** Changes one result, moves one event or changes one outcome. The history may stay valid. */
+/**
+ * Returns a copy of the history with one result changed, one event moved or one outcome changed. It may still be valid.
+ */
 export function disturbed<Input, Output>(
   history: History<Input, Output>,
   random: () => number,

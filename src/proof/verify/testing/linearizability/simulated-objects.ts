@@ -20,7 +20,7 @@ export interface SimulatedObject {
   readonly model: AnyLibraryModel
   readonly correct: AnySimulated
   readonly broken: Readonly<Record<string, AnySimulated>>
-  /** The checker can decide only small histories of this model. */
+  /** True if the linearizability search is so expensive for this model that only small histories can be checked. */
   readonly isHard?: boolean
 }
 
@@ -43,7 +43,9 @@ const register: Simulated<HistoryValue, CasRegisterInput, HistoryValue> = {
   },
 }
 
-/** Writes each value once, so that errors are visible. */
+/**
+ * Wraps a broken object so that every write uses a new value. With repeated values, a wrong read could look correct.
+ */
 function withUniqueWrites(broken: AnySimulated, kind: string, field: string): AnySimulated {
   let next = 100
   return {
@@ -79,7 +81,7 @@ const losingRegister: Simulated<readonly [HistoryValue, number], CasRegisterInpu
   },
 }
 
-/** Compares and sets in two steps, so that another write can intervene. */
+/** A broken register whose compare-and-set takes two steps, so that another write can intervene. */
 const losingCas: Simulated<readonly [HistoryValue, number], CasRegisterInput, HistoryValue> = {
   initial: [null, 0],
   randomInput: casInput,
@@ -111,7 +113,7 @@ const multiRegister: Simulated<Registers, MultiRegisterInput, readonly (HistoryV
   },
 }
 
-/** A read of both registers sees them at different times. */
+/** A broken pair of registers: a read of both sees each at a different time. */
 const tornRegisters: Simulated<
   readonly [Registers, Registers],
   MultiRegisterInput,
@@ -143,7 +145,7 @@ const lock: Simulated<boolean, LockInput, boolean> = {
     kind === 'acquire' ? { state: true, output: !isHeld } : { state: false, output: isHeld },
 }
 
-/** Grants a lock that is held already. */
+/** A broken lock that can be granted while it is already held. */
 const doubleGrant: Simulated<readonly [boolean, number], LockInput, boolean> = {
   initial: [false, 0],
   randomInput: lockInput,

@@ -12,7 +12,7 @@ export type DirectAnomaly = keyof typeof directAnomalies
 
 export type CycleAnomaly = keyof typeof cycleAnomalies
 
-/** Anomaly → the weakest models that it rules out; it rules out all above them too. */
+/** Maps each anomaly to the weakest consistency models that it rules out. It rules out all stronger models too. */
 const directAnomalies = {
   /** A transaction contradicts itself: its read is not what it read or wrote before (Cerone's INT). */
   internal: ['read-atomic', 'consistent-view', 'repeatable-read'],
@@ -20,7 +20,7 @@ const directAnomalies = {
   'non-repeatable-read': ['read-atomic', 'consistent-view', 'repeatable-read'],
   /** A read of a value whose transaction aborted. */
   G1a: ['read-committed'],
-  /** A read of a value that its transaction replaced later. */
+  /** Intermediate read: a read of a value that the writing transaction later overwrote itself. */
   G1b: ['read-committed'],
   /** A committed write was based on the value of an aborted transaction. */
   'dirty-update': ['read-committed'],
@@ -35,8 +35,8 @@ const directAnomalies = {
   /** A read of a value that no transaction attempted to write. */
   'garbage-read': ['read-uncommitted'],
   /**
-   * The version order of one key has a cycle. That is inferred from reads and from assumptions about the
-   * keys, so unlike in Elle it does not rule out read uncommitted.
+   * The inferred order of one key's versions has a cycle. The order is inferred from reads and from assumptions about
+   * the keys, so unlike in the Elle checker, this anomaly does not rule out read uncommitted.
    */
   'cyclic-versions': ['read-committed'],
 } as const satisfies Record<string, readonly ConsistencyModel[]>

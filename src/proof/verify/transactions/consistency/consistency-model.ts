@@ -4,10 +4,10 @@ import { didYouMean } from '../../catalogue/suggest.ts'
 /**
  * The names of consistency models, as Adya, Elle and Jepsen use them.
  *
- * What counts as the order of things differs between sources. Here the plain names ask nothing of the order of one
- * client's transactions; `strong-session-*` also keep each client's own order, `strong-*` also real time. (Biswas and
- * Enea, and AWDIT, always keep a client's own order: their read committed is `strong-session-read-committed` here.
- * `causal` keeps it too, `causal-cerone` does not.)
+ * Sources differ on which orders a model must respect. Here the plain names do not constrain the order of one client's
+ * transactions; `strong-session-*` also keep each client's own order, `strong-*` also real time. (Biswas and Enea, and
+ * AWDIT, always keep a client's own order: their read committed is `strong-session-read-committed` here. `causal` keeps
+ * it too, `causal-cerone` does not.)
  */
 export type ConsistencyModel = keyof typeof definitions
 
@@ -89,8 +89,8 @@ const definitions = {
     implies: ['cursor-stability', 'monotonic-view'],
     aliases: ['PL-2+'],
   },
-  // Histories do not record when transactions began, so this is indistinguishable from consistent view (see
-  // DESIGN.md).
+  // Forward consistent view differs from consistent view only by transaction start times. Histories do not record
+  // those, so the checker cannot distinguish the two models (see DESIGN.md).
   'forward-consistent-view': {
     title: 'forward consistent view',
     scope: 'transactions',
@@ -150,9 +150,9 @@ const definitions = {
   causal: {
     title: 'causal consistency',
     scope: 'session',
-    // It does not imply PRAM: a write that is seen later may precede an earlier-seen write in the single
-    // order in which all writes are applied, which no per-client order allows (Bouajjani and others 2017, "On
-    // Verifying Causal Consistency", section 3).
+    // Causal consistency does not imply PRAM (pipelined RAM). It applies all writes in one global order, in which a
+    // write that a client sees later may precede one that it saw earlier, and PRAM's per-client orders forbid that
+    // (Bouajjani and others 2017, "On Verifying Causal Consistency", section 3).
     implies: [
       'causal-cerone',
       'strong-session-read-atomic',
@@ -175,7 +175,8 @@ const definitions = {
   'strong-session-parallel-snapshot-isolation': {
     title: 'strong session parallel snapshot isolation',
     scope: 'session',
-    // A write that is seen later never precedes a conflicting earlier-seen write, so this also implies PRAM.
+    // In this model, a write that a client sees later is never ordered before a conflicting write that it saw earlier,
+    // so the model also implies PRAM (pipelined RAM).
     implies: ['parallel-snapshot-isolation', 'causal', 'strong-session-consistent-view', 'PRAM'],
   },
   'strong-session-repeatable-read': {
@@ -264,7 +265,7 @@ const definitions = {
   },
 } as const satisfies Record<string, Definition>
 
-/** From the weakest to the strongest, so that a model comes after all that it implies. */
+/** All consistency models, from the weakest to the strongest: each model comes after all those that it implies. */
 export const consistencyModels: readonly ConsistencyModel[] = weakestFirst()
 
 /** Returns a model's display name, such as `snapshot isolation` for `snapshot-isolation`. */
@@ -277,8 +278,9 @@ export function modelScope(model: ConsistencyModel): ModelScope {
 }
 
 /**
- * Models that are only partly checked. A history can be shown to violate them, but satisfies them only
- * through a stronger model. The same holds for all models of single steps, which have their own checkers.
+ * The consistency models that the checker can refute but not confirm directly. A history is known to satisfy one only
+ * if it satisfies a stronger model. The same holds for the non-transactional models, such as linearizability, which
+ * have their own checkers.
  */
 const refutedOnly: ReadonlySet<ConsistencyModel> = new Set([
   'cursor-stability',
@@ -304,7 +306,7 @@ const ofSteps: ReadonlySet<ConsistencyModel> = new Set([
   'linearizable',
 ] as const)
 
-/** Whether the model constrains individual steps, and not whole transactions. */
+/** Whether the model constrains individual reads and writes, as linearizability does, and not whole transactions. */
 export function isOfSteps(model: ConsistencyModel): boolean {
   return ofSteps.has(model)
 }

@@ -1,6 +1,6 @@
 import { type ConsistencyModel, consistencyModels, impliedDirectly, modelTitle } from './consistency-model.ts'
 
-/** A history's position in the lattice of consistency models. */
+/** Which consistency models a history violates, and the strongest ones that it may still satisfy. */
 export interface ModelStanding {
   /** All violated models, weakest first: `weakestViolated` and every stronger model. */
   readonly violated: readonly ConsistencyModel[]
@@ -11,8 +11,8 @@ export interface ModelStanding {
 }
 
 /**
- * The standing of a history that violates each model in `ruledOut`. Models that were not examined are omitted
- * from `strongestPossible`; by default all are examined.
+ * Computes all violated consistency models and the strongest possible ones, for a history that violates each model in
+ * `ruledOut`. Models that were not examined are omitted from `strongestPossible`; by default all are examined.
  *
  * ```ts
  * const standing = modelStanding(['snapshot-isolation'])
@@ -71,7 +71,10 @@ export function isViolated(model: ConsistencyModel, ruledOut: Iterable<Consisten
   return false
 }
 
-/** Summarizes a standing, such as `violates snapshot isolation and everything above it; satisfies read atomic`. */
+/**
+ * Summarizes which models a history violates and satisfies, such as `violates snapshot isolation and everything above
+ * it; satisfies read atomic`.
+ */
 export function describeStanding({ weakestViolated, strongestPossible }: ModelStanding): string {
   const satisfied = strongestPossible.map(modelTitle)
   if (weakestViolated.length === 0) return `satisfies ${listed(satisfied)}`

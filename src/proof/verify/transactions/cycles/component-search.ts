@@ -99,7 +99,9 @@ export class ComponentSearch {
     if (parts !== undefined && parts.length > 0) this.#add(this.#shortestOf(product, anti, parts))
   }
 
-  /** Finds cycles with exactly one anti-dependency, starting with those that violate the weakest models. */
+  /**
+   * Finds cycles with exactly one anti-dependency, starting with the kinds that violate the weakest consistency models.
+   */
   #searchSingle(anti: number, partOf: Int32Array): boolean {
     const ranks = ranksOf(this.#graph, this.#base)
     const visible = this.#base & ~WW
@@ -119,8 +121,9 @@ export class ComponentSearch {
   }
 
   /**
-   * Tries every anti-dependency on a nonadjacent cycle, unless there are cycles without any anti-dependency,
-   * which rule out more.
+   * Finds a shortest cycle with exactly one anti-dependency. It starts from every anti-dependency that lies on a cycle
+   * without two adjacent anti-dependencies. If the graph also has cycles with no anti-dependency (`ranks` is
+   * undefined), which are worse anomalies anyway, it tries at most `STARTS_MAX` of them.
    */
   #shortestSingle(
     anti: number,
@@ -211,12 +214,17 @@ export class ComponentSearch {
 type BaseName = 'fractured-read' | 'long-fork' | `G-single${'' | '-item'}` | `G-nonadjacent${'' | '-item'}`
 type FullName = Cycle['name']
 
-/** These three anomalies have no real-time variant. */
+/**
+ * Whether the string is an anomaly name. Fractured read, causality violation and long fork have no `-realtime` variant.
+ */
 function isNamed(name: string): name is FullName {
   return !/^(fractured-read|causality-violation|long-fork)-realtime$/.test(name)
 }
 
-/** The path's length, not counting the edges that leave auxiliary nodes. */
+/**
+ * Returns a path's length in dependencies. Edges that leave auxiliary nodes (nodes that are not transactions) do not
+ * count.
+ */
 function lengthOf(steps: readonly Step[]): number {
   return steps.reduce((length, { kinds }) => (kinds === PASS ? length : length + 1), 0)
 }
@@ -229,26 +237,32 @@ function membership(nodes: number, parts: readonly Int32Array[]): Int32Array {
 }
 
 export interface CycleOptions extends TransactionFacts {
-  /** The number of transactions. Nodes numbered from here on are auxiliary. */
+  /**
+   * The number of transactions. Graph nodes with this number or higher are auxiliary nodes that represent no
+   * transaction.
+   */
   readonly transactions: number
   /** Whether the graph has edges for the order of each client's transactions. */
   readonly process: boolean
   /** Whether the graph has edges for real-time order. */
   readonly realTime: boolean
-  /** How many cycles of one name to look for. */
+  /** The maximum number of example cycles to find for each kind of anomaly. */
   readonly examplesMax: number
-  /** The models already known to be violated. Cycles with order edges are sought only if they rule out more. */
+  /**
+   * The consistency models already known to be violated. The search looks for cycles with client-order or real-time
+   * edges only if they would rule out further models.
+   */
   readonly ruledOut: readonly ConsistencyModel[]
   /**
-   * The claimed model. Only some cycles refute a single-object model, so for those a few of each kind are
-   * examined.
+   * The consistency model being checked. If it is a single-object model such as linearizability, only some cycles of
+   * each kind refute it, so the search examines several.
    */
   readonly claimed: ConsistencyModel
 }
 
 /** Collects the cycles that a component's search finds. */
 export interface Collector {
-  /** Whether a cycle of this kind would add information. */
+  /** Whether the search should look for a cycle of this kind, because finding one would add to the report. */
   wants(name: CycleAnomaly): boolean
   add(cycle: Cycle): void
 }

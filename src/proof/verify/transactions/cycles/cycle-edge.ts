@@ -11,9 +11,15 @@ export interface CycleEdge {
 export const isRw = ({ kind }: CycleEdge): boolean => kind === 'rw' || kind === 'rw-predicate'
 export const isVisible = ({ kind }: CycleEdge): boolean => kind === 'wr' || kind === 'process'
 
-/** Whether the cycle violates prefix consistency: every anti-dependency directly follows an edge that implies visibility. */
+/**
+ * Whether the cycle violates prefix consistency. It does if every anti-dependency directly follows an edge that makes
+ * its source transaction visible to its target.
+ */
 export const isPrefixCycle = (edges: readonly CycleEdge[]): boolean =>
   edges.every((edge, at) => !isRw(edge) || isVisible(edges.at(at - 1)!))
 
-/** The suffix of an anomaly name: the order, if any, that the cycle may use in addition to dependencies. */
+/**
+ * The suffix of an anomaly name. It says whether the cycle may use client order (`-process`) or real-time order
+ * (`-realtime`) in addition to data dependencies.
+ */
 export type Suffix = '' | '-process' | '-realtime'

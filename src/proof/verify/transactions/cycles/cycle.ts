@@ -15,8 +15,9 @@ export interface Cycle {
 }
 
 /**
- * Converts a closed walk to a cycle without its auxiliary nodes (those from `transactions` on), named as
- * strictly as its edges allow. A walk that visits a node twice is reduced to a simple cycle.
+ * Converts a closed walk in the dependency graph to a cycle of transactions, and names it for the most severe anomaly
+ * that its edges show. Auxiliary nodes (numbered from `transactions` on) are removed. A walk that visits a node twice
+ * is reduced to a simple cycle.
  */
 export function cycleOf(walk: readonly Step[], transactions: number, facts: TransactionFacts): Cycle {
   const edges = simple(withoutAuxiliary(walk, transactions))
@@ -26,13 +27,14 @@ export function cycleOf(walk: readonly Step[], transactions: number, facts: Tran
       ? '-process'
       : ''
   const name = nameOf(edges, suffix)
-  // A transaction with an unknown outcome is known to have committed only in models that forbid reading uncommitted data. In
-  // weaker models it may have aborted, so its G0 cycle rules out only what G1c does.
+  // A read of its write proves that a transaction with an unknown outcome committed, but only in models that forbid
+  // reading uncommitted data. In weaker models it may have aborted, so a write cycle (G0) through it rules out only the
+  // models that circular information flow (G1c) does.
   const isCertain = !name.startsWith('G0') || !edges.some(({ from }) => facts.isUnknown(from))
   const rulesOut = new Set(modelsRuledOutBy(isCertain ? name : `G1c${suffix}`))
   for (const model of furtherRuledOut(edges, suffix, facts)) rulesOut.add(model)
   if (suffix === '-process' && missesOwnWrite(walk)) rulesOut.add('read-your-writes')
-  // Adya's G-update: the transactions that write, and at most one that only reads.
+  // Checks for Adya's G-update anomaly: a cycle in which at most one transaction is read-only.
   const onlyReading = edges.filter(({ from }) =>
     facts.operationsOf(from).every(({ kind }) => kind === 'read'),
   ).length
@@ -56,7 +58,10 @@ function withoutAuxiliary(walk: readonly Step[], transactions: number): CycleEdg
   return edges
 }
 
-/** A walk that visits a node twice consists of two loops, one of which is as strict as the whole. */
+/**
+ * Reduces a closed walk to a simple cycle. A walk that visits a node twice consists of two loops, and one of them shows
+ * an anomaly at least as severe as the whole walk does.
+ */
 function simple(edges: readonly CycleEdge[]): readonly CycleEdge[] {
   for (let first = 0; first < edges.length; first++) {
     const second = edges.findIndex(({ from }, at) => at > first && from === edges[first]!.from)
@@ -107,7 +112,9 @@ function rotated(edges: readonly CycleEdge[]): readonly CycleEdge[] {
   return [...edges.slice(first), ...edges.slice(0, first)]
 }
 
-/** Returns the edge kinds, as bits, of the orders that a suffix allows. */
+/**
+ * Returns the bit mask of the ordering edges (client order, real time) that an anomaly name with this suffix may use.
+ */
 export function orderBits(suffix: Suffix): number {
   switch (suffix) {
     case '':

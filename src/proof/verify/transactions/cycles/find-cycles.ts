@@ -11,8 +11,8 @@ import { type Cycle, orderBits } from './cycle.ts'
 import type { Suffix } from './cycle-edge.ts'
 
 /**
- * Finds short cycles of each class in the graph, strictest class first. Unless the budget runs out, a model that forbids a
- * class of cycles is violated if and only if a returned cycle rules it out.
+ * Finds short cycles of each class in the graph, most severe class first. Unless the budget runs out, a model that
+ * forbids a class of cycles is violated if and only if a returned cycle rules it out.
  */
 export function findCycles(graph: Graph, options: CycleOptions, effort: Effort): Cycle[] {
   const search = new Found(options)
@@ -26,7 +26,7 @@ export function findCycles(graph: Graph, options: CycleOptions, effort: Effort):
   return search.cycles
 }
 
-/** One representative name per class of cycle, covering its models with every suffix. */
+/** One anomaly name for each class of cycle. Each also stands for its `-process` and `-realtime` variants. */
 const familyNames = ['G0', 'G1c', 'G-single-item', 'G-nonadjacent-item', 'G2-item', 'G2'] as const
 
 function searchStage(
@@ -68,7 +68,10 @@ class Found {
     return !this.#mayTell(name) && modelsRuledOutBy(name).every((model) => this.#violated.has(model))
   }
 
-  /** Whether a cycle with this name could still refute the claimed single-object model. */
+  /**
+   * Whether another cycle of this kind could still refute the model being checked, if that is a single-object model
+   * such as linearizability.
+   */
   #mayTell(name: CycleAnomaly): boolean {
     if (!isOfSteps(this.#claimed) || this.#violated.has(this.#claimed)) return false
     return isOrdered(name) && (this.#counts.get(name) ?? 0) < this.#examplesMax

@@ -10,9 +10,9 @@ import { type CycleEdge, isPrefixCycle, isRw } from './cycle-edge.ts'
 import type { TransactionFacts } from './transaction-facts.ts'
 
 /**
- * The models that a cycle rules out beyond those of its name. Most follow from its edge kinds. For
- * single-object models, the read and the missed write must be on one key; otherwise only transactional
- * atomicity was violated.
+ * Returns the consistency models that a cycle rules out in addition to those that its anomaly name implies. Most follow
+ * from its edge kinds. A single-object model is ruled out only if the read and the write that it missed are on the same
+ * key; otherwise only transactional atomicity was violated.
  */
 export function furtherRuledOut(
   edges: readonly CycleEdge[],
@@ -48,8 +48,8 @@ function updatesRuledOut(
 }
 
 /**
- * The models ruled out by process order or real time alone: one dependency runs against it, or a value that
- * was read is missed later.
+ * Returns the single-object consistency models that a cycle rules out: either its only dependency contradicts client
+ * order or real-time order, or a later read misses a value that an earlier one saw.
  */
 function objectsRuledOut(edges: readonly CycleEdge[], facts: TransactionFacts): readonly ConsistencyModel[] {
   const isOfClient = edges.every(({ kind }) => kind !== 'realtime')
@@ -62,7 +62,7 @@ function objectsRuledOut(edges: readonly CycleEdge[], facts: TransactionFacts): 
       case 'wr':
         return ['PRAM', 'writes-follow-reads']
       case 'rw':
-        // The client may also have read its own write before it missed it.
+        // The client missed its own write. If it had also read that write earlier, further models are ruled out.
         return ['read-your-writes', ...missedAgain(edges, facts)]
     }
   }
@@ -74,7 +74,10 @@ const isOrder = ({ kind }: CycleEdge): boolean => kind === 'process' || kind ===
 
 const after = (edges: readonly CycleEdge[], at: number): CycleEdge => edges[(at + 1) % edges.length]!
 
-/** Whether each client read something and then wrote what the next one read, so that no write can be first. */
+/**
+ * Whether the cycle violates writes-follow-reads: each client in it read a value and then wrote the value that the next
+ * client read, so none of the writes can have been first.
+ */
 function isFlow(edges: readonly CycleEdge[], { operationsOf, reasonFor }: TransactionFacts): boolean {
   return edges.every((edge, at) => {
     if (edge.kind === 'process') return true
@@ -111,7 +114,10 @@ function missedAgain(
   return [...models]
 }
 
-/** Whether a step has the reason's key and its `after` value, either as the whole value or as a list element. */
+/**
+ * Whether a read or write involves the key and the `after` value of a dependency's evidence (`Reason`), either as its
+ * whole value or as a list element.
+ */
 function shows({ key, value }: MicroOperation, { key: ofKey, after }: Reason): boolean {
   if (value === undefined || !equalValues(key, ofKey)) return false
   return Array.isArray(value)

@@ -22,16 +22,25 @@ export interface DecideOptions {
   readonly initialState: boolean
   /** Whether the events are in real-time order. */
   readonly hasTime: boolean
-  /** Whether there are predicate dependencies. The search ignores them, so it can then only refute. */
+  /**
+   * Whether the history has dependencies from predicate reads. The search for a transaction order ignores them, so in
+   * that case it can refute a model but not confirm it.
+   */
   readonly hasPredicates: boolean
-  /** Whether the requested model holds if each key's versions are ordered by when their transactions returned. */
+  /**
+   * Whether the requested consistency model holds if each key's versions are ordered by when their transactions
+   * returned.
+   */
   readonly holdsByReturns: () => boolean
 }
 
 export interface Decided {
   /** The models that the history certainly satisfies. */
   readonly satisfied: ReadonlySet<ConsistencyModel>
-  /** Evidence that the history violates further models, which no known dependency shows. */
+  /**
+   * Evidence, found by the search, that the history violates further consistency models that the inferred dependencies
+   * did not rule out.
+   */
   readonly refutations: readonly Refutation[]
   /** Whether the budget ran out during a search for the requested model. */
   readonly isSpent: boolean
@@ -47,7 +56,9 @@ export interface Refutation {
   readonly events: readonly number[]
 }
 
-/** The default budget for the requested model: about ten seconds. */
+/**
+ * The default limit on search steps for checking the requested consistency model. It takes about ten seconds to reach.
+ */
 const DECISIVE_STEPS = 200_000_000
 
 const keptOrders: readonly KeptOrder[] = ['realtime', 'process', 'none']
@@ -73,7 +84,10 @@ class Decision {
   readonly #satisfied = new Set<ConsistencyModel>()
   readonly #ruledOut: ConsistencyModel[]
   #refutations: readonly Refutation[] = []
-  /** Results are cached by search, so that models that need the same search share it. */
+  /**
+   * Whether the budget ran out. `#results` caches each search, so that consistency models that need the same one share
+   * it.
+   */
   #isSpent = false
   readonly #results = new Map<string, IsolationResult>()
 
@@ -108,8 +122,8 @@ class Decision {
   }
 
   /**
-   * For a model that no search decides: checks whether a likely version order explains the history, or a
-   * stronger model holds.
+   * Handles a consistency model that has no search of its own. The model is confirmed if it holds with each key's
+   * versions in the order in which their transactions returned, or if a stronger model holds.
    */
   #decideByStronger(asked: ConsistencyModel): void {
     if (!isRefutedOnly(asked) && !isViolated(asked, this.#ruledOut) && this.#options.holdsByReturns())
@@ -149,12 +163,16 @@ class Decision {
     ]
   }
 
-  /** Returns undefined if the result is already known, or the budget is spent. */
+  /**
+   * Searches for a transaction order that satisfies `model`. Returns undefined if the answer is already known, or the
+   * budget is spent.
+   */
   #try(model: ConsistencyModel, stepsMax: number): IsolationResult | undefined {
     if (this.#satisfied.has(model) || isViolated(model, this.#ruledOut)) return undefined
     const { level, kept } = registerLevels.get(model)!
     let result: IsolationResult | undefined
-    // Most stores provide more than is claimed, and a stronger order leaves fewer candidates to try.
+    // Try the strongest ordering constraint (real time) first. Most stores provide more than they claim, and a stronger
+    // constraint leaves fewer candidate orders to search.
     for (const order of keptOrders) {
       if (order === 'realtime' && (!this.#options.hasTime || isOfSessions(level))) continue
       result = this.#search(level, order, order === kept ? stepsMax : this.#furtherSteps)
@@ -186,13 +204,17 @@ class Decision {
     return this.#effort.isBounded ? Number.POSITIVE_INFINITY : DECISIVE_STEPS
   }
 
-  /** The budget for checking another model, which may decide the requested one or add information. */
+  /**
+   * The limit on search steps for each extra check of a model other than the requested one. Such a check may confirm or
+   * refute the requested model, or add to the report.
+   */
   get #furtherSteps(): number {
     return 1_000_000 + 500 * this.#transactions.length
   }
 
   #historyFor(level: IsolationLevel, kept: KeptOrder): IsolationHistory {
-    // If visibility is not transitive, a reader need not have seen what its writer read from.
+    // Under read atomic, visibility is not transitive: a reader need not see the transactions that its writer read
+    // from.
     const joinsReaders = level !== 'read-atomic'
     const name = `${kept} ${joinsReaders}` satisfies `${KeptOrder} ${boolean}`
     let history = this.#histories.get(name)
@@ -209,8 +231,8 @@ class Decision {
 }
 
 /**
- * These levels define visibility only by session order and reads. They treat real-time order across sessions
- * as a mere ordering constraint.
+ * Whether the isolation level defines what a transaction sees only by session order and by its reads. For such levels,
+ * real-time order across sessions constrains the commit order, but makes no write visible.
  */
 const isOfSessions = (level: IsolationLevel): boolean => level === 'read-atomic' || level === 'causal'
 
@@ -220,10 +242,16 @@ const singles: Readonly<Partial<Record<CycleAnomaly, CycleAnomaly>>> = {
   'G-nonadjacent-item-realtime': 'G-single-item-realtime',
 }
 
-/** Returns the name that the anomaly has when only one write was missed. */
+/**
+ * Maps a `G-nonadjacent` anomaly to the matching `G-single` name, for a cycle with only one anti-dependency (missed
+ * write).
+ */
 const withOneMissed = (anomaly: CycleAnomaly): CycleAnomaly => singles[anomaly] ?? anomaly
 
-/** If the initial value can be written again, a read of it carries no information. */
+/**
+ * Removes a transaction's reads of the initial value. If that value can be written again, such a read does not identify
+ * its writer.
+ */
 const withoutInitial =
   (initial: HistoryValue) =>
   (transaction: Transaction): Transaction => ({

@@ -11,8 +11,8 @@ export interface RegisterLevel {
 }
 
 /**
- * The models that are decided by a search for an order of all transactions, the strongest first. Without predicates
- * repeatable read is serializability.
+ * The consistency models that are checked by searching for an order of all transactions, strongest first. Without
+ * predicate reads, repeatable read is the same as serializability.
  */
 export const registerLevels: ReadonlyMap<ConsistencyModel, RegisterLevel> = new Map<
   ConsistencyModel,
@@ -45,8 +45,8 @@ export const registerLevels: ReadonlyMap<ConsistencyModel, RegisterLevel> = new 
 ])
 
 /**
- * These models only require that some version order exists, so reads-from and the respected orders decide
- * them.
+ * The consistency models that need no search for a register history. They require only that some version order exists,
+ * so the reads-from dependencies and the client or real-time order determine whether they hold.
  */
 export const decidedByReads: ReadonlySet<ConsistencyModel> = new Set([
   'read-uncommitted',

@@ -7,7 +7,7 @@ import type { Inference } from '../inference/inference.ts'
 import type { Transaction } from '../transaction.ts'
 import { describeLocation, describeSteps } from './describe-transaction.ts'
 
-/** Leaves two columns of an 80-column terminal free. */
+/** The maximum width of a cycle's drawing. It leaves two columns of an 80-column terminal free. */
 const WIDTH = 78
 
 /** The explanation of a cycle: one sentence per line, and a drawing of at most 78 columns. */
@@ -119,6 +119,8 @@ export function drawTransactions(transactions: readonly Transaction[]): string {
 }
 
 /**
+ * Draws a dependency cycle as text:
+ *
  * ```
  * ┌─▶ T1  event 4, process 2
  * │       read 5 = [1, 2] · append 6 ← 3

@@ -21,7 +21,7 @@ export const ANY_RW = RW | RW_PREDICATE
 export type DependencyKind = 'ww' | 'wr' | 'rw' | 'rw-predicate' | 'process' | 'realtime'
 
 const names: readonly (readonly [bit: number, name: DependencyKind])[] = [
-  // The most informative kind comes first, and is used for an edge with several kinds.
+  // Ordered from the most to the least informative kind. An edge with several kinds is shown as the first that matches.
   [WW, 'ww'],
   [WR, 'wr'],
   [PROCESS, 'process'],

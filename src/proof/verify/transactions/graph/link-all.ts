@@ -1,13 +1,16 @@
 import { PASS } from './edge-kind.ts'
 import type { GraphBuilder } from './graph.ts'
 
-/** Up to this many direct edges cost no more than auxiliary nodes, and make cycles faster to find. */
+/**
+ * The maximum number of edges for which sources are linked directly to targets. Up to this size, direct edges cost no
+ * more than routing through auxiliary nodes, and make cycles faster to find.
+ */
 const DIRECT_EDGES_MAX = 1024
 
 /**
- * Adds an edge from each of `sources` to each of `targets` except itself. Large sets use linear space: two
- * chains of auxiliary nodes lead to each suffix and each prefix of the targets, and a source that is also a
- * target enters both next to its own position.
+ * Adds an edge from each of `sources` to each of `targets`, except from a node to itself. For large sets, the edges go
+ * through auxiliary nodes to keep the space linear: one chain of them reaches each suffix of the targets, and another
+ * each prefix. A source that is also a target links to the prefix before it and the suffix after it.
  */
 export function linkAll(
   graph: GraphBuilder,

@@ -2,14 +2,18 @@ import type { Transaction } from '../transaction.ts'
 import { PASS, PROCESS, REAL_TIME } from './edge-kind.ts'
 import type { GraphBuilder } from './graph.ts'
 
-/** Links each client's transactions in order. Aborted ones are skipped, and unknown ones have no successor. */
+/**
+ * Adds edges that order each client's transactions. Aborted transactions are skipped, and a transaction with an unknown
+ * outcome gets no outgoing edge.
+ */
 export function addProcessOrder(graph: GraphBuilder, transactions: readonly Transaction[]): void {
   const last = new Map<number | string, number>()
   for (const { index, process, outcome } of transactions) {
     if (outcome === 'failed') continue
     const before = last.get(process)
     if (before !== undefined) graph.add(before, index, PROCESS)
-    // An unknown transaction may take effect at any later time: the next one follows the last that returned.
+    // A transaction with an unknown outcome may take effect at any later time, so the client's next transaction is
+    // ordered only after its last one that is known to have committed.
     if (outcome === 'ok') last.set(process, index)
   }
 }

@@ -10,13 +10,16 @@ export interface Step {
 }
 
 export interface PathLimits {
-  /** The maximum number of edges. A path through auxiliary nodes counts as one. */
+  /** The maximum number of edges in a path. A run of edges through auxiliary (non-transaction) nodes counts as one. */
   readonly lengthMax: number
   /** A topological ranking over the allowed edges. Nodes ranked after the goal cannot reach it, and are skipped. */
   readonly ranks?: Int32Array | undefined
 }
 
-/** Finds shortest paths in one graph by breadth-first search. Leaving an auxiliary node costs nothing. */
+/**
+ * Finds shortest paths in one graph by breadth-first search. Edges out of auxiliary (non-transaction) nodes have length
+ * 0.
+ */
 export class PathFinder {
   readonly #graph: Graph
   readonly #effort: Effort
@@ -44,8 +47,8 @@ export class PathFinder {
     seen[from] = search
     let level = [from]
     for (let length = 0; level.length > 0 && length <= lengthMax; length++) {
-      // The level grows during the loop: an auxiliary node's targets belong to the same level, even if a
-      // regular edge also leads to them.
+      // The current level of the breadth-first search grows during the loop: edges out of an auxiliary node have length
+      // 0, so their targets join this level, even if a regular edge also leads to them.
       for (let at = 0; at < level.length; at++) {
         const node = level[at]!
         const end = offsets[node + 1]!

@@ -13,7 +13,10 @@ export function lastLive(observed: ListObservations, order: KeyOrder): number {
   return -1
 }
 
-/** Whether an append follows a read of `version` elements. */
+/**
+ * Whether a read that saw the first `version` elements of a list missed the append at position `place`, which therefore
+ * comes after the read. `place` is -1 for an append that no read saw.
+ */
 export function isMissed(place: number, version: number, { isWhole }: KeyOrder): boolean {
   return version >= 0 && (place < 0 ? isWhole : place >= version)
 }

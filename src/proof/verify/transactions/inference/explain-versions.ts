@@ -6,7 +6,10 @@ import { FOLLOWS_READ, hasHappened, LINEARIZABLE, leaves, SEQUENTIAL } from './v
 /** The evidence and the assumption that order one version before another. */
 export interface VersionWitness {
   readonly assumption: 'writes-follow-reads' | 'sequential' | 'linearizable'
-  /** The indexes of the touches (accesses to the key) that had the earlier and the later version. */
+  /**
+   * The indexes in `touches` (one entry per transaction and key) of the accesses that saw or wrote the earlier and the
+   * later version.
+   */
   readonly earlier: number
   readonly later: number
 }
@@ -24,7 +27,7 @@ export function versionWitness(
   return undefined
 }
 
-/** Describes the evidence as a clause of a sentence. `nameOf` formats a transaction. */
+/** Describes why one version of a key precedes another, as a clause of a sentence. `nameOf` formats a transaction. */
 export function describeWitness(
   observed: RegisterObservations,
   { assumption, earlier, later }: VersionWitness,
@@ -52,7 +55,10 @@ export function describeWitness(
   }
 }
 
-/** Explains the shortest cycle of versions through a component's first version. */
+/**
+ * Explains a contradiction in a key's version order: the shortest cycle through the first version of a strongly
+ * connected component.
+ */
 export function explainCyclicVersions(
   observed: RegisterObservations,
   graph: Graph,
@@ -127,7 +133,10 @@ function byOneClient(
   after: number,
 ): VersionWitness | undefined {
   const { touches, transactions } = observed
-  /** Each process's last touch of the key, if it left the earlier version. */
+  /**
+   * Each process's latest committed access to the key, if the key had the version `before` at the end of that
+   * transaction.
+   */
   const last = new Map<number | string, number>()
   const key = observed.versions.key[before]!
   for (let touch = 0; touch < touches.key.length; touch++) {
@@ -144,8 +153,8 @@ function byOneClient(
 }
 
 /**
- * The first return among the transactions with the earlier version, and the last call among those with the
- * later one.
+ * Finds real-time evidence that version `before` precedes version `after`. It compares the first transaction to return
+ * with `before` against the last transaction to be called that read or wrote `after`.
  */
 function inRealTime(
   observed: RegisterObservations,

@@ -1,6 +1,6 @@
 import type { DirectAnomaly } from '../consistency/anomaly-name.ts'
 
-/** An anomaly that was seen without a cycle. */
+/** An anomaly that shows directly in the reads and writes, without a dependency cycle. */
 export interface Finding {
   readonly name: DirectAnomaly
   /** The indexes of the transactions involved. */
@@ -8,7 +8,10 @@ export interface Finding {
   readonly explanation: string
 }
 
-/** Counts all findings and keeps the first few of each name: a broken store shows the same one thousands of times. */
+/**
+ * Counts the anomalies that were found, and keeps only the first few of each kind, because a broken store shows the
+ * same one thousands of times.
+ */
 export class Findings {
   readonly #examplesMax: number
   readonly #counts = new Map<DirectAnomaly, number>()

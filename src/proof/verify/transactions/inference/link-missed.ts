@@ -3,16 +3,19 @@ import type { GraphBuilder } from '../graph/graph.ts'
 import { isLive } from './append-status.ts'
 import type { ListObservations } from './observe-lists.ts'
 
-/** The maximum number of missed appends before a reader's own that are linked directly. */
+/**
+ * When a reader later appends to the same key, it gets direct edges to the appends that it missed before its own. This
+ * is the maximum number of such edges per read.
+ */
 const DIRECT_EDGES_MAX = 256
 
 /**
- * A read that misses an append also misses all later ones. If one of those is visible to the reader, through
- * a read or its client's order, only a direct edge shows that: the path through the appends in between would
- * look like a weaker anomaly.
+ * Adds anti-dependency edges from each reader to all appends that it missed, and not only the first. If one of the
+ * later appends is visible to the reader, through a read or its client's order, only a direct edge shows that: the path
+ * through the appends in between would look like a weaker anomaly.
  *
- * Only members of components are linked. For each key, a chain of auxiliary nodes leads to each suffix of the
- * appends, which keeps the size linear.
+ * Only transactions on a cycle (`isMember`) are linked. For each key, a chain of auxiliary nodes leads to each suffix
+ * of the appends, which keeps the graph's size linear.
  */
 export function linkMissed(graph: GraphBuilder, observed: ListObservations, isMember: Uint8Array): void {
   const { reads, appends, keys } = observed

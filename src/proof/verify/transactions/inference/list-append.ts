@@ -111,7 +111,10 @@ function linkRead(
   else if (appends.transaction[next]! !== reader) graph.add(reader, appends.transaction[next]!, RW)
 }
 
-/** Links a transaction that read a list ending with this append; -1 for an empty list. */
+/**
+ * Adds the write-read edge to `reader` from the transaction that appended the last element that it read. `last` is the
+ * index of that append, or -1 if the list was empty.
+ */
 function linkLast(
   graph: GraphBuilder,
   observed: ListObservations,
@@ -150,7 +153,10 @@ function unreadAppenders(observed: ListObservations): readonly number[][] {
   return unread
 }
 
-/** Assumes that unread appends happened in the return order of their transactions. */
+/**
+ * Adds dependency edges on the assumption that appends that no read saw happened in the order in which their
+ * transactions returned.
+ */
 function linkAsReturned(
   graph: GraphBuilder,
   transactions: readonly Transaction[],
@@ -172,7 +178,8 @@ function linkUnread(
 ): void {
   const { appends, keys } = observed
   for (const [key, order] of keys.entries()) {
-    // An append that was never read is known to be later only if every read fits the key's order.
+    // An append that no read saw is known to follow all appends that were read only if all reads of the key agree on
+    // one order.
     if (!order.isWhole || unread[key]!.length === 0) continue
     const last = lastLive(observed, order)
     if (last >= 0) linkAll(graph, [appends.transaction[last]!], unread[key]!, WW)
@@ -206,7 +213,10 @@ function linkFractured(graph: GraphBuilder, { transactions, reads, appends, keys
   }
 }
 
-/** For each transaction, the index of its first item. Items are sorted by transaction. */
+/**
+ * For each transaction, returns the index of its first entry in `transactionOf`, a sorted list of the transaction of
+ * each read or append.
+ */
 function firstOf(transactionOf: readonly number[], transactions: number): Int32Array {
   const first = new Int32Array(transactions + 1)
   let at = 0
@@ -217,7 +227,10 @@ function firstOf(transactionOf: readonly number[], transactions: number): Int32A
   return first
 }
 
-/** For each transaction, whether one of its appends was read. If so, an unknown transaction has committed. */
+/**
+ * For each transaction, whether one of its appends was read. If so, it has committed, even if its client never learned
+ * the outcome.
+ */
 function transactionsRead({ transactions, appends }: ListObservations): Uint8Array {
   const wasRead = new Uint8Array(transactions.length)
   for (let append = 0; append < appends.element.length; append++) {
@@ -264,7 +277,10 @@ function addIntermediate(
   )
 }
 
-/** Lost updates and reads of the transaction's own later appends, from reads that an append follows. */
+/**
+ * Examines each read that the same transaction follows with an append to that key. Reports lost updates, and reads that
+ * contain the transaction's own later append.
+ */
 function findUpdates({ reads, appends, keys, updates, findings, transactions }: ListObservations): void {
   /** For each key and version, the first committed transaction that read and replaced it. */
   const updaters = new Map<number, number>()

@@ -115,7 +115,10 @@ function previousLive(observed: ListObservations, order: KeyOrder, place: number
   return -1
 }
 
-/** The indexes of a transaction's items. Items are sorted by transaction. */
+/**
+ * Returns the indexes of one transaction's reads or appends. `transactions` is the sorted list of the transaction of
+ * each.
+ */
 export function numbersOf(transactions: readonly number[], transaction: number): number[] {
   let low = 0
   let high = transactions.length

@@ -13,17 +13,20 @@ import { KeyNumbers, ValueMap } from './interner.ts'
  */
 export interface KeyOrder {
   readonly key: HistoryValue
-  /** The longest read, up to its first duplicate element. */
+  /** The elements of the longest list that was read for this key, up to its first duplicate element. */
   elements: readonly HistoryValue[]
-  /** The transaction that read it; -1 if there is none yet. */
+  /** The index of the transaction that read the longest list; -1 if the key has not been read yet. */
   reader: number
-  /** The longest list that ended with the reader's own elements. */
+  /** The longest read of this key that ended with elements that the reading transaction had appended itself. */
   ownRead: OwnRead | undefined
-  /** Whether every read is consistent with this order. If so, appends that it lacks come after it. */
+  /**
+   * Whether every read of the key is consistent with `elements`. If so, appends that are not in `elements` come after
+   * them.
+   */
   isWhole: boolean
   /** The index of the append that wrote each element; -1 if no transaction appended it. */
   appends: Int32Array
-  /** Whether any of these appends belongs to an aborted transaction. */
+  /** Whether any element of the longest read was appended by an aborted transaction. */
   hasAborted: boolean
   /** Maps each element appended to this key to the index of its append. */
   readonly appendOf: ValueMap<number>
@@ -44,11 +47,17 @@ export interface Reads {
   readonly list: (readonly HistoryValue[])[]
   /** How many elements at the end of the list the transaction had appended itself. */
   readonly own: number[]
-  /** The length of the list without its own elements, where it fits the key's order; -1 where it does not. */
+  /**
+   * For each read, the length of the list without the reader's own appends; -1 if the list contradicts the key's
+   * inferred order.
+   */
   version: Int32Array
 }
 
-/** A read that lacks its own transaction's earlier append. Its other elements still count as read. */
+/**
+ * A read whose list lacks an element that the same transaction appended earlier. Its other elements still count as
+ * having been read.
+ */
 export interface OddRead {
   readonly transaction: number
   readonly key: number
@@ -63,7 +72,7 @@ export interface Appends {
   readonly isIntermediate: boolean[]
   /** The index of the same transaction's previous append to the key; -1 if there is none. */
   readonly previous: number[]
-  /** The 0-based position in the key's order; -1 if it was never read. */
+  /** For each append, the 0-based position of its element in the key's list; -1 if no read saw it. */
   place: Int32Array
 }
 
@@ -74,7 +83,7 @@ export interface ListObservations {
   readonly reads: Reads
   readonly oddReads: readonly OddRead[]
   readonly appends: Appends
-  /** Alternating read and append indexes: a read, then the same transaction's next append to that key. */
+  /** Pairs of indexes, stored flat: a read, then the same transaction's next append to that key. */
   readonly updates: readonly number[]
   readonly findings: Findings
 }
@@ -112,8 +121,8 @@ class ListObserver {
   }
   readonly #updates: number[] = []
 
-  // The current transaction's knowledge of each key, by key number. An entry is stale if `#since` names
-  // another transaction.
+  // What the transaction being processed has seen of each key, by key number. An entry is stale if `#since` holds
+  // another transaction's index for that key.
   readonly #since: number[] = []
   readonly #known: (readonly HistoryValue[] | undefined)[] = []
   readonly #ownFrom: number[] = []
@@ -197,7 +206,8 @@ class ListObserver {
     this.#known[key] = list
     if (known === undefined) {
       if (endsWith(list, own)) {
-        // The elements before its own come from other transactions.
+        // Record the read as a dependency: the elements before the transaction's own appends come from other
+        // transactions.
         this.#addRead(transaction.index, key, list, own.length)
         if (isOwn) order.ownRead = longer(order.ownRead, { list, reader: transaction.index })
       } else {
@@ -260,7 +270,8 @@ class ListObserver {
 
   #placeAppends(order: KeyOrder): void {
     const { ownRead } = order
-    // A transaction's read of its own appends extends the order, if it continues what others read.
+    // A read that ends with the reader's own appends extends the key's known order, if the longest other read is a
+    // prefix of it.
     if (
       ownRead !== undefined &&
       ownRead.list.length > order.elements.length &&
@@ -334,7 +345,8 @@ class ListObserver {
       reads.version[read] = -1
       const hadDuplicates = !order.isWhole && isBeginning(order.elements, list)
       order.isWhole = false
-      // A read that matches the longest one past a duplicate element has already been reported.
+      // The longest read was cut off at its first duplicate element. A read that continues past that point shows the
+      // same duplicate, which is already reported.
       if (!hadDuplicates) this.#addIncompatible(order, reads.transaction[read]!, list)
     }
     return true
@@ -352,7 +364,10 @@ class ListObserver {
     this.#findGarbage(order, reader, list)
   }
 
-  /** Reports elements that were never appended, except those that the longest read also has. */
+  /**
+   * Reports elements of a read that no transaction appended. Elements that are also in the key's longest read are
+   * skipped.
+   */
   #findGarbage(order: KeyOrder, reader: number, list: readonly HistoryValue[]): void {
     for (const element of list) {
       if (

@@ -11,25 +11,34 @@ export interface Versions {
   /** The key's number. */
   readonly key: number[]
   readonly value: HistoryValue[]
-  /** The transaction that wrote it; -1 for an initial value and for garbage. */
+  /**
+   * For each version, the transaction that wrote it; -1 for an initial value, or a value that was read but never
+   * written.
+   */
   readonly writer: number[]
-  /** Whether its transaction wrote the key again afterwards. */
+  /** For each version, whether the transaction that wrote it overwrote it before committing. */
   readonly isIntermediate: boolean[]
 }
 
-/** A touch is one transaction's externally visible access to one key. */
+/**
+ * The accesses to keys, as parallel arrays. Each entry (a touch) is what one transaction read of one key from other
+ * transactions, and what it last wrote to that key.
+ */
 export interface Touches {
   readonly transaction: number[]
   readonly key: number[]
   /** The version that the transaction read before its first write of the key; -1 if there is none. */
   readonly read: number[]
-  /** A second, different version that it read, if it contradicts itself; otherwise -1. */
+  /** A second, different version that the transaction read of the same key (a non-repeatable read); otherwise -1. */
   readonly readAgain: number[]
   /** The version that the transaction wrote last; -1 if there is none. */
   readonly written: number[]
 }
 
-/** Reads of other transactions' versions that contradict the reader's own earlier steps, and so belong to no touch. */
+/**
+ * Reads that returned another transaction's version and contradict the reader's own earlier steps. They are kept apart
+ * from the regular accesses in `Touches`.
+ */
 export interface OddReads {
   readonly transaction: number[]
   readonly version: number[]
@@ -45,7 +54,10 @@ export interface RegisterObservations {
   readonly touches: Touches
   readonly oddReads: OddReads
   readonly findings: Findings
-  /** For each transaction, whether a committed one read its write. If so, an unknown transaction has committed. */
+  /**
+   * For each transaction, whether a committed transaction read one of its writes. If so, it has committed, even if its
+   * client never learned the outcome.
+   */
   readonly wasRead: Uint8Array
 }
 
@@ -71,7 +83,8 @@ class RegisterObserver {
   readonly #oddReads: OddReads = { transaction: [], version: [] }
   readonly observations: RegisterObservations
 
-  // The current transaction's touch and known version for each key, indexed by key number.
+  // For the transaction being processed, by key number: the index of its entry in `touches`, and the version that it
+  // last read or wrote.
   readonly #touchOf: number[] = []
   readonly #known: number[] = []
   readonly #lastWriter: number[] = []

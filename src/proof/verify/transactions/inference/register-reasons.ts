@@ -5,7 +5,9 @@ import { numbersOf } from './list-reasons.ts'
 import { readsOf } from './observe-registers.ts'
 import type { VersionOrder } from './version-order.ts'
 
-/** Recomputes an edge's reason on demand. */
+/**
+ * Returns a function that explains why a dependency edge exists. The explanation is recomputed on demand, not stored.
+ */
 export function registerReasons(order: VersionOrder): Inference['reasonFor'] {
   return (from, to, kind) => {
     switch (kind) {

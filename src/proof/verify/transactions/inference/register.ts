@@ -159,7 +159,7 @@ function linkInitial(
   for (let version = 0; version < versions.key.length; version++) {
     const writer = versions.writer[version]!
     if (writer < 0 || versions.isIntermediate[version]!) continue
-    // An unknown transaction whose writes were never read may not have happened.
+    // A transaction with an unknown outcome may never have committed, unless one of its writes was read.
     const { outcome } = transactions[writer]!
     if (outcome === 'ok' || (outcome === 'unknown' && wasRead[writer] !== 0)) {
       writers[versions.key[version]!]!.push(writer)
@@ -169,9 +169,9 @@ function linkInitial(
 }
 
 /**
- * Returns the writers of the next versions, skipping versions that aborted or were never written. Writers that follow only
- * because they read this version are listed in `followsRead`: their read dependency is more informative than a write
- * dependency.
+ * Returns the transactions that wrote the versions directly after this one, skipping versions that were aborted or
+ * never written. Writers that are known to be later only because they read this version are listed in `followsRead`:
+ * their read dependency is more informative than a write dependency.
  */
 function nextLive(
   { graph, observed }: VersionOrder,

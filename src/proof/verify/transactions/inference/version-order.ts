@@ -18,7 +18,9 @@ export function addWritesFollowReads(graph: GraphBuilder, { touches }: RegisterO
   }
 }
 
-/** Assumes that a client never sees an older version of a key than it saw before. */
+/**
+ * Adds edges between versions on the assumption that a client never sees an older version of a key than it saw before.
+ */
 export function addSequentialKeys(graph: GraphBuilder, observed: RegisterObservations): void {
   const { touches, transactions } = observed
   /** For each process, the last version that it saw of each key. */
@@ -35,7 +37,10 @@ export function addSequentialKeys(graph: GraphBuilder, observed: RegisterObserva
   }
 }
 
-/** Assumes that no transaction sees an older version of a key than one that existed before its call. */
+/**
+ * Adds edges between versions on the assumption that no transaction sees an older version of a key than one that
+ * existed before its call.
+ */
 export function addLinearizableKeys(graph: GraphBuilder, observed: RegisterObservations): void {
   const { touches, keys } = observed
   const ofKey: number[][] = keys.map(() => [])
@@ -46,8 +51,8 @@ export function addLinearizableKeys(graph: GraphBuilder, observed: RegisterObser
 }
 
 /**
- * Adds the transitive reduction of real-time order: each touch gets an edge from the touches that returned before its call,
- * except those that already precede another of them.
+ * Orders one key's versions by real time, as a transitive reduction: each access to the key gets an edge from the
+ * accesses that returned before its call, except those that already precede another of them.
  */
 function addRealTime(graph: GraphBuilder, observed: RegisterObservations, byCall: readonly number[]): void {
   const transactionOf = (touch: number): Transaction =>
@@ -70,7 +75,10 @@ function addRealTime(graph: GraphBuilder, observed: RegisterObservations, byCall
   }
 }
 
-/** Supposes that the versions of each key came in the order in which their transactions returned. */
+/**
+ * Adds edges between versions on the assumption that each key's versions were written in the order in which their
+ * transactions returned.
+ */
 export function addReturnOrder(graph: GraphBuilder, observed: RegisterObservations): void {
   const { touches, transactions, keys } = observed
   const ofKey: { readonly version: number; readonly end: number }[][] = keys.map(() => [])
@@ -98,7 +106,10 @@ function addAfter(
   if (written >= 0 && written !== before) graph.add(before, written, reason)
 }
 
-/** The version that is current when the transaction ends. */
+/**
+ * Returns the key's version at the end of one transaction's access: the version that it wrote last, or else the one
+ * that it read.
+ */
 export function leaves({ touches }: RegisterObservations, touch: number): number {
   return touches.written[touch]! >= 0 ? touches.written[touch]! : touches.read[touch]!
 }
@@ -115,7 +126,7 @@ export function hasHappened(
 /** The known part of the version order of all keys. */
 export interface VersionOrder {
   readonly observed: RegisterObservations
-  /** The graph of versions. Initial versions have no edges. */
+  /** A graph with an edge from each version to those known to follow it. Initial versions have no edges. */
   readonly graph: Graph
   readonly initialState: boolean
   /** For each key, whether its version order has a cycle, which makes it unusable. */
