@@ -4,8 +4,8 @@ import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 import type { Workload } from '../workloads/workload.ts'
 
 /**
- * Moves every second key of the workload to another, ordinary keyspace. The workload may call only `get` and
- * `commit`.
+ * Wraps a workload so that it spans two keyspaces: keys that end in an odd digit are moved to a second, ordinary
+ * keyspace. The workload may call only `get` and `commit`.
  */
 export const overTwoKeyspaces = (workload: Workload): Workload => ({
   ...workload,

@@ -11,7 +11,10 @@ const WAIT_MS = 10_000
 const SHORT_TTL_MS = 1_000
 const LONG_TTL_MS = 86_400_000
 
-/** Counts an effect of write `id` in the default keyspace `name`. */
+/**
+ * Increments a counter for write number `id` in the keyspace `name`, so that a later check can tell whether the write
+ * took effect exactly once.
+ */
 async function countEffect(dure: Dure, tx: Tx, name: string, id: number): Promise<void> {
   const effects = dure.keyspace<number>(name)
   tx.put(effects, `${id}`, ((await tx.get(effects, `${id}`)).value ?? 0) + 1)
@@ -26,7 +29,10 @@ const confirming = (dure: Dure, name: string) => (item: Parameters<Tx['confirm']
     tx.confirm(item)
   })
 
-/** Waits for a callback of a block that retries indefinitely. */
+/**
+ * Starts a background task, such as a schedule or an election, waits until its handler calls `done`, and stops it. Such
+ * tasks retry indefinitely, so this throws `timeout` after `WAIT_MS`.
+ */
 async function called(runtime: BlockRuntime, start: (done: () => void) => AsyncDisposable): Promise<void> {
   const done = new AbortController()
   const running = start(() => done.abort())
@@ -40,7 +46,8 @@ const queue: DataKind = {
   title: 'queue',
   spaces: ['+queue'],
   isEventual: true,
-  // Jobs with a key are stored in other rows than jobs without one.
+  // Give every second job a key, to cover both storage layouts: jobs with and without a key are stored in different
+  // rows.
   write: ({ dure }, name, id) => dure.queue<number>(name).add(id, id % 2 === 0 ? {} : { key: `${id % 3}` }),
   work: ({ dure }, name) => dure.queue<number>(name).work(confirming(dure, name)),
   has: hasOneEffect,
@@ -56,7 +63,7 @@ const topic: DataKind = {
   has: hasOneEffect,
 }
 
-/** It stays suspended after its first step. */
+/** Defines a saga that completes its first step, and then stays suspended waiting for a message that is never sent. */
 const sagaOf = (dure: Dure, name: string) =>
   dure.saga<number>(name, async (steps, id) => {
     await steps.step('first', () => id)
@@ -139,7 +146,10 @@ const projection: DataKind = {
 
 const RESERVATIONS = 'reservations'
 
-/** The participant of all reservations. It answers in the calling process, so no request is sent. */
+/**
+ * A fake `fetch` that acts as the participant service of all reservations. It runs the participant's handler in the
+ * calling process, so no HTTP request is sent.
+ */
 export const participantOf =
   (dure: () => Dure): NonNullable<BlockRuntime['fetch']> =>
   async (_url, init) => {
@@ -154,7 +164,8 @@ export const participantOf =
       headers[holdHeaders.phase],
       Number(init.body),
     )
-    // The body of a real Response is a stream, whose timing does not follow the seed.
+    // Return a stub, because a real `Response` reads its body from a stream, whose timing would make the simulation
+    // nondeterministic.
     return { status, text: async () => text } as Response
   }
 
@@ -179,7 +190,10 @@ const timeToLive: DataKind = {
 const indexedOf = (dure: Dure, name: string) =>
   dure.keyspace<number>(name, { indexes: { id: { by: (id) => id, unique: true } } })
 
-/** Every second write bypasses the index, so its change mark has to survive the operation too. */
+/**
+ * Test data for a secondary index. Every second write uses a keyspace handle without the index, and leaves only a mark
+ * that the row must be reindexed. That mark has to survive the cluster operation too.
+ */
 const secondaryIndex: DataKind = {
   name: 'indexed',
   title: 'secondary index',
@@ -189,7 +203,10 @@ const secondaryIndex: DataKind = {
   has: async ({ dure }, name, id) => (await indexedOf(dure, name).index('id').get(id)).key === `${id}`,
 }
 
-/** Each token must exceed all earlier ones, including those that were issued after the backup that was restored. */
+/**
+ * Test data that checks the fencing tokens of locks and elections. Each token must exceed all earlier ones, even after
+ * a restore from a backup that predates some of them.
+ */
 function fencingTokens(): DataKind {
   let highest = 0
   const record = ({ dure }: Application, name: string, id: number, claim: Claim) => {
@@ -211,7 +228,11 @@ function fencingTokens(): DataKind {
   }
 }
 
-/** Both forms: the result of a transaction is a row, and the key of a single write is a record of the engine. */
+/**
+ * Performs a transaction and a single put, each with an idempotency key, and returns whether the put was deduplicated.
+ * Both are tested because they are stored differently: a transaction's result is a row, while the engine itself records
+ * the key of a single write.
+ */
 async function writeOnce({ dure }: Application, name: string, id: number): Promise<boolean> {
   await dure.transact((tx) => countEffect(dure, tx, name, id), { idempotencyKey: `transaction-${id}` })
   const keyspace = dure.keyspace(name)

@@ -7,9 +7,12 @@ export interface Application {
   readonly runtime: BlockRuntime
 }
 
-/** One kind of data that operations must preserve. Its writes are numbered, and each can be verified independently of the others. */
+/**
+ * One kind of data, such as a queue or a keyspace, that cluster operations (adding a node, restoring a backup, …) must
+ * preserve. Its writes are numbered, and each can be verified independently of the others.
+ */
 export interface DataKind {
-  /** Also names the keyspace, queue or topic that holds the data. */
+  /** The name of this kind of data, which is also the name of the keyspace, queue or topic that holds it. */
   readonly name: string
   /** The title of this kind's row in the documentation. */
   readonly title: string
@@ -17,12 +20,15 @@ export interface DataKind {
   readonly hasSingleReplicaWrites?: boolean
   /** Whether a correct cluster may show a write late, because of stale reads or because a worker has to process it first. */
   readonly isEventual?: boolean
-  /** The first key parts of the internal rows that it covers, such as `+queue`. */
+  /** The key prefixes of the internal rows that this kind of data exercises, such as `+queue`. */
   readonly spaces?: readonly string[]
   create?(application: Application, name: string): Promise<void>
   /** Resolves when write number `id` is acknowledged. */
   write(application: Application, name: string, id: number): Promise<unknown>
-  /** Starts a worker. It runs only during verification, so its backlog has to survive the operation. */
+  /**
+   * Starts a worker that processes the writes, such as a queue consumer. It runs only during verification, so the
+   * unprocessed writes have to survive the cluster operation under test.
+   */
   work?(application: Application, name: string): Promise<AsyncDisposable>
   /** Whether the write has taken effect exactly once. */
   has(application: Application, name: string, id: number): Promise<boolean>

@@ -17,10 +17,16 @@ type Access = Pick<DataKind, 'write' | 'has'>
 type Options = LeaderlessOptions | PrimaryOptions | SplitOptions
 
 const CREATE_TIMEOUT_MS = 30_000
-/** Each write to a counter adds its own base-4 digit, which shows whether it was lost or applied twice. */
+/**
+ * The number of writes that share one counter. Each write adds a different power of 4, so its digit in the base-4 total
+ * shows whether it was lost (0) or applied twice (2).
+ */
 const DIGITS_PER_COUNTER = 20
 
-/** Spread over the ranges and lists of the split keyspaces below. */
+/**
+ * The key of write number `id`. The prefixes `a`, `d` and `x` spread the keys over the partitions of the range- and
+ * list-partitioned keyspaces below.
+ */
 const keyOf = (id: number): string => `${'adx'[id % 3]}/${id}`
 const isDeleted = (id: number): boolean => id % 5 === 4
 
@@ -79,7 +85,8 @@ function created(name: string, options: Options, access: Access): DataKind {
     hasSingleReplicaWrites:
       ('write' in settings && settings.write === 1) ||
       ('acknowledge' in settings && settings.acknowledge === 1),
-    // A fallback node delivers its hinted writes only some time after the replica is back.
+    // With a sloppy quorum, reads may be stale for a while: a fallback node hands off its hinted writes only some time
+    // after the replica is back.
     isEventual: settings.copy === 'quorum' && usesSloppyQuorum(settings),
   }
 }

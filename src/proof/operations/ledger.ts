@@ -3,15 +3,15 @@ import { DureError } from '../../foundation/errors.ts'
 import { BrokenInvariant } from '../simulation/invariants/invariant.ts'
 import type { Application, DataKind } from './data-kind.ts'
 
-/** How long a healthy cluster may take to accept a write, or to show one. */
+/** Timeout for a healthy cluster to accept a write, or to make one visible to reads. */
 const PATIENCE_MS = 40_000
-/** The corresponding timeout for a keyspace that was reported as lost. */
+/** Timeout for reading back the writes of a keyspace that a cluster operation reported as lost. */
 const LOST_PATIENCE_MS = 8_000
 const RETRY_MS = 250
 const FIRST_PAUSE_MS = 100
 const PAUSE_MS_MAX = 5_000
 
-/** The acknowledged writes of one kind of data. */
+/** Performs the writes of one kind of data, records which were acknowledged, and verifies that those still exist. */
 export class Ledger {
   readonly kind: DataKind
   readonly counts = { attempted: 0, acknowledged: 0 }
@@ -47,7 +47,10 @@ export class Ledger {
     }
   }
 
-  /** Writes during an operation, which may make writes fail. The pauses grow, so that a slow operation does not make a large ledger. */
+  /**
+   * Keeps writing until `signal` aborts, as load during a cluster operation. Failed writes are tolerated. The pauses
+   * between writes grow, so that a slow operation does not leave too many writes to verify.
+   */
   async writeUntil(application: Application, signal: AbortSignal): Promise<void> {
     const { runtime } = application
     for (
@@ -73,7 +76,10 @@ export class Ledger {
     )
   }
 
-  /** For a keyspace that an operation reported as lost: whatever is left of it must survive from now on. */
+  /**
+   * Called when a cluster operation reported this keyspace as lost. Stops tracking the writes that are missing; the
+   * remaining ones must survive from now on. Abandons the keyspace if it cannot be read.
+   */
   async acceptLoss(application: Application): Promise<void> {
     if (this.#isAbandoned) return
     const { missing, error } = await this.#findMissing(application, LOST_PATIENCE_MS)
@@ -94,7 +100,10 @@ export class Ledger {
     return undefined
   }
 
-  /** Retries reads that fail. A write that a read did not find is looked for again only if the kind is eventually consistent. */
+  /**
+   * Reads back the acknowledged writes and returns the missing ones, with the last read error. Failed reads are retried
+   * for `patienceMs`. Missing writes are read again only if this kind of data is eventually consistent.
+   */
   async #findMissing(application: Application, patienceMs: number) {
     const { kind } = this
     const deadlineMs = nowMs(application) + patienceMs

@@ -1,21 +1,26 @@
 import type { BlockRuntime } from '../../blocks/core/block-context.ts'
 import type { KeyValueStore } from '../../ports/key-value/key-value-store.ts'
 
-/** The keyspaces that an operation reported as lost or incomplete. */
+/**
+ * The names of the keyspaces that a cluster operation, such as a removal or a recovery, reported as lost or incomplete.
+ */
 export type Named = readonly string[]
 
-/** A cluster and the commands of its operator. A command that is refused rejects. */
+/**
+ * A cluster under test, with a method for each administrative command. A method rejects if the cluster refuses the
+ * command.
+ */
 export interface OperatedCluster {
   /** The clock and the random numbers of the operator. */
   readonly runtime: BlockRuntime
   /** A new client of the current members. */
   connect(): Promise<{ readonly store: KeyValueStore; readonly runtime: BlockRuntime }>
-  /** `dure member add`, then `dure member promote`. */
+  /** Adds a voting member, as `dure member add` followed by `dure member promote` does. */
   add(node: number): Promise<void>
   drain(node: number): Promise<void>
   undoDrain(node: number): Promise<void>
   remove(node: number): Promise<Named>
-  /** The node dies permanently. */
+  /** Kills the node, to simulate its permanent loss. */
   kill(node: number): Promise<void>
   replace(dead: number, node: number): Promise<Named>
   restartRolling(): Promise<void>

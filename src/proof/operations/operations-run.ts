@@ -18,7 +18,11 @@ export const operationNames = [
 ] as const
 export type OperationName = (typeof operationNames)[number]
 
-/** Whether reporting a loss excuses it: only when the nodes that held the data may have died. Every node has the default keyspace and the blocks. */
+/**
+ * Whether `operation` is allowed to lose this kind of data, provided that it reports the loss. That is so only if all
+ * nodes that held the data may have died. It never applies to the default keyspace and the building blocks stored in it
+ * (queues, topics, …), which every node replicates.
+ */
 export const mayLose = (operation: OperationName, kind: DataKind): boolean =>
   operation === 'recover'
     ? kind.create !== undefined
@@ -27,13 +31,13 @@ export const mayLose = (operation: OperationName, kind: DataKind): boolean =>
 /** An operation whose result was verified, before and after a full restart. */
 export interface Verified {
   readonly operation: OperationName
-  /** The kinds of data that it reported as lost. */
+  /** The kinds of data that the operation reported as lost. */
   readonly named: Named
   /** The kinds of data that lost nothing. */
   readonly kept: readonly string[]
 }
 
-/** A smaller cluster is grown first. */
+/** The minimum cluster size for each operation. Nodes are added to a smaller cluster before the operation runs. */
 const membersNeeded: Readonly<Record<OperationName, number>> = {
   add: 1,
   drain: 2,
@@ -43,13 +47,22 @@ const membersNeeded: Readonly<Record<OperationName, number>> = {
   'backup and restore': 1,
   recover: 2,
 }
-/** These operations wait for partitions to move, and a partition that was lost in a recovery never moves. */
+/**
+ * The operations that wait for partitions to move between nodes. They are skipped after a recovery has lost a
+ * partition, because a lost partition never moves.
+ */
 const movePartitions: readonly OperationName[] = ['drain', 'remove', 'replace']
 const RESTORED_MEMBERS_MAX = 5
 const WRITES_AT_START = 5
-/** Lets asynchronous replicas catch up before nodes die: losing the writes still in flight is documented behaviour. */
+/**
+ * How long to wait before killing nodes, so that asynchronous replicas catch up. Losing writes that are not yet
+ * replicated is documented behaviour, and must not fail the test.
+ */
 const CATCH_UP_MS = 1_500
-/** While replicas still move after an addition, the death of an old member is reported as a possible loss of any leaderless keyspace. */
+/**
+ * How long to wait before killing a member, so that replicas finish moving to a recently added node. A member that dies
+ * during those moves makes the cluster report every leaderless keyspace as possibly lost.
+ */
 const MOVES_END_MS = 10_000
 
 /** Holds every kind of data in one cluster, and verifies it after each operation. Methods reject with `BrokenInvariant`. */
@@ -87,7 +100,10 @@ export class OperationsRun {
     }
   }
 
-  /** The operation, a verification and new writes; then a full restart, and the same again. */
+  /**
+   * Performs the operation, verifies all data, and writes more. Then restarts the whole cluster, and verifies and
+   * writes again.
+   */
   async perform(operation: OperationName): Promise<void> {
     while (this.#members.length < membersNeeded[operation]) await this.perform('add')
     const named = await this.#operate(operation)
@@ -146,7 +162,8 @@ export class OperationsRun {
       case 'backup and restore': {
         const nodeCount = random.integer(1, RESTORED_MEMBERS_MAX)
         note(`into ${nodeCount} nodes`)
-        // Partitions that a recovery has lost stay lost.
+        // If an earlier recovery lost partitions, they are still missing, so the backup must be allowed to be
+        // incomplete.
         const allowIncomplete = this.ledgers.some(({ isAbandoned }) => isAbandoned)
         const rollbacks = this.ledgers.map((ledger) => ledger.checkpoint())
         const named = await this.#underLoad(() => cluster.backup({ allowIncomplete }))
@@ -197,7 +214,10 @@ export class OperationsRun {
     return result
   }
 
-  /** Runs for all kinds concurrently, in a new application process. A failure lists every kind that failed. */
+  /**
+   * Calls `run` concurrently for the ledger of every kind of data, in a new application process. If calls fail, throws
+   * one error that lists all their messages.
+   */
   async #forAll(run: (ledger: Ledger, application: Application) => Promise<void>): Promise<void> {
     const { store, runtime } = await this.#cluster.connect()
     const dure: Dure = new Dure(store, { ...runtime, fetch: participantOf(() => dure) })

@@ -20,7 +20,10 @@ export interface OperationsReport extends SeedReport {
 const OPERATIONS_PER_SEED = 3
 const RUN_MS_MAX = 30 * 60_000
 
-/** One simulated cluster with every kind of data, under the operator's commands. A killed node loses what it had not synced. */
+/**
+ * Simulates one seed: fills a cluster with every kind of data, runs administrative operations on it, and verifies the
+ * data after each. A killed node loses the disk writes that it had not synced.
+ */
 export async function runOperationsSeed(seed: number, options: OperationsOptions): Promise<OperationsReport> {
   const marksBefore = markCounts()
   const faults = noFaults()

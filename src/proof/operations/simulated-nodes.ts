@@ -18,15 +18,18 @@ interface Machine {
   node: EmbeddedNode | undefined
 }
 
-/** What a program on a machine works with. */
+/** The disk and tables of a simulated machine, as an offline command such as a restore accesses them. */
 export interface DataDirectory {
   readonly runtime: Runtime
   readonly openTables: NodeOptions['openTables']
 }
 
-/** Long enough for the messages of a stopped node to be gone. */
+/** How long to wait after stopping a node, so that its in-flight messages are delivered or dropped. */
 const DOWN_MS = 50
-/** A node reads its last segment to the end at every start. */
+/**
+ * The size of a write-ahead log segment. It is small to keep restarts fast, because a node reads its whole last segment
+ * at every start.
+ */
 const SEGMENT_BYTES = 256 << 10
 
 export const addressOf = (node: number): string => `node/${node}`
@@ -54,7 +57,10 @@ export class SimulatedNodes {
     return this.members.flatMap((id) => this.#machine(id).node ?? [])
   }
 
-  /** `first` is for the first start, on an empty directory. */
+  /**
+   * Starts a node. Pass `first` for its first start, which wipes its disk, and either initializes a new cluster or
+   * joins the existing one.
+   */
   start(id: NodeId, first?: 'initialize' | 'join'): Promise<void> {
     const machine = this.#machine(id)
     if (first !== undefined) this.wipe(id)
@@ -86,7 +92,8 @@ export class SimulatedNodes {
     const { node } = machine
     machine.node = undefined
     if (how === 'close' && node !== undefined) await new Promise<void>((resolve) => node.close(resolve))
-    // Yield first, to leave the callback of the process that is ending.
+    // Yield before the crash, because this code may still be running inside a callback of the process that it is about
+    // to crash.
     await sleep(this.#time, 0)
     machine.process.crash()
     await sleep(this.#time, DOWN_MS)

@@ -28,7 +28,7 @@ import type { Named, OperatedCluster } from './operated-cluster.ts'
 import { addressOf, SimulatedNodes } from './simulated-nodes.ts'
 
 const call = { timeoutMs: 60_000 }
-/** An incomplete backup waits this long for the partitions that are lost. */
+/** How long a backup waits for unavailable partitions. An incomplete backup then continues without them. */
 const BACKUP_TIMEOUT_MS = 10_000
 const POLL_MS = 100
 /** Frequent flushes and a short log, so that new nodes receive snapshots and restarts read tables. */
@@ -170,7 +170,10 @@ export class SimulatedOperator implements OperatedCluster {
     await this.#nodes.startAll()
   }
 
-  /** The condition for which `dure restart --rolling` waits between two nodes. */
+  /**
+   * Whether all running nodes agree on a leader and can reach each other. `dure restart --rolling` waits for the same
+   * condition before it restarts the next node.
+   */
   #isHealthy(): boolean {
     const statuses = this.#nodes.running.map(({ status }) => status)
     const leader = statuses[0]!.leader_id
@@ -212,7 +215,7 @@ export class SimulatedOperator implements OperatedCluster {
     process.startNow((given) => {
       runtime = given
     })
-    // Crash the process after a delay, because it still has to finish closing.
+    // Ends the client's simulated process. The crash is delayed so that the client can finish closing first.
     const end = async (): Promise<void> => void this.#world.after(1_000, () => process.crash())
     return { runtime: runtime!, end }
   }

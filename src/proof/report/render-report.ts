@@ -12,7 +12,9 @@ import { timeSection } from './sections/time-section.ts'
 import { verdictSection } from './sections/verdict-section.ts'
 import type { PackedAnomaly } from './view/packed-history.ts'
 
-/** Anomalies whose operations are marked in the charts and found by the filter. */
+/**
+ * The maximum number of anomalies whose operations are marked in the charts and matched by the table's anomaly filter.
+ */
 const MARKED_MAX = 1_000
 
 /**
@@ -67,7 +69,10 @@ ${body.text}
 `
 }
 
-/** Neither base64 nor the report's own script can contain the closing tag of its element. */
+/**
+ * Embeds a `<script>` element without escaping it. That is safe for the base64 history and for the report's own script,
+ * because neither can contain `</script>`.
+ */
 function inline(script: string): Html {
   return new Html(script)
 }

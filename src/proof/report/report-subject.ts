@@ -5,7 +5,10 @@ import type { ReportOperation } from './history/report-operation.ts'
 /** The input of every section of a report. */
 export interface ReportSubject {
   readonly record: TestRecord
-  /** The checker's full result, which has more than the record; undefined if it is not available. */
+  /**
+   * The checker's full result, including the witnesses and cycles that `record` keeps only as text. Undefined if it is
+   * not available.
+   */
   readonly checked: CheckResult | undefined
   readonly operations: readonly ReportOperation[]
   /** The time of the first event. All times on the page are relative to it. */

@@ -55,7 +55,10 @@ export async function recheckRun(directory: RunDirectory, signal: AbortSignal): 
   return { record, result, directory }
 }
 
-/** A user's own service test may have the same name as a built-in workload. */
+/**
+ * Throws `invalid` unless the run was recorded by `dure test`. The workload name cannot show this, because a user's own
+ * service test may have the same name as a built-in workload.
+ */
 function requireOurs({ checkCommand, name }: TestSetup, directory: RunDirectory): void {
   if (checkCommand?.startsWith('dure test --check') === true) return
   const advice = checkCommand ?? `dure check ${directory.at('history.jsonl')} --model …`

@@ -22,7 +22,7 @@ export interface RunHooks {
   readonly onEvent?: (event: HistoryEvent) => void
   /** Aborts on the first Ctrl-C, which ends the load, undoes all faults, and checks the history so far. */
   readonly interrupted: AbortSignal
-  /** The second Ctrl-C: immediately kills the processes that were started here. */
+  /** Aborts on the second Ctrl-C, which immediately kills the node processes that this run started. */
   readonly killed: AbortSignal
   /** A user's token for the tested cluster. It is never recorded. */
   readonly token?: string | undefined
@@ -125,14 +125,16 @@ async function load(
   const events: HistoryEvent[] = []
   const judge = async (): Promise<CheckResult> => {
     await files.close()
-    // A Ctrl-C during the load starts the check, and a Ctrl-C during the check aborts it.
+    // A Ctrl-C during the check aborts it. If the first Ctrl-C already ended the load, the check must listen for the
+    // second one (`killed`).
     const signal = interrupted.aborted ? killed : interrupted
     return checkInThread(directory.at('history.jsonl'), plan.workload.name, signal)
   }
   try {
     const options = {
       workload: plan.workload,
-      // An existing cluster may have rows from earlier runs, even with the same seed.
+      // Include the current time in the key prefix, because an existing cluster may have rows from earlier runs, even
+      // with the same seed.
       prefix: `test/${plan.workload.name}/${Date.now().toString(36)}/`,
       workers: plan.workers,
       ratePerSecond: plan.ratePerSecond,
@@ -166,7 +168,10 @@ async function load(
   }
 }
 
-/** An incomplete run can show violations, but cannot be valid. */
+/**
+ * Checks the partial history of a run that `error` aborted. The verdict can be `invalid` or `unknown`, but never
+ * `valid`.
+ */
 async function brokenOff(
   error: unknown,
   events: readonly HistoryEvent[],

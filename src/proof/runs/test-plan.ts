@@ -53,7 +53,10 @@ export function replayCommand(plan: TestPlan): string {
 
 export const defaultName = (workload: Workload, engine: EngineName): string => `${workload.name}-${engine}`
 
-/** A short run needs short faults, so that each kind begins and ends within it. */
+/**
+ * The default time between faults, and the duration of each. It is reduced for a short run, so that each kind of fault
+ * can begin and end within the run.
+ */
 export const defaultFaultIntervalMs = (timeLimitMs: number): number =>
   Math.min(defaults.faultIntervalMs, timeLimitMs / INTERVALS_PER_RUN)
 

@@ -16,7 +16,10 @@ export interface CheckedRun {
   readonly finalFrom?: number | undefined
 }
 
-/** The recorded results of a run. A node that exited unexpectedly prevents a pass, whatever the clients saw. */
+/**
+ * Builds the results that are recorded for a run. If a node exited unexpectedly, a `valid` verdict becomes `unknown`,
+ * even though the clients' history is correct.
+ */
 export function testResults(judged: CheckedRun): TestResults {
   const { verdict, summary, result, events, surprises, isInterrupted, files, unfinished, finalFrom } = judged
   const spans = faultSpans(events)

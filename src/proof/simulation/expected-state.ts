@@ -11,10 +11,16 @@ import { concatBytes, equalBytes, text, utf8 } from '../../foundation/bytes.ts'
 import type { LeaseId } from '../../foundation/ids.ts'
 import { numberedKey } from '../../ports/key-value/numbered-key.ts'
 
-/** A run does not wait for the expiry of rows that live this long, such as results and cancellation notices of jobs. */
+/**
+ * The simulation does not wait for rows to expire if their TTL is at least this long. Examples are the results and
+ * cancellation notices of jobs.
+ */
 const LONG_TTL_MS = 5 * 60_000
 
-/** The key as a string. Index entries are not UTF-8, and decoding them as such would give different keys the same string. */
+/**
+ * Converts a key to a string that is unique to it. Keys of index entries are not valid UTF-8, so their bytes are
+ * appended; otherwise different keys could decode to the same string.
+ */
 export function keyText(key: Uint8Array): string {
   const decoded = text(key)
   return decoded.includes('\ufffd') ? `${decoded} (${key.join(' ')})` : decoded
@@ -23,7 +29,7 @@ export function keyText(key: Uint8Array): string {
 export interface ExpectedRow {
   readonly version: number
   readonly value: string
-  /** The expiry time in log time, or `Infinity` if the row never expires. */
+  /** When the row expires, on the replicated clock that log entries carry; `Infinity` if it has no TTL. */
   readonly expiresAtMs: number
   readonly lease: LeaseId | undefined
 }
@@ -36,7 +42,10 @@ interface ExpectedLease {
 
 /** Callbacks for the lease and expiry events of an entry. */
 export interface StepEvents {
-  /** The lease has expired by log time. Called once per lease, and not for one that was ended explicitly. */
+  /**
+   * Called once when a lease passes its deadline on the replicated log's clock. Not called for a lease that was ended
+   * explicitly.
+   */
   leaseExpired(lease: LeaseId): void
   leaseEnded(lease: LeaseId): void
   leaseGranted(lease: LeaseId, command: Extract<Command, { kind: 'grant-lease' }>): void
@@ -58,7 +67,9 @@ export class ExpectedState {
   readonly rows = new Map<string, ExpectedRow>()
   readonly leases = new Map<LeaseId, ExpectedLease>()
   logTimeMs = 0
-  /** The last number of each sequence, which outlives the rows. */
+  /**
+   * The last number that each sequence has assigned to an appended row. It is kept even after those rows are deleted.
+   */
   readonly #counts = new Map<string, number>()
   readonly #expiredPerEntryMax: number
   readonly #events: StepEvents
@@ -67,8 +78,8 @@ export class ExpectedState {
   /** Expired leases that still have keys. */
   readonly #over = new Set<LeaseId>()
   /**
-   * The number of leases that recent entries removed. They may still count against the next entry's limit on
-   * expiries.
+   * The number of expired leases that this model dropped in recent log entries. The real state machine limits the
+   * expiries per entry, and these leases may still count against its limit in the next entry.
    */
   #carried = 0
 
@@ -109,8 +120,9 @@ export class ExpectedState {
   }
 
   /**
-   * The index change marks that a commit must add: one for each `changing` operation that writes to an indexed
-   * keyspace without maintaining its indexes (a foreign write). Workloads write no key that is too long for its mark.
+   * Returns the extra puts that a commit must make to mark rows for reindexing: one for each `changing` operation that
+   * writes to an indexed keyspace without maintaining its indexes. Overlong keys are not modelled, because workloads
+   * write no key that is too long for its mark.
    */
   #changeMarks(all: readonly CommandOperation[], changing: readonly CommandOperation[]): CommandOperation[] {
     return changing.flatMap(({ key }): CommandOperation[] => {
@@ -122,7 +134,10 @@ export class ExpectedState {
     })
   }
 
-  /** Checks a claim as the commit that moves the rows of its result. The conformance cases check which rows it chooses. */
+  /**
+   * Checks a `claim` command, which moves rows from source prefixes to target prefixes, by replaying it as the
+   * equivalent commit of deletes and puts. Whether it chose the right rows is left to the conformance tests.
+   */
   #claim(
     index: number,
     command: ClaimCommand,
@@ -325,7 +340,10 @@ export class ExpectedState {
   }
 }
 
-/** The operations that changed something according to the result. The changes are checked against them. */
+/**
+ * Filters a commit's operations down to those that changed a row: all puts, and the deletes of keys that existed. The
+ * reported changes must match these.
+ */
 function effective<Each extends CommandOperation>(
   operations: readonly Each[],
   { existed }: Extract<CommandResult, { kind: 'committed' }>,

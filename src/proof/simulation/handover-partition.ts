@@ -8,9 +8,9 @@ import type { Invariant } from './invariants/invariant.ts'
 const FOR_MS = { min: 200, max: 2_000 }
 
 /**
- * Partitions a leader from its peers just when its successor requests votes in a leadership transfer. Voters
- * grant those votes immediately, so a new leader exists long before the old one can notice, and anything that
- * the old one still serves locally is stale. It uses the invariant hooks, but never fails.
+ * Partitions a leader from its peers just when its successor requests votes in a leadership transfer. Voters grant
+ * those votes immediately, so a new leader exists long before the old one can notice, and anything that the old one
+ * still serves locally is stale. It implements `Invariant` only to observe events, and checks nothing.
  */
 export class HandoverPartition implements Invariant {
   readonly name = 'handover cut'
@@ -45,7 +45,8 @@ export class HandoverPartition implements Invariant {
     for (const other of this.#world.processes) {
       if (other.nodeId !== 0 && other !== leader) this.#world.network.cut(leader, other)
     }
-    // This also heals the partitions that the nemesis created, which is harmless because it keeps creating new ones.
+    // Heal the whole network later. That also ends the partitions that the fault injector created, which is harmless
+    // because it keeps creating new ones.
     this.#world.after(this.#random.between(FOR_MS.min, FOR_MS.max), () => this.#world.network.heal())
   }
 }

@@ -45,7 +45,7 @@ export class Hardware {
     const { alive } = this.#cluster
     const leaders = alive.filter(({ node }) => node?.groups[0]?.raft.role === 'leader')
     const node = random.pick(leaders.length > 0 && random.next() < 0.5 ? leaders : alive)
-    // The hang ends with the fault phase at the latest.
+    // Shorten the disk stall if necessary, so that it ends no later than the simulation's fault phase.
     const lengthMs = Math.min(random.between(forMs.min, forMs.max), this.#untilMs - this.#world.nowMs)
     this.counts.hangs++
     this.#world.diskFaultStruck()
@@ -86,8 +86,8 @@ export class Hardware {
 }
 
 /**
- * Flips a bit in a batch that is known to be synced because another follows it. Returns false if the log is
- * too short.
+ * Simulates bit rot by flipping one bit in the node's write-ahead log. It picks a batch that another batch follows,
+ * which proves that it was synced. Returns false if the log has no such batch.
  */
 function rotLog({ process: { disk } }: SimulatedNode, random: SeededRandom): boolean {
   const found: { readonly path: string; readonly at: number; readonly sizeBytes: number }[] = []
@@ -109,7 +109,8 @@ function rotLog({ process: { disk } }: SimulatedNode, random: SeededRandom): boo
       at = batch.endBytes
     }
   }
-  // Use only the newest segment, because older ones may be obsolete, and not its last batch.
+  // Use only the newest segment, because older ones may never be read again. Skip its last batch, which may not have
+  // been synced.
   const newest = found.filter(({ path }) => path === found.at(-1)!.path).slice(0, -1)
   if (newest.length === 0) return false
   const { path, at, sizeBytes } = random.pick(newest)

@@ -8,8 +8,8 @@ import type { Invariant } from './invariants/invariant.ts'
 const TIMEOUTS_MAX = 2.5
 
 /**
- * Delays vote responses until the candidate may have campaigned again, so that a vote from an earlier term
- * arrives in a later one. It uses the invariant hooks, but never fails.
+ * Delays vote responses until the candidate may have campaigned again, so that a vote from an earlier term arrives in a
+ * later one. It implements `Invariant` only to observe events, and checks nothing.
  */
 export class LateVotes implements Invariant {
   readonly name = 'late votes'
@@ -30,7 +30,7 @@ export class LateVotes implements Invariant {
 
   sent(node: NodeId, group: GroupId, message: Message): void {
     if (message.type !== 'vote-request' || message.preVote) return
-    // Decide once for all requests of a candidacy.
+    // A candidate sends one vote request to each peer. Decide only once per election whether to delay the responses.
     const candidacy = `${node}/${group}/${message.term}`
     if (candidacy === this.#candidacy) return
     this.#candidacy = candidacy

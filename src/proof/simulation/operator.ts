@@ -8,7 +8,10 @@ import type { Simulation } from '../../runtime/simulated/simulation.ts'
 import type { OperatorPlan } from './scenario.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 
-/** With fewer voters, one crash would stop the cluster, and the run would test nothing until the node returns. */
+/**
+ * The operator removes no healthy voter from a cluster of this size. With fewer voters, one crash would stop the
+ * cluster, and the run would test nothing until the node returns.
+ */
 const VOTERS_MIN = 3
 const SETTLE_EVERY_MS = 200
 /** An empty membership change, which exits joint consensus. */
@@ -35,7 +38,10 @@ export class Operator {
     world.after(untilMs, () => this.#settle())
   }
 
-  /** Every machine that kept its data is a voter, and no change is half done. */
+  /**
+   * Whether the membership is back to normal: exactly the nodes that kept their data are voters, and no joint-consensus
+   * change is in progress.
+   */
   get isSettled(): boolean {
     const membership = this.#leader()?.raft.membership
     return membership !== undefined && this.#missing(membership).length === 0 && !isJoint(membership)
@@ -67,12 +73,13 @@ export class Operator {
     if (leader === undefined) return
     const { membership } = leader.raft
     this.#propose(leader, this.#draw(membership, random))
-    // Sometimes propose a second change, which must wait for the first.
+    // Sometimes propose a second membership change immediately, to test that Raft allows only one at a time.
     if (random.next() < 0.3) this.#propose(leader, this.#draw(membership, random))
   }
 
   #draw(membership: Membership, random: SeededRandom): MembershipChange | undefined {
-    // Do not interfere with an automatic exit from joint consensus, which is part of the guarantee.
+    // In joint consensus, propose leaving it only if the leader does not leave automatically. Otherwise the automatic
+    // exit would go untested.
     if (isJoint(membership)) return membership.autoLeave ? undefined : LEAVE
     const { voters } = membership
     const alive = this.#cluster.alive.map(({ id }) => id)

@@ -42,16 +42,16 @@ export interface SeedReport {
   readonly verdict: 'valid' | 'invalid' | 'unknown'
   /** For an invalid seed: what broke, the last events, and how to reproduce it. */
   readonly failure: string | undefined
-  /** For an invalid seed: the name of what broke. */
+  /** For an invalid seed, the name of the violated invariant, or the message of the failed assertion. */
   readonly broken: string | undefined
   readonly traceHash: string
   readonly virtualMs: number
   readonly events: number
-  /** The number of calls that were made, and the number that got a response. */
+  /** The number of client calls that were made. `acknowledged` counts those that got a response. */
   readonly operations: number
   readonly acknowledged: number
   readonly faults: { readonly [Kind in keyof NemesisCounts]: number } & ClusterFaultCounts & ChurnCounts
-  /** How often each marked code path ran. Paths that never ran are omitted. */
+  /** How often each code path with a coverage mark ran. Paths that never ran are omitted. */
   readonly marks: Partial<Record<MarkName, number>>
 }
 
@@ -67,7 +67,10 @@ export type ClusterFaultCounts = {
 
 /** The time within which everything must work again after the faults end. */
 const LIVENESS_MS_MAX = 30_000
-/** The balancer makes one move at a time, and a snapshot in small chunks on a slow disk takes a minute. */
+/**
+ * Timeout for all partition splits and moves to finish after the faults end. It is long because the balancer makes one
+ * move at a time, and transferring a snapshot in small chunks to a slow disk can take a minute.
+ */
 const REST_MS_MAX = 600_000
 
 /**
@@ -110,7 +113,10 @@ export async function runWorkloadSeed(
   return step.value
 }
 
-/** A condition that a run waits for. The run is resumed with whether it held in time. */
+/**
+ * A condition that the run's generator yields in order to wait for it. The simulation advances until `until` holds or
+ * `withinMs` has passed, and resumes the generator with whether it held.
+ */
 interface Wait {
   readonly world: Simulation
   readonly until: () => boolean
@@ -265,7 +271,8 @@ function* live(
   }
   load.end()
   churn.end()
-  // An expired lease may not be removed until the next entry.
+  // Also wait until every node has removed all leases, because an expired lease may be removed only by a later log
+  // entry.
   const hasNoLeases = () => cluster.alive.every(({ node }) => node!.groups[0]!.stateMachine.leaseCount === 0)
   const isSame = () =>
     load.isOver && cluster.isConverged && operator.isSettled && churn.isOver && hasNoLeases()
@@ -281,7 +288,8 @@ function* live(
 function* comeToRest(world: Simulation, cluster: SimulatedCluster): Generator<Wait, void, boolean> {
   const untilMs = world.nowMs + REST_MS_MAX
   for (;;) {
-    // A table can still fail, which restarts its node.
+    // A node can be down even after the faults have ended, because simulated table failures continue, and each one
+    // restarts its node.
     const nodes = cluster.alive.flatMap(({ node }) => node ?? [])
     const unrest = nodes.length < cluster.alive.length ? 'a node is down' : pendingPartitionWork(nodes)
     if (unrest === undefined) return

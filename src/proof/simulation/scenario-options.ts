@@ -9,7 +9,10 @@ export interface ScenarioOptions {
   readonly workload?: string
 }
 
-/** The workload of `proof/operations`. It has its own driver, in which the operator's commands replace the faults. */
+/**
+ * The name of the workload in `proof/operations`. It has its own simulation driver, which runs administrative commands
+ * instead of injecting faults.
+ */
 export const OPERATIONS_WORKLOAD = 'operations'
 
 /** The kinds of fault that the option `without` can switch off. */
@@ -27,7 +30,7 @@ export const faultKinds = [
   'hang',
   'wipe',
   'rot',
-  // These are not faults, but can be switched off to narrow down a bug.
+  // Watches and leases are background load rather than faults, but can also be switched off to narrow down a bug.
   'watch',
   'lease',
 ] as const

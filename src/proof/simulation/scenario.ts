@@ -18,7 +18,10 @@ export interface Scenario {
   readonly nodeCount: number
   readonly clientCount: number
   readonly faultPhaseMs: number
-  /** The fault phase continues until this much has happened … */
+  /**
+   * The minimum numbers of operations and faults. The fault phase is extended until they are reached, up to
+   * `faultPhaseMsMax`.
+   */
   readonly atLeast: Minimum
   /** The upper limit to which the fault phase may be extended. */
   readonly faultPhaseMsMax: number
@@ -30,9 +33,15 @@ export interface Scenario {
   readonly raft: NonNullable<NodeOptions['raft']>
   readonly storage: NonNullable<NodeOptions['storage']>
   readonly tablesFail: boolean
-  /** See `ClusterPlan`: the nodes start as an earlier release, and every crash upgrades one. */
+  /**
+   * If set, the nodes start with this older protocol version, as an earlier release would, and each upgrades when it
+   * first restarts. See `ClusterPlan`.
+   */
   readonly firstProtocolVersion: number | undefined
-  /** Half of the clients stay with one node each, wherever the leader is. */
+  /**
+   * Whether half of the clients are pinned: each sends all its requests to one node, even if that node is not the
+   * leader.
+   */
   readonly hasPinnedClients: boolean
   readonly operator: OperatorPlan
   readonly hardware: HardwarePlan
@@ -44,7 +53,10 @@ export interface Scenario {
   readonly expiry: ExpiryPlan
 }
 
-/** How often an operator interferes; 0 for never. */
+/**
+ * How often the simulated operator transfers leadership and changes the membership. An interval of 0 disables the
+ * action.
+ */
 export interface OperatorPlan {
   readonly transferEveryMs: number
   readonly membershipEveryMs: number
@@ -56,9 +68,9 @@ export interface OperatorPlan {
 export interface HardwarePlan {
   readonly hangEveryMs: number
   readonly hangForMs: Span
-  /** A machine comes back with an empty disk. */
+  /** The time at which one machine is stopped, and restarted with an empty disk. */
   readonly wipeAtMs: number
-  /** A bit flips in the middle of a log. */
+  /** The time at which one bit is flipped in the synced part of one node's write-ahead log. */
   readonly rotAtMs: number
 }
 
@@ -69,10 +81,13 @@ export interface Minimum {
   readonly diskFaults: number
 }
 
-/** The minimum activity in each minute of the standard check. */
+/** The minimum numbers of operations and faults in a run whose fault phase lasts at least a minute. */
 export const standingMinimum: Minimum = { operations: 1_000, crashes: 3, partitions: 2, diskFaults: 1 }
 
-/** Longer than an idle session lives; log time must not follow. */
+/**
+ * The largest simulated jump of a wall clock. It exceeds the idle timeout of client sessions, so they would expire if
+ * the replicated log's clock wrongly followed the jump.
+ */
 const LEAP_MS_MAX = 2 * 60 * 60_000
 
 /**
@@ -96,10 +111,11 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
     eventful(swarmFaults(random, { disturbedMax: random.integer(1, 2) }), random),
     options.without ?? [],
   )
-  // With constant truncation, a node that is briefly away needs a snapshot.
+  // In some runs, compact the log constantly, so that even a node that is down only briefly needs a snapshot to catch
+  // up.
   const cutsAllTheTime = random.next() < 0.3
-  // A machine that lost its data can be replaced only if a majority remains, so smaller clusters guarantee
-  // nothing here.
+  // Wipe or corrupt a node only in clusters of three or more. Replacing that node needs a majority of the others, which
+  // a smaller cluster does not have.
   const mayLoseOne = options.nodeCount > 2
   const mishaps = drawMishaps(
     new SeededRandom(seed).fork('mishaps'),
@@ -140,25 +156,35 @@ export function drawScenario(seed: number, options: ScenarioOptions = scenarioDe
       new SeededRandom(seed).fork('upgrade').next() < 0.3 ? PROTOCOL_VERSION_MIN : undefined,
     tablesFail: !off.includes('disk'),
     ...drawChurn(new SeededRandom(seed).fork('churn'), off),
-    // No client may be pinned to a machine that will be lost.
+    // Pin clients to a node only if no node will lose its data, because a client pinned to that node would never get a
+    // response again.
     hasPinnedClients: mishaps.hardware.wipeAtMs + mishaps.hardware.rotAtMs === 0,
     ...mishaps,
   }
 }
 
-/** Simulated clients are slower than real ones, so half of the seeds lengthen the intervals to make a leader count as busy. */
+/**
+ * Draws the intervals with which a Raft leader batches under load. Simulated clients are slower than real ones and
+ * rarely trigger batching with the defaults, so half of the seeds use longer intervals.
+ */
 const drawBatching = (random: SeededRandom): Scenario['raft'] =>
   random.chance(0.5) ? {} : { hedgeIntervalMs: random.integer(5, 40), lingerMs: random.integer(2, 30) }
 
 /**
- * The smallest feed still holds the workload's largest entry, because an entry that is dropped immediately
- * cannot be checked.
+ * The smallest size limit that is drawn for the change feed. It must hold the workload's largest log entry, because
+ * changes that the feed drops immediately cannot be checked.
  */
 const FEED_BYTES_MIN = 8_192
-/** The workloads `flows` and `indexes` fill whole commits, with jobs and with index entries. */
+/**
+ * The smallest size limit of the change feed for the workloads `flows` and `indexes`. They need a larger feed because
+ * they fill whole commits, with jobs and with index entries.
+ */
 const FULL_COMMITS_FEED_BYTES_MIN = 49_152
 
-/** Often small enough to be reached, because log time does not jump with a clock and a run lasts only minutes. */
+/**
+ * Draws the state machine's limits: feed size, expiries per entry and session idle time. They are often small, because
+ * a run lasts only minutes and clock jumps do not advance the log's clock, so the defaults would never be reached.
+ */
 function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateMachineBounds {
   const bytesMin =
     workload === 'flows' || workload === 'indexes' ? FULL_COMMITS_FEED_BYTES_MIN : FEED_BYTES_MIN
@@ -174,7 +200,11 @@ function drawBounds(random: SeededRandom, { workload }: ScenarioOptions): StateM
   }
 }
 
-/** All values are drawn even if their fault is switched off, so that the others stay the same. */
+/**
+ * Draws the operator's actions, the hardware faults, and the probabilities of targeted crashes and delayed votes.
+ * Random numbers are consumed even for faults that are switched off, so that switching one off does not change the
+ * others.
+ */
 function drawMishaps(
   random: SeededRandom,
   faultPhaseMs: number,
@@ -202,7 +232,10 @@ function drawMishaps(
   }
 }
 
-/** There is no minimum for a fault that is switched off, or for a run shorter than a minute. */
+/**
+ * The minimum numbers of operations and faults that a run must reach. They are 0 for a fault that is switched off, and
+ * for a run shorter than a minute.
+ */
 function minimum({ faultPhaseMs }: ScenarioOptions, isOff: (kind: FaultKind) => boolean): Minimum {
   if (faultPhaseMs < 60_000) return { operations: 0, crashes: 0, partitions: 0, diskFaults: 0 }
   const { operations, crashes, partitions, diskFaults } = standingMinimum
@@ -215,8 +248,8 @@ function minimum({ faultPhaseMs }: ScenarioOptions, isOff: (kind: FaultKind) => 
 }
 
 /**
- * Ensures crashes, partitions and disk faults in every minute, and occasionally a clock jump past every
- * expiry.
+ * Adjusts a fault plan so that it always has crashes, partitions and disk stalls. Some plans also get clock jumps that
+ * are longer than any expiry time.
  */
 function eventful(plan: FaultPlan, random: SeededRandom): FaultPlan {
   const leaps = random.next() < 0.3
@@ -268,7 +301,7 @@ function without(plan: FaultPlan, kinds: readonly FaultKind[]): FaultPlan {
       case 'rot':
       case 'watch':
       case 'lease':
-        // These are not part of the world's fault plan; see `drawMishaps`.
+        // These kinds are not part of a `FaultPlan`. `drawMishaps` and `drawChurn` switch them off.
         break
     }
   }

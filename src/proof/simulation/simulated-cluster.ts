@@ -20,9 +20,12 @@ export interface SimulatedNode {
   readonly tables: DurableTables
   /** Set while the node is up and recovered. */
   node: EmbeddedNode | undefined
-  /** Whether it starts empty and receives all state from the cluster. Otherwise it starts like a founder. */
+  /**
+   * Whether the node starts empty and receives all state from the cluster. Otherwise it initializes its own state, as
+   * the cluster's initial members do.
+   */
   readonly joins: boolean
-  /** Whether it has opened its directory. From then on, an empty directory means data loss. */
+  /** Whether the node has ever opened its data directory. From then on, an empty directory means data loss. */
   hasOpened: boolean
   /** Whether the node's disk was wiped or damaged. Such a node must not start, and no longer belongs to the cluster. */
   lostItsData: boolean
@@ -34,14 +37,18 @@ export interface SimulatedNode {
 /** The configuration of a cluster, from a `Scenario` or from a single test. */
 export interface ClusterPlan extends Pick<Scenario, 'nodeCount' | 'raft' | 'storage'> {
   readonly groupCount?: number
-  /** For a second cluster in the same simulation: the ids of its nodes begin after this one. */
+  /**
+   * An offset for node ids, which start at this number plus one. It lets a second cluster run in the same simulation.
+   */
   readonly idsAfter?: number
-  /** The table faults. By default they are drawn for each incarnation. */
+  /**
+   * The delays and failures of the nodes' table storage. By default they are chosen at random each time a node starts.
+   */
   readonly tableFaults?: TableFaults
   /** Whether drawn table faults may include write failures (default true). */
   readonly tablesFail?: boolean
   /**
-   * The protocol version of the founders' first incarnation, which simulates an earlier release. A restart
+   * The protocol version that the initial members run at their first start, to simulate an earlier release. A restart
    * upgrades the node.
    */
   readonly firstProtocolVersion?: number | undefined
@@ -55,7 +62,10 @@ export class SimulatedCluster {
   readonly #plan: ClusterPlan
   readonly #invariants: readonly Invariant[]
   readonly #nodes: SimulatedNode[] = []
-  /** Nodes that a membership has ever excluded. The protocol version may be raised without waiting for them. */
+  /**
+   * Nodes that were missing from the membership at some point. The cluster may have raised its protocol version without
+   * waiting for them to upgrade.
+   */
   readonly #leftOut = new Set<NodeId>()
 
   constructor(world: Simulation, plan: ClusterPlan, invariants: readonly Invariant[]) {
@@ -84,9 +94,9 @@ export class SimulatedCluster {
   }
 
   /**
-   * Starts another node, which knows only the founders and waits for a leader to add it. A node that starts
-   * like a founder can become a voter immediately. An `empty` one must first learn the membership, as a
-   * learner.
+   * Starts another node, which knows only the initial members and waits for a leader to add it. By default it
+   * initializes its state as they did, and can become a voter immediately. An `empty` node has no state, and must first
+   * learn the membership as a learner.
    */
   join(options: { readonly empty?: boolean } = {}): SimulatedNode {
     const node = this.#addNode(options.empty ?? false)
@@ -168,7 +178,7 @@ export class SimulatedCluster {
 
   #refused(simulated: SimulatedNode, error: DureError, runtime: Runtime): void {
     if (error.cause instanceof BrokenInvariant) throw error.cause
-    // A disk that fails while it is being read stops the node like one that fails later.
+    // A disk error during startup aborts the node, just as one at run time does.
     if (error.cause instanceof DiskError) runtime.abort(error)
     if (simulated.lostItsData && (error.code === 'forgotten' || error.code === 'corrupt')) {
       // Simulates an operator replacing the machine with a new one that has a new id.
@@ -189,7 +199,8 @@ export class SimulatedCluster {
     if (reason instanceof DiskError || reason.cause instanceof DiskError) return
     if (simulated !== undefined && reason instanceof DureError) {
       if (simulated.lostItsData && reason.code === 'corrupt') return
-      // It restarts upgraded, as its error message advises.
+      // This abort is expected: the cluster raised its protocol version while this outdated node was not a member. The
+      // node restarts upgraded, as its error message advises.
       if (reason.code === 'data-directory' && this.#isOld(simulated) && this.#leftOut.has(simulated.id))
         return
     }
@@ -244,7 +255,8 @@ export class SimulatedCluster {
         },
       }),
       hosted: (group) => {
-        // With partitions, any node may resolve transactions, and that code uses promises.
+        // Once a partition exists, any node may resolve cross-partition transactions. That code uses promises, so the
+        // simulator must run microtasks for all nodes.
         for (const { process } of this.#nodes) process.usesPromises = true
         this.#reloaded(node, group)
       },

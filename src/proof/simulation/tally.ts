@@ -1,7 +1,7 @@
 import { type MarkName, markNames, rareMarks } from '../../foundation/marks.ts'
 import type { SeedReport } from './run-seed.ts'
 
-/** With this many seeds, even rare paths must have been reached. */
+/** From this many seeds on, rare code paths that no seed reached are reported as unreached too. */
 const MANY_SEEDS = 200
 
 export const noFaultCounts: SeedReport['faults'] = {
@@ -34,11 +34,11 @@ export interface Tally {
   readonly acknowledged: number
   readonly faults: SeedReport['faults']
   readonly marks: Readonly<Record<MarkName, number>>
-  /** The marked code paths that no seed reached. Rare paths are listed only after many seeds. */
+  /** The code paths with a coverage mark that no seed reached. Rare paths are listed only after `MANY_SEEDS` seeds. */
   readonly unreached: readonly MarkName[]
 }
 
-/** Adds seeds up as they end. */
+/** Accumulates the reports of finished seeds into a `Tally`. */
 export class TallyKeeper {
   #seeds = 0
   #valid = 0

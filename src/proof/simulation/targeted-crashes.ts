@@ -6,15 +6,15 @@ import type { Invariant } from './invariants/invariant.ts'
 import { PerReplica } from './invariants/per-replica.ts'
 
 /**
- * The maximum delay of a crash. It is short enough to interrupt what the event started, such as persisting a vote or
- * the first entries of a term.
+ * The maximum delay between a critical event and the crash that it triggers. It is short enough to interrupt what the
+ * event started, such as persisting a vote or the first entries of a term.
  */
 const WITHIN_MS = 20
 const DOWN_MS_MAX = 400
 
 /**
- * Crashes a node at a critical moment: just after it has voted, won an election or truncated its log. Random
- * crashes rarely hit these. It uses the invariant hooks, but never fails.
+ * Crashes a node at a critical moment: just after it has voted, won an election or truncated its log. Random crashes
+ * rarely hit these. It implements `Invariant` only to observe events, and checks nothing.
  */
 export class TargetedCrashes implements Invariant {
   readonly name = 'ambush'

@@ -2,11 +2,17 @@ import { Worker } from 'node:worker_threads'
 import { DureError } from '../../foundation/errors.ts'
 import type { CheckResult } from '../verify/verdict/verdict.ts'
 
-/** The memory of a history per byte of its text, and Node's own overhead. */
+/**
+ * The estimated heap that a parsed history needs per byte of its text. With `OWN_BYTES`, Node's own overhead, it sizes
+ * the worker's heap limit.
+ */
 const BYTES_PER_TEXT_BYTE = 24
 const OWN_BYTES = 256 << 20
 const MIB = 1 << 20
-/** The time after the deadline in which a checker may still build its witness. */
+/**
+ * How long a worker may run past its deadline before it is terminated, so that a checker can still build its
+ * counterexample.
+ */
 const GRACE_MS = 10_000
 
 export interface ThreadRequest {
@@ -18,7 +24,10 @@ export interface ThreadRequest {
   readonly limits: { readonly memoryBytes: number; readonly deadlineMs: number }
   /** The size of the history as text. */
   readonly textBytes: number
-  /** Builds the result if the thread exceeds its memory or time. */
+  /**
+   * Called if the thread exceeds its memory or time limit. Converts the `unknown` check result to the response that the
+   * caller expects.
+   */
   readonly spent: (result: CheckResult, what: 'time' | 'memory') => unknown
   readonly graceMs?: number
 }

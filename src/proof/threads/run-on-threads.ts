@@ -5,7 +5,7 @@ export interface ThreadsOptions<Job, Answer> {
   readonly threads: number
   /** Returns the next job, or undefined if there is none now. It is called again after each result. */
   readonly next: () => Job | undefined
-  /** Return false to stop, which abandons the jobs in flight on other threads. */
+  /** Called with each job's result. Return false to stop, which abandons the jobs in flight on other threads. */
   readonly onAnswer: (answer: Answer) => boolean
   /** Handed to each thread as it starts, as `workerData`. */
   readonly data?: unknown

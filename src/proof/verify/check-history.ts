@@ -53,8 +53,9 @@ export function runNamedCheck(history: RecordedHistory, check: NamedCheck, budge
 }
 
 /**
- * Without a claimed level, checks the strongest one and reports the weakest that is violated. If no level was
- * claimed or the result is undecided, it also reports a level that holds.
+ * Checks a history against the isolation level `consistency`. If none is given, tries the levels from weakest to
+ * strongest, and reports the first that does not hold. If no level was given or the result is undecided, the summary
+ * also names a level that does hold, if one is known.
  */
 export function checkLevel(
   history: RecordedHistory | IsolationHistory,

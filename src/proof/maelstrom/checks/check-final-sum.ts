@@ -15,8 +15,8 @@ export interface FinalSumResult extends CheckResult {
 }
 
 /**
- * Checks that every final read of a counter is the sum of all acknowledged additions and any subset of the
- * unknown ones.
+ * Checks that every final read of a counter is the sum of all acknowledged additions and any subset of the additions
+ * whose outcome is unknown.
  *
  * ```ts
  * checkFinalSum(history, { finalFrom: 812 }).statistics.acceptable // [[40, 43], [45, 45]]
@@ -65,7 +65,10 @@ export function checkFinalSum(
 
 type Range = readonly [least: number, greatest: number]
 
-/** The sums of all subsets of the unknown additions. */
+/**
+ * The values that the counter may have: `certain` (the sum of the acknowledged additions) plus any subset of `open`
+ * (the additions whose outcome is unknown).
+ */
 function sumsOf(certain: number, open: readonly number[]): readonly Range[] {
   let ranges: readonly Range[] = [[certain, certain]]
   for (const delta of open) {

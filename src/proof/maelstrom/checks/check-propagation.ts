@@ -8,8 +8,8 @@ import type { CheckResult } from '../../verify/verdict/verdict.ts'
 import type { PlanCheckOptions } from '../workloads/maelstrom-workload.ts'
 
 /**
- * Checks that every added element stays, and is in the last read of every node. A set check over all reads
- * verifies only the first, and would pass if one node never received an element.
+ * Checks that no element added to the set is lost, and that every element is in the final read of every node.
+ * `checkSetFull` alone checks only for lost elements, and would pass if one node never received an element.
  */
 export function checkPropagation(
   history: RecordedHistory,
@@ -62,8 +62,8 @@ export function checkPropagation(
 }
 
 /**
- * Removes the `lost-element` anomalies, because an element that was missing while it was still propagating is not
- * lost.
+ * Removes the `lost-element` anomalies from a run without a successful final read. In such a run, a missing element may
+ * still have been propagating between nodes, so it does not count as lost.
  */
 function withoutLost(followed: CheckResult): CheckResult {
   const anomalies = followed.anomalies.filter(({ name }) => name !== 'lost-element')

@@ -9,7 +9,7 @@ export interface Rpc<Reply> {
   readonly reply: z.ZodType<Reply>
 }
 
-/** The node returned an error or timed out. */
+/** Thrown when a node responds to a request with an error, or does not respond in time. */
 export class RpcError extends Error {
   override readonly name = 'RpcError'
   readonly code: string
@@ -22,7 +22,7 @@ export class RpcError extends Error {
   }
 }
 
-/** The node's response does not match the request. */
+/** Thrown when a node's response does not match the response schema of the request. */
 export class MalformedReply extends Error {
   override readonly name = 'MalformedReply'
   /** The responding node, which differs from the requested one if the request was forwarded. */

@@ -6,7 +6,10 @@ import { drawLatencyMs, type LatencyDistribution } from './latency.ts'
 import { MessageCounter, type MessageStatistics } from './message-statistics.ts'
 
 export interface MessageNetworkOptions {
-  /** The latency between nodes and to services. Clients have none. */
+  /**
+   * The mean latency of messages between nodes, and between nodes and services. Messages from or to clients are not
+   * delayed.
+   */
   readonly latencyMs: number
   readonly distribution: LatencyDistribution
   readonly random: Random
@@ -59,7 +62,7 @@ export class MessageNetwork {
     if (this.#members.delete(name)) this.#gone.add(name)
   }
 
-  /** Replaces any previous cuts. */
+  /** Partitions the network: each cut drops the messages from one node to another. Replaces any previous cuts. */
   cut(cuts: readonly Cut[]): void {
     const deaf = new Map<string, Set<string>>()
     for (const { from, to } of cuts) {
@@ -74,12 +77,12 @@ export class MessageNetwork {
     this.#disturbance = disturbance ?? {}
   }
 
-  /** True for a client, even after it has hung up. */
+  /** Whether `name` is a client, including one that has disconnected. */
   isClient(name: string): boolean {
     return this.#gone.has(name) || this.#members.get(name)?.kind === 'client'
   }
 
-  /** True when there is or was a member of that name. */
+  /** Whether a node, client or service of that name is attached to the network, or was attached earlier. */
   knows(name: string): boolean {
     return this.#gone.has(name) || this.#members.has(name)
   }

@@ -10,7 +10,7 @@ export interface MessageStatistics {
   readonly servers: MessageCounts
 }
 
-/** Counts messages as they pass. */
+/** Counts sent and received messages, separately for client traffic and for traffic between nodes and services. */
 export class MessageCounter {
   readonly #clients = { sent: 0, received: 0 }
   readonly #servers = { sent: 0, received: 0 }

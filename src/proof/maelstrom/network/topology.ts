@@ -6,12 +6,14 @@ export type Topology = Readonly<Record<string, readonly string[]>>
 export const topologyNames = ['grid', 'line', 'total', 'tree', 'tree2', 'tree3', 'tree4'] as const
 
 /**
+ * Builds the neighbour lists of the named topology.
+ *
  * ```ts
  * topologyOf('line', ['n1', 'n2', 'n3']) // { n1: ['n2'], n2: ['n1', 'n3'], n3: ['n2'] }
  * ```
  *
- * `grid`: a square with as few rows as columns, its last row not full. `tree3`: at most three children each; `tree` is
- * `tree2`. Any number of children goes.
+ * `grid` arranges the nodes in a square, whose last row may be incomplete. `treeN` is a tree with at most N children
+ * per node, for N from 1 to 99; `tree` means `tree2`.
  */
 export function topologyOf(name: string, nodes: readonly string[]): Topology {
   if (name === 'grid') return links(nodes, gridLinks(nodes.length))

@@ -20,8 +20,8 @@ export interface DureNodeOptions {
 }
 
 /**
- * A member of a cluster of Dure that speaks Maelstrom's protocol: consensus between the nodes, and the workloads lin-kv,
- * txn-list-append and txn-rw-register for clients, at every node.
+ * A Dure node that communicates over Maelstrom's protocol. It runs consensus with its peers, and serves client requests
+ * of the workloads lin-kv, txn-list-append and txn-rw-register.
  *
  * ```ts
  * const node = new DureNode({ runtime, openTables, write: (line) => process.stdout.write(`${line}\n`), onFailure })
@@ -47,7 +47,7 @@ export class DureNode {
     if (message.body.in_reply_to === undefined) void this.#serve(message)
   }
 
-  /** Hands leadership over and closes its files. */
+  /** Shuts the node down: transfers leadership if it is the leader, closes its files, and then calls `done`. */
   close(done: () => void): void {
     if (this.#node === undefined) done()
     else this.#node.close(done)
@@ -70,7 +70,8 @@ export class DureNode {
         clusterId: `maelstrom-${nodes.length}`,
         nodeId: nodeId(nodes.indexOf(this.#self) + 1),
         members: nodes.map((name, i) => ({ node: nodeId(i + 1), address: name })),
-        // The launcher either keeps the directory across restarts, or starts a new cluster.
+        // Initializing an empty data directory is safe here: the launcher keeps a node's directory across restarts, so
+        // an empty one always means a new cluster.
         initialize: true,
         foundsCluster: true,
         openTables,

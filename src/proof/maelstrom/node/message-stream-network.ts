@@ -3,15 +3,17 @@ import type { Body } from '../protocol/message.ts'
 
 export interface MessageStreamOptions {
   readonly self: string
-  /** All nodes, in the order of the `init` message. The first is member 1. */
+  /**
+   * The names of all nodes, in the order of the `init` message. A node's Dure id is its 1-based position in this list.
+   */
   readonly nodes: readonly string[]
   /** The node's incarnation number, which increases with every start. */
   readonly life: number
-  /** Returns false if the output buffer is full. */
+  /** Sends a message body to the node `dest`. Returns false if the output buffer is full. */
   readonly send: (dest: string, body: Body) => boolean
 }
 
-/** The type of the messages between our nodes. */
+/** The `type` in the body of Maelstrom messages that carry traffic between Dure nodes. */
 const PEER_MESSAGE = 'dure'
 
 /**
@@ -38,7 +40,7 @@ export class MessageStreamNetwork implements Network {
     for (const node of options.nodes) if (node !== options.self) this.#greet(node)
   }
 
-  /** A message of type `dure` that another node sent. */
+  /** Handles a message of type `dure` from the peer `src`. */
   receive(src: string, body: Body): void {
     const from = this.#ids.get(src)
     const { from_life: fromLife, to_life: toLife, bytes } = body

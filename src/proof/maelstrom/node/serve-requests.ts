@@ -6,7 +6,7 @@ import { type Row, Rows, type RowValue } from '../../workloads/rows.ts'
 import type { Body } from '../protocol/message.ts'
 import { keyValueStep, refuse } from '../services/key-value-request.ts'
 
-/** The request timeout. Clients have stopped waiting by then. */
+/** Timeout for the store calls that serve a request. Maelstrom's clients have stopped waiting by then. */
 const REQUEST_TIMEOUT_MS = 5_000
 /** The maximum attempts of a transaction that has conflicts. */
 const ATTEMPTS_MAX = 5
@@ -42,7 +42,10 @@ export async function serveRequest(store: KeyValueStore, runtime: Runtime, body:
   }
 }
 
-/** The store performs the comparison atomically with the write. */
+/**
+ * Serves a `read`, `write` or `cas` of one key. A `cas` writes only if the key still has the version that was read, and
+ * retries otherwise, which makes it atomic.
+ */
 async function serveKey(rows: Rows, body: Body): Promise<Body> {
   const name = nameOf(body.key)
   if (body.type === 'write') {
@@ -88,7 +91,10 @@ async function serveTransaction(rows: Rows, body: Body): Promise<Body> {
 
 const nameOf = (key: unknown): string => `key/${structuralKey(key)}`
 
-/** Values are stored as JSON strings, because a null row means an absent key. */
+/**
+ * Encodes a value as a JSON string for storage. A plain `null` could not be stored, because a null row means that the
+ * key is absent.
+ */
 const packed = (value: unknown): RowValue => JSON.stringify(value ?? null)
 const unpacked = (row: RowValue): { readonly value: unknown } | undefined =>
   row === null ? undefined : { value: JSON.parse(row as string) }

@@ -9,7 +9,7 @@ export interface ProtocolError {
 
 /**
  * The protocol's error codes. Codes from 1000 on are program-specific. Those and all other unlisted codes are
- * indefinite.
+ * indefinite: the request may or may not have taken effect.
  *
  * ```ts
  * errorOf(22) // { code: 22, name: 'precondition-failed', isDefinite: true, … }

@@ -13,17 +13,23 @@ export interface Message {
   readonly body: Body
 }
 
-/** Between nodes, a body may hold anything. For clients and services, `type` identifies it. */
+/**
+ * The body of a Maelstrom message. Messages from or to clients and services have a `type` that names the request or
+ * response. Between nodes, a body may hold anything.
+ */
 export interface Body {
   readonly type?: unknown
   /** The message's id, unique per sender. Its presence requests a reply. */
   readonly msg_id?: unknown
-  /** The `msg_id` that this answers. */
+  /** In a response, the `msg_id` of the request that it responds to. */
   readonly in_reply_to?: unknown
   readonly [name: string]: unknown
 }
 
-/** The names that a message may have as its source: a node may pass on a message with the `src` that it came with. */
+/**
+ * Looks up the names on the network, to validate the `src` of a message. `src` need not be the node that wrote the
+ * message, because a node may forward a message with its original `src`.
+ */
 export interface Senders {
   knows(name: string): boolean
   isClient(name: string): boolean

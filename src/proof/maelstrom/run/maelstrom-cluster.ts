@@ -35,7 +35,10 @@ export interface NodeProblem {
   readonly details: string
 }
 
-/** Programs start slowly on a busy machine. */
+/**
+ * How long a node may take to respond to `init` and other setup messages. It is long because programs start slowly on a
+ * busy machine.
+ */
 const INIT_TIMEOUT_MS = 20_000
 
 const initRpc = rpc('init', {})
@@ -78,7 +81,7 @@ export class MaelstromCluster implements ClusterUnderTest {
     await Promise.all(lives.map(({ launched }) => launched.stop()))
   }
 
-  // The nemesis interface.
+  // The methods that the nemesis (the fault injector) calls.
 
   async leader(): Promise<undefined> {
     return undefined
@@ -138,7 +141,8 @@ export class MaelstromCluster implements ClusterUnderTest {
   #deliver(node: string, message: Message): void {
     const life = this.#running.get(node)
     if (life === undefined) return
-    // The first message of the greeter is `init`.
+    // The first message that the setup client (`#greeter`) sends to a node is `init`, so the node enters the phase
+    // `told`.
     if (life.phase === 'started' && message.src === this.#greeter.name) life.phase = 'told'
     if (this.#reaches(message.src, life)) life.launched.write(JSON.stringify(message))
   }
@@ -194,8 +198,11 @@ export class MaelstromCluster implements ClusterUnderTest {
 interface Life {
   readonly launched: LaunchedNode
   /**
-   * `started`: no message reaches it yet. `told`: it was sent `init`, and nodes and services reach it,
-   * because it may need them to respond. `ready`: it has responded, and clients reach it too.
+   * The startup phase, which decides whose messages are delivered to the node.
+   *
+   * - `started`: the node has not been sent `init` yet, and receives no messages.
+   * - `told`: it was sent `init`. Nodes and services can reach it, because it may need them to respond to `init`.
+   * - `ready`: it has responded to `init`, and clients can reach it too.
    */
   phase: 'started' | 'told' | 'ready'
 }

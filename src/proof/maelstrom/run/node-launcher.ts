@@ -8,10 +8,10 @@ export interface NodeLauncher {
 }
 
 export interface NodeEvents {
-  /** The node wrote a line to standard output. The line terminator is removed. */
+  /** Called for each line that the node writes to standard output, without the line terminator. */
   line(text: string): void
   /**
-   * The node exited, for any reason. `how` is `with exit code 1` or `by SIGKILL`, and `lastWords` is the end
+   * Called when the node exits, for any reason. `how` is `with exit code 1` or `by SIGKILL`, and `lastWords` is the end
    * of its stderr.
    */
   ended(how: string, lastWords: string): void

@@ -6,7 +6,10 @@ import { maelstromWorkloads } from '../workloads/catalogue.ts'
 import type { NodeProblem } from './maelstrom-cluster.ts'
 import { availabilityOf, verdictOf } from './verdict.ts'
 
-/** Checks a recorded Maelstrom test again, and returns the minimum number of calls that the check needs. */
+/**
+ * Checks the history of a recorded Maelstrom test again. Returns the check result, and in `atLeast` the minimum number
+ * of acknowledged calls per function for a conclusive verdict.
+ */
 export function recheckPrograms(
   { workload: { name }, nodes, maelstrom }: TestSetup,
   history: RecordedHistory,
@@ -16,7 +19,8 @@ export function recheckPrograms(
   if (workload === undefined)
     throw new DureError('invalid', `the recorded run has the unknown workload ${name}`)
   const { consistencyModels = ['strict-serializable'], availability } = maelstrom ?? {}
-  // The other options shape only the load, not the check.
+  // The plan is created only for its `check`. `workers`, `topology` and `crashClients` affect only the generated load,
+  // so placeholder values are enough.
   const plan = workload.plan({
     nodes,
     workers: nodes.length,

@@ -45,7 +45,10 @@ export interface MaelstromTestOptions
   readonly faults?:
     | { readonly kinds: readonly FaultKind[]; readonly everyMs: number; readonly forMs: number }
     | undefined
-  /** The quiet period before the final reads, if there are any. */
+  /**
+   * How long to wait between the end of the load and the final reads, so that the nodes can converge. Unused if the
+   * workload has no final reads.
+   */
   readonly settleMs: number
   readonly seed: number
   readonly budget?: Budget | undefined
@@ -77,9 +80,15 @@ export interface MaelstromRun {
   readonly availability: Availability
   /** The number of injected faults, by kind. */
   readonly faults: ReadonlyMap<FaultKind, number>
-  /** Index of the first event of the final reads; undefined when there were none. */
+  /**
+   * The history index of the first event of the final reads, which read the state after the load has ended. Undefined
+   * if there were none.
+   */
   readonly finalFrom: number | undefined
-  /** Why the final state is unknown; undefined if the final reads completed. */
+  /**
+   * If the reads at the end of the run did not complete, a sentence that explains which state is unknown. Otherwise
+   * undefined.
+   */
   readonly unfinished: string | undefined
 }
 
@@ -187,7 +196,7 @@ class Problems {
     return this.#over.signal
   }
 
-  /** Resolves if the test ends early. */
+  /** Resolves when the test ends early, because of a protocol violation or because the caller aborted it. */
   get ended(): Promise<void> {
     return new Promise((resolve) => {
       if (this.signal.aborted) resolve()
@@ -204,7 +213,7 @@ class Problems {
     this.#over.abort()
   }
 
-  /** Reports responses with the wrong shape as problems. */
+  /** Wraps `call` so that a malformed response is recorded as a protocol violation before its error is rethrown. */
   watching(call: NodeCall): NodeCall {
     return async (rpc, body) => {
       try {
@@ -249,7 +258,10 @@ function perCall(messages: MessageStatistics, count: number): MaelstromRun['mess
   return { all: messages.all.sent / count, servers: messages.servers.sent / count }
 }
 
-/** Uses a separate random stream, so that a seed's load and faults do not depend on other draws. */
+/**
+ * Returns `runtime` with its random generator replaced by `random`. With a separate generator, the load and faults of a
+ * seed do not depend on how many random numbers other components use.
+ */
 function drawingFrom(random: Random, runtime: Runtime): Runtime {
   return {
     random,

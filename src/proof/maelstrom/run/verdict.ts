@@ -11,11 +11,11 @@ export interface Availability {
 }
 
 /**
- * The verdict of a Maelstrom test: that of its check, unless a program violated the protocol or too few calls
- * were acknowledged.
+ * The verdict of a Maelstrom test: that of its check, unless a program violated the protocol or too few calls were
+ * acknowledged.
  *
  * ```ts
- * judge(plan.check(history, { finalFrom }), problems, availabilityOf(history, 0.99))
+ * verdictOf(plan.check(history, { finalFrom }), problems, availabilityOf(history, 0.99))
  * ```
  */
 export function verdictOf(
@@ -26,7 +26,10 @@ export function verdictOf(
   return problems.length > 0 ? protocolViolation(problems, result) : available(result, availability)
 }
 
-/** A protocol violation makes the result invalid, whatever the clients saw. */
+/**
+ * Marks `result` as invalid and adds the protocol violations to its anomalies. A violation fails the test even if the
+ * clients' history is correct.
+ */
 export function protocolViolation(problems: readonly NodeProblem[], result: CheckResult): CheckResult {
   const told = problems.map(({ kind, message, details }) => ({
     name: kind,
@@ -42,7 +45,7 @@ export function protocolViolation(problems: readonly NodeProblem[], result: Chec
   }
 }
 
-/** Too few acknowledged calls also make the result invalid. */
+/** Marks `result` as invalid if the fraction of acknowledged calls (`found`) is below the required one (`asked`). */
 function available(result: CheckResult, { found, asked }: Availability): CheckResult {
   if (asked === undefined || found >= asked) return result
   const summary = `${percent(found)} of the calls were acknowledged, and ${percent(asked)} are required.`
@@ -61,12 +64,15 @@ function summaryOf(problems: readonly NodeProblem[]): string {
   return `${first!.message}${more}`
 }
 
-/** Rounded down, so that 100 % means every call. */
+/** Formats a fraction as a percentage. It rounds down, so that 100 % means that every call was acknowledged. */
 const percent = (part: number): string => `${Math.floor(part * 1_000) / 10} %`
 
-/** `asked`: the fraction of calls that must be acknowledged; undefined for no requirement. */
+/**
+ * Computes the fraction of the calls in a history that were acknowledged. `asked` is the required fraction, or
+ * undefined if there is no requirement.
+ */
 export function availabilityOf({ events }: RecordedHistory, asked: number | undefined): Availability {
-  // A client crash is not a request.
+  // Exclude `crash` calls: they simulate a client crash, and send no request to a node.
   const { crash: _, ...calls } = callStatistics(events)
   const count = countOf(calls)
   const acknowledged = Object.values(calls).reduce((sum, call) => sum + call.acknowledged, 0)

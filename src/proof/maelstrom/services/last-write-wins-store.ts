@@ -7,8 +7,8 @@ import type { Service } from './service.ts'
 const REPLICAS = 5
 
 /**
- * `lww-kv`: replicas that respond independently and merge occasionally by last-write-wins. It is as
- * inconsistent as a convergent store can be.
+ * The `lww-kv` service: an eventually consistent store. Each request goes to a random replica, and replicas merge
+ * occasionally by last-write-wins. It is deliberately as inconsistent as a convergent store can be.
  */
 export class LastWriteWinsStore implements Service {
   readonly #random: Random
@@ -51,7 +51,10 @@ interface Row {
   readonly time: number
 }
 
-/** Ties are broken in the same way on every replica. */
+/**
+ * Whether `left` wins over `right` by last-write-wins. Equal timestamps are ordered by value, so that every replica
+ * picks the same winner.
+ */
 function isLater(left: Row, right: Row): boolean {
   return (
     left.time > right.time ||

@@ -4,7 +4,10 @@ import type { Body } from '../protocol/message.ts'
 import { type Found, keyOf, keyValueStep } from './key-value-request.ts'
 import type { Service } from './service.ts'
 
-/** A request may be served from any of this many most recent states. */
+/**
+ * Bounds staleness: a request may be served from any of this many most recent states of the store. Each write creates a
+ * new state.
+ */
 const STATES_MAX = 32
 
 /**
@@ -18,11 +21,14 @@ const STATES_MAX = 32
 export class SequentialStore implements Service {
   readonly #random: Random
   /**
-   * Each key's values with the write that made them, newest last. Values that no client can see any more are
-   * dropped.
+   * The recent values of each key, newest last, each with the sequence number of its write. Values that no client can
+   * read any more are dropped.
    */
   readonly #versions = new Map<string, Version[]>()
-  /** The last state that each client saw. */
+  /**
+   * For each client, the newest state of the store that it has seen, as a count of writes. It is never served an older
+   * state.
+   */
   readonly #seen = new Map<string, number>()
   #writes = 0
 

@@ -15,7 +15,8 @@ export type Program = (node: ProgramNode, isWrong: boolean) => void
 const RPC_TIMEOUT_MS = 800
 
 /**
- * A node that speaks the protocol, on any clock: in this thread in tests, and as a process of its own.
+ * A small framework for test programs that implement Maelstrom's protocol. Its timers and output are injected, so a
+ * program can run on simulated time in this thread, or as a separate process.
  *
  * ```ts
  * node.on('echo', ({ body }) => ({ type: 'echo_ok', echo: body.echo }))
@@ -42,7 +43,10 @@ export class ProgramNode {
     return this.ids.filter((node) => node !== this.id)
   }
 
-  /** The handler's return value is the response. A thrown error is sent with its own code, or as `crash`. */
+  /**
+   * Registers the handler for a request type. Its return value is sent as the response. A thrown `ProgramError` is sent
+   * with its own error code, and any other error with code 13 (`crash`).
+   */
   on(type: string, handler: (request: Message) => Body | undefined | Promise<Body>): void {
     this.#handlers.set(type, handler)
   }
@@ -58,7 +62,10 @@ export class ProgramNode {
     this.world.write(JSON.stringify({ src: this.id, dest, body }))
   }
 
-  /** Throws a `ProgramError` for an error response or a timeout. */
+  /**
+   * Sends a request to `dest` and resolves with the response body. Rejects with a `ProgramError` on an error response
+   * or a timeout.
+   */
   rpc(dest: string, body: Body): Promise<Body> {
     const id = this.#nextId++
     return new Promise((resolve, reject) => {

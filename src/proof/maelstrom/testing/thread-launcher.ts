@@ -63,7 +63,7 @@ class ThreadNode implements LaunchedNode {
   }
 
   write(line: string): void {
-    // Schedule it as the node's own event, so that a paused or dead node does not handle it.
+    // Deliver the line through the node's simulated event loop, so that a paused or crashed node does not handle it.
     this.#runtime!.soon(() => this.#receive(line))
   }
 

@@ -1,4 +1,7 @@
-/** Each workload's requests and required property, in the recommended learning order. It imports no workload. */
+/**
+ * A one-line description of each Maelstrom workload, in the recommended learning order. This file imports no workload,
+ * so the descriptions can be listed without loading them.
+ */
 export const workloadDescriptions = {
   echo: 'sends a string; the response must contain the same string',
   'unique-ids': 'requests ids; they must be unique across all nodes',

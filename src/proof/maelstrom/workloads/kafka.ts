@@ -24,7 +24,10 @@ const committedRpc = rpc(
 
 const KEYS = 4
 const MESSAGES_PER_KEY_MAX = 256
-/** Bounds the polling of a program that lost data. A slow program still returns new messages now and then. */
+/**
+ * The polls at the end of a run stop after this long without a new message. Otherwise they would never end for a
+ * program that lost data. A program that is only slow still returns new messages within this time.
+ */
 const WITHOUT_NEWS_MS_MAX = 10_000
 
 /** A Kafka-style log workload: acknowledged messages must persist in one order, and polls must return them without gaps. */
@@ -72,7 +75,10 @@ export const kafka: MaelstromWorkload = {
   },
 }
 
-/** Rotates the keys in use, as the transaction workloads do. */
+/**
+ * The keys of the logs that clients currently send to. A key is replaced by a new one after `messagesMax` messages, as
+ * in the transaction workloads.
+ */
 class LogKeys {
   readonly #inUse: string[]
   readonly #sent = new Map<string, number>()
@@ -85,7 +91,10 @@ class LogKeys {
     this.#inUse = Array.from({ length: count }, (_, key) => String(key))
   }
 
-  /** The next message for the key at this index. */
+  /**
+   * Returns the next `send` operation for the active key at index `place`, and replaces that key if it has reached its
+   * message limit.
+   */
   next(place: number): HistoryValue {
     const key = this.#inUse[place]!
     const message = (this.#sent.get(key) ?? 0) + 1
@@ -100,7 +109,10 @@ class LogKeys {
   }
 }
 
-/** A client must be assigned keys before it polls. */
+/**
+ * Wraps `load` so that each worker's first request is an `assign` of all keys, because a client can poll only the keys
+ * assigned to it.
+ */
 function startWithAssign(keys: LogKeys, load: Generator): Generator {
   const assigned = new Set<number>()
   return {
@@ -113,8 +125,9 @@ function startWithAssign(keys: LogKeys, load: Generator): Generator {
 }
 
 /**
- * Whether a final poll kept returning nothing for a while, which proves that unseen messages are missing. A
- * client that reached the end of every log has seen everything.
+ * Whether some client's polls at the end of the run kept returning no messages for at least half of
+ * `WITHOUT_NEWS_MS_MAX`. If so, messages that no poll returned count as lost. If a client instead reached the end of
+ * every log, there are no such messages.
  */
 function isPolledOut({ events }: RecordedHistory, finalFrom = Number.POSITIVE_INFINITY): boolean {
   /** For each process, the interval in which its last polls returned no messages. */
@@ -240,7 +253,10 @@ class LogClient implements WorkloadClient {
     return [['poll', historyValueOf(msgs)]]
   }
 
-  /** A failed commit does not undo the poll. The next client just starts earlier. */
+  /**
+   * Commits the offsets of the polled messages. An error response is ignored: the poll still counts, and the next
+   * client just resumes from an earlier offset.
+   */
   async #commit(offsets: Readonly<Record<string, number>>): Promise<void> {
     try {
       await this.#call(commitRpc, { offsets })
@@ -249,7 +265,10 @@ class LogClient implements WorkloadClient {
     }
   }
 
-  /** Keeps its offsets for retained keys, and uses the committed offsets for new ones. */
+  /**
+   * Sets the keys that this client polls. Keys that it already had keep their offsets, and new keys resume after their
+   * committed offsets. With `startsOver`, all keys start at offset 0.
+   */
   async #assign(keys: readonly string[]): Promise<void> {
     if (this.#options.startsOver) {
       this.#offsets = new Map(keys.map((key) => [key, 0]))

@@ -39,7 +39,7 @@ export const linKv: MaelstromWorkload = {
             try {
               return historyValueOf((await call(readRpc, { key })).value)
             } catch (error) {
-              // This is a normal response: the key is absent.
+              // Reading a key that was never written is not a failure, so record it as a successful read of `null`.
               if (error instanceof RpcError && error.code === 'key-does-not-exist') return null
               throw error
             }

@@ -9,7 +9,8 @@ import { type Rpc, RpcError } from '../client/rpc.ts'
 import type { Topology } from '../network/topology.ts'
 
 /**
- * A workload for programs that speak the protocol, with the check of their responses.
+ * A workload for programs that implement Maelstrom's protocol. It defines the requests to send, and how the responses
+ * are checked.
  *
  * ```ts
  * const plan = echo.plan({ nodes: ['n1', 'n2'], workers: 2, … })
@@ -29,9 +30,9 @@ export interface PlanOptions {
   readonly nodes: readonly string[]
   readonly workers: number
   readonly topology: Topology
-  /** The models that transactions must all satisfy. */
+  /** The consistency models that a history of transactions is checked against. It must satisfy all of them. */
   readonly consistencyModels: readonly ConsistencyModel[]
-  /** Keys in use at a time. */
+  /** The number of keys that the workload uses at any one time. */
   readonly keyCount?: number | undefined
   readonly transactionLengthMax?: number | undefined
   readonly writesPerKeyMax?: number | undefined
@@ -42,14 +43,17 @@ export interface PlanOptions {
 export interface MaelstromPlan {
   /** An endless generator of requests. */
   readonly load: Generator
-  /** Runs after all faults are repaired. */
+  /** Generates the reads of the final state, which run after the load has ended and all faults are repaired. */
   readonly finalReads?: Generator
   /** Sends a node its setup messages after every `init`. */
   greet?(call: NodeCall): Promise<unknown>
   /** The client of one worker, which talks to one node. */
   open(call: NodeCall, node: string, worker: number): WorkloadClient
   check(history: RecordedHistory, options: PlanCheckOptions): CheckResult
-  /** After the final reads: names the nodes that did not respond. */
+  /**
+   * Called after the final reads. Returns a sentence that explains which final state is unknown, such as that of nodes
+   * that did not respond, or undefined if the reads completed.
+   */
   unfinished?(): string | undefined
   /** The minimum number of acknowledged calls per function for a conclusive result. */
   readonly atLeast: Readonly<Record<string, number>>
@@ -57,17 +61,26 @@ export interface MaelstromPlan {
 
 export interface PlanCheckOptions {
   readonly budget?: Budget | undefined
-  /** Index of the first event of the final reads; undefined when there were none. */
+  /**
+   * The history index of the first event of the final reads, which read the state after the load has ended. Undefined
+   * if there were none.
+   */
   readonly finalFrom?: number | undefined
 }
 
-/** Asks the node that a client talks to. */
+/** Sends a request to the node that the client is bound to, and resolves with the response. */
 export type NodeCall = <Reply>(rpc: Rpc<Reply>, body: Readonly<Record<string, unknown>>) => Promise<Reply>
 
-/** The read-only functions, whose errors always count as definite failures. */
+/**
+ * The names of a workload's read-only operations. They have no effect, so any error in them is recorded as a definite
+ * failure, never as an unknown outcome.
+ */
 export type ReadFunctions = readonly string[]
 
-/** A stateless client. A protocol error ends a call with the outcome that the protocol defines. */
+/**
+ * Creates a stateless workload client from `invoke`. An `RpcError` is recorded as a failure if its error code is
+ * definite or the operation is in `reads`, and otherwise as an unknown outcome.
+ */
 export function client(
   reads: ReadFunctions,
   invoke: (request: Request) => Promise<HistoryValue>,

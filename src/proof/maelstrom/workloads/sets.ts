@@ -9,7 +9,10 @@ import { rpc } from './replies.ts'
 
 const list = z.array(z.any())
 const addRpc = rpc('add', {})
-/** Existing programs respond with either field name. */
+/**
+ * The `read` request of the g-set workload. The response may list the elements in `value` or in `elements`, because
+ * existing programs use both field names.
+ */
 const readElementsRpc = {
   type: 'read',
   expected: '{"type": "read_ok", "in_reply_to": …, "value": [element, …]}, or {"type": "error", "code": …}',

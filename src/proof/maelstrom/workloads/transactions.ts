@@ -16,8 +16,8 @@ import { rpc } from './replies.ts'
 type Step = readonly [f: string, key: unknown, value: unknown]
 
 /**
- * The response must repeat the transaction's steps, with the results of its reads. Otherwise the check would
- * judge a transaction that was never requested.
+ * Defines the `txn` request for the steps `asked`. The response must repeat those steps, with the results of the reads
+ * filled in. Otherwise the checker would judge a transaction that was never requested.
  */
 function txnRpc(asked: readonly Step[]) {
   const txn = z.array(z.tuple([z.string(), z.any(), z.any()])).superRefine((answered, context) => {
@@ -70,7 +70,10 @@ function plan(write: 'append' | 'w', options: PlanOptions): ReturnType<Maelstrom
   }
 }
 
-/** The worst result among the models. */
+/**
+ * Checks the history against each consistency model, and returns the worst result: `invalid` before `unknown` before
+ * `valid`.
+ */
 function checkEach(
   write: 'append' | 'w',
   consistencyModels: PlanOptions['consistencyModels'],
@@ -81,7 +84,7 @@ function checkEach(
     checkTransactions(history, {
       workload: write === 'append' ? 'list-append' : 'rw-register',
       consistency,
-      // This model implies that each key is linearizable, which the checker does not otherwise assume.
+      // Strict serializability implies that each key is linearizable, which the checker assumes only if told to.
       ...(write === 'w' && consistency === 'strict-serializable' ? { linearizableKeys: true } : {}),
       ...(budget === undefined ? {} : { budget }),
     }),

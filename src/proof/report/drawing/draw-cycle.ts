@@ -8,7 +8,7 @@ import { BOX_HEIGHT, BOX_WIDTH, type CycleLayout, layOutCycle } from './cycle-la
 
 /** The number of characters that fit into a box. */
 const STEPS_WIDTH = 30
-/** Longer cycles are described only in words. */
+/** The longest dependency cycle that is drawn as a graph, in edges. Longer cycles are described only in words. */
 export const CYCLE_EDGES_MAX = 10
 
 /**

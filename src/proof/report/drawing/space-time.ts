@@ -6,7 +6,10 @@ export interface DrawnOperation {
   /** Undefined if the operation never completed, or may take effect later. Its bar is then open-ended. */
   readonly end: number | undefined
   readonly outcome: 'ok' | 'failed' | 'unknown'
-  /** `blocked` cannot be ordered. `context` is valid and shows what preceded the conflict. */
+  /**
+   * How the operation relates to the anomaly. `part`: it is involved. `blocked`: it is the operation that cannot be
+   * linearized. `context`: it is valid, and is drawn to show what preceded the conflict.
+   */
   readonly role: 'part' | 'blocked' | 'context'
 }
 
@@ -30,7 +33,7 @@ export const TOP = 10
 const FOOT = 26
 /** The character width of the bars' monospace font. */
 export const CHARACTER_WIDTH = 6.9
-/** The minimum distance between consecutive events, which fits their numbers. */
+/** The minimum horizontal distance in pixels between consecutive events, which leaves room for their event numbers. */
 const GAP_MIN = 26
 const DIGIT_WIDTH = 7
 const BAR_PADDING = 20

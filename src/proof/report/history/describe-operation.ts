@@ -55,7 +55,7 @@ const TAIL = 3
 
 function brief(value: HistoryValue): string {
   if (isTransaction(value)) return value.map((step) => describeStep(step, brief)).join(' · ')
-  // The latest appends distinguish lists best.
+  // Show only the end of a long list, because appended lists share their beginning and differ in their last elements.
   if (Array.isArray(value) && value.length > TAIL + 1)
     return `[… ${value.slice(-TAIL).map(brief).join(', ')}]`
   return formatValue(value, { charactersMax: 120 })

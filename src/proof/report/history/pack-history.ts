@@ -16,19 +16,22 @@ import type { ReportOperation } from './report-operation.ts'
 export interface HistoryToPack {
   readonly operations: readonly ReportOperation[]
   readonly hasTimes: boolean
-  /** The origin of all times. */
+  /** The start time of the run. Times in the packed history are relative to it. */
   readonly startMs: number
   readonly faults: readonly FaultSpan[]
   readonly anomalies: readonly PackedAnomaly[]
 }
 
 /**
- * The total length of all strings, which are truncated further until they fit. The history file has them in
- * full.
+ * The maximum total length of the strings embedded in the report page. Each string is truncated to ever shorter lengths
+ * until the total fits. The history file has them in full.
  */
 const CHARACTERS_IN_ALL_MAX = 6_000_000
 const charactersMaxTried = [400, 120, 48, 20] as const
-/** The limit for operations that an anomaly names, which are worth reading in full. */
+/**
+ * The maximum length of a value in an operation that is part of an anomaly. It is higher than for other operations,
+ * because these values are worth reading in full.
+ */
 const ANOMALOUS_CHARACTERS_MAX = 4_000
 
 const outcomeCodes = { ok: OK, failed: FAILED, unknown: UNKNOWN } as const
@@ -98,7 +101,10 @@ function packWithin(
   }
 }
 
-/** Encodes the history as base64, so that it cannot close the HTML element that contains it. */
+/**
+ * Compresses the history and encodes it as base64, which cannot contain a tag that would close the enclosing HTML
+ * element.
+ */
 export function compressed(packed: PackedHistory): string {
   return Buffer.from(deflateRawSync(JSON.stringify(packed), { level: 4 })).toString('base64')
 }

@@ -13,10 +13,12 @@ export interface ReportOperation {
   readonly error: HistoryValue | undefined
   /** The `index` of the operation's call event. */
   readonly call: number
-  /** The `index` of the event that ended it, including an `info`; undefined if none did. */
+  /** The history index of the operation's completion event (`ok`, `fail` or `info`); undefined if it has none. */
   readonly end: number | undefined
   readonly callNs: number
-  /** For an operation that never ended, the last known time. */
+  /**
+   * The time of the completion event. For an operation that never completed, the time of the last event in the history.
+   */
   readonly endNs: number
 }
 

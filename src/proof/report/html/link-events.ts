@@ -1,10 +1,16 @@
 import { type Html, html } from './html.ts'
 
-/** `event 12`, `Operation 8`, `calls 3, 4 and 17`, `acknowledged at 32`: where checkers name events of a history. */
+/**
+ * Matches references to history events in a checker's explanation, such as `event 12`, `Operation 8`, `calls 3, 4 and
+ * 17` or `acknowledged at 32`.
+ */
 const mentions =
   /\b(?:(?:operation|event|call|transaction)s?|acknowledged at) \d+(?:(?:, (?:and )?| and )\d+\b)*/gi
 
-/** Links the events that a checker's text mentions. An end event links to its operation. */
+/**
+ * Turns the event numbers in a checker's explanation into links to their operations. `callOf` maps a call or completion
+ * event to its operation's call event.
+ */
 export function linkEvents(text: string, callOf: (event: number) => number | undefined): Html {
   const parts: (Html | string)[] = []
   let end = 0

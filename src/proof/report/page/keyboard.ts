@@ -47,7 +47,10 @@ function laneOf({ lanes, columns }: Run, row: number): number {
   return lanes.laneOf[columns.process[row]!]!
 }
 
-/** The next operation in the row, or the first visible one if none is selected. */
+/**
+ * Returns the operation `step` positions from the selected one in its timeline lane, or -1 if there is none. If nothing
+ * is selected, returns the first visible operation of the first lane.
+ */
 function neighbour(run: Run, view: View, step: number): number {
   if (view.selected < 0) return nearest(run, run.lanes.rows[0], view.range.from)
   const rows = run.lanes.rows[laneOf(run, view.selected)]!
@@ -60,7 +63,10 @@ function inLane(run: Run, view: View, step: number): number {
   return nearest(run, lane, run.columns.from[view.selected]!)
 }
 
-/** The row's first operation that is in flight at this time or starts later; otherwise its last operation. */
+/**
+ * Among the operations `rows` of one timeline lane, returns the first that is in flight at `time` or starts later;
+ * otherwise the last one.
+ */
 function nearest({ columns }: Run, rows: Int32Array | undefined, time: number): number {
   if (rows === undefined) return -1
   return rows.find((row) => columns.to[row]! >= time) ?? rows.at(-1) ?? -1

@@ -8,15 +8,15 @@ import type { View } from './view.ts'
 
 const AXIS = 24
 const PANEL_GAP = 10
-/** The width of a quantile bin. */
+/** The minimum width in pixels of a time bin, over which the median and p99 latency are computed. */
 const BIN_PIXELS = 14
-/** The minimum number of calls in a bin. Fewer calls give no meaningful p99. */
+/** The minimum average number of calls per time bin. Fewer calls give no meaningful p99. */
 const CALLS_IN_BIN = 12
-/** The minimum number of points for drawing a line. */
+/** The median and p99 lines are drawn only if the visible range has at least this many time bins. */
 const BINS_MIN = 6
-/** The size of a point. */
+/** The side in pixels of a grid cell in the scatter plot. Calls in the same cell are drawn as one point. */
 const CELL = 2
-/** Up to this many points are drawn as individual dots. */
+/** If a panel shows at most this many calls, their points are drawn larger. */
 const DOTS_MAX = 1_500
 
 /** A chart of latency over time, with a panel for each function. Calls are points, and quantiles are lines. */
@@ -90,7 +90,7 @@ export class LatencyChart {
     context.fillRect(surface.left, top + height, surface.right - surface.left, 1)
   }
 
-  /** Overlapping points darken a cell, up to full opacity. */
+  /** Draws the calls as a scatter plot on a grid. The more calls fall into a cell, the more opaque it is. */
   #points(context: CanvasRenderingContext2D, rows: Int32Array, top: number, height: number): void {
     const { surface } = this
     const { columns } = this.#run

@@ -20,9 +20,12 @@ interface Chart {
   drawPointer(): void
 }
 
-/** The share of the width that a single focused operation takes. */
+/** The fraction of the chart's width that an operation's bar takes when the page zooms to that operation. */
 const OPERATION_SHARE = 1 / 12
-/** All operations of an anomaly are shown together if each still gets this share of the width. */
+/**
+ * When the page zooms to an operation of an anomaly, it includes the anomaly's other operations only if the selected
+ * bar keeps at least this fraction of the chart's width.
+ */
 const OPERATION_SHARE_MIN = 1 / 400
 
 async function start(): Promise<void> {
@@ -71,7 +74,7 @@ async function start(): Promise<void> {
   })
   listenToTheme({ redraw: () => view.redraw(), redrawNow: () => view.redrawNow() })
   new ResizeObserver(() => view.redraw()).observe(document.querySelector('.page')!)
-  // Wait until the page is drawn and has its final height.
+  // Scroll to the operation in the URL only in the next frame, when the page is drawn and has its final height.
   requestAnimationFrame(() => followHash(run, view, 'instant'))
 }
 
@@ -108,7 +111,10 @@ function listenToLinks(run: Run, view: View, table: OperationsTable): void {
   })
 }
 
-/** `#op-123` is the operation that was called at event 123, or ended there. */
+/**
+ * Selects and scrolls to the operation that the URL fragment names. `#op-123` is the operation whose call or completion
+ * is event 123.
+ */
 function followHash(run: Run, view: View, behavior: ScrollBehavior = 'auto'): void {
   const named = /^#op-(\d+)$/.exec(location.hash)
   if (named === null) return
@@ -120,7 +126,10 @@ function followHash(run: Run, view: View, behavior: ScrollBehavior = 'auto'): vo
   box('timeline')!.querySelector('canvas')!.focus({ preventScroll: true })
 }
 
-/** Also shows the other operations of its anomaly, if they are close enough in time. */
+/**
+ * Zooms the charts to the operation in `row`. If it is part of an anomaly, the range includes the anomaly's other
+ * operations, provided that they are close enough in time.
+ */
 function showAround({ columns, packed }: Run, view: View, row: number): void {
   const call = columns.call[row]!
   const others = packed.anomalies.find(({ calls }) => calls.includes(call))?.calls ?? [call]

@@ -4,7 +4,10 @@ import { type Run, textOf } from './run.ts'
 
 const TIP_CHARACTERS = 160
 
-/** The details of an operation; a tooltip shows fewer. Values are set as text, so they cannot inject HTML. */
+/**
+ * Builds the card that shows an operation's details. The kind `tip` is a shorter version for tooltips. Values are set
+ * as text, so they cannot inject HTML.
+ */
 export function operationCard(run: Run, row: number, kind: 'tip' | 'whole'): HTMLElement {
   const { columns, packed } = run
   const card = element('div', 'card')

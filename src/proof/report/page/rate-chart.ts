@@ -48,7 +48,7 @@ export class RateChart {
         if (count === 0) continue
         const [from, to] = [yOf(below * perSecond), yOf((below + count) * perSecond)]
         context.fillStyle = colors[outcome]!
-        // Failed and unknown calls stay visible, however few they are.
+        // Draw failed calls and calls with an unknown outcome at least 2 pixels high, so that even a few are visible.
         const high = outcome === OK ? from - to : Math.max(2, from - to)
         context.fillRect(x, from - high, wide, high)
         below += count

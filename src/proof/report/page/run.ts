@@ -7,7 +7,7 @@ export interface Run {
   readonly packed: PackedHistory
   readonly columns: OperationColumns
   readonly lanes: Lanes
-  /** The rows of each function, by function index. */
+  /** For each function, such as `read` or `write`, the indexes in `columns` of its operations. */
   readonly rowsOf: readonly Int32Array[]
   readonly whole: TimeRange
 }
@@ -28,7 +28,7 @@ export function runOf(packed: PackedHistory): Run {
   }
 }
 
-/** A string of the run by its 1-based index; empty for 0. */
+/** Looks up a string in the history's string table by its 1-based index. Index 0 gives the empty string. */
 export function textOf({ packed }: Run, place: number): string {
   return place === 0 ? '' : packed.texts[place - 1]!
 }

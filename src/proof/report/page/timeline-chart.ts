@@ -9,7 +9,10 @@ const AXIS = 24
 const HEIGHT_MAX = 560
 const ROW_MAX = 30
 const ROW_MIN = 9
-/** A pixel column that holds several operations shows the one that matters most. */
+/**
+ * Marks a pixel column of the timeline that holds no operation. A column with several operations takes the color of the
+ * one with the highest `importance`.
+ */
 const EMPTY = 255
 const importance = [1, 2, 3, 4] as const
 const ANOMALOUS = 3
@@ -198,7 +201,7 @@ export class TimelineChart {
     this.#coverage[column] = Math.min(1, this.#coverage[column]! + Math.max(width, 0.12))
   }
 
-  /** Draws adjacent bars of one kind in one stroke. */
+  /** Draws the operations of a lane that are too short for a bar of their own, as one thin stroke per pixel column. */
   #narrowBars(context: CanvasRenderingContext2D, y: number, height: number): void {
     const colors = [palette().ok, palette().failed, palette().unknown, palette().wrong]
     for (let x = 0; x < this.#columns.length; x++) {

@@ -90,7 +90,10 @@ export class View {
     })
   }
 
-  /** Redraws synchronously, because no frame runs before printing. */
+  /**
+   * Redraws all charts synchronously. Printing needs this, because the browser runs no animation frame before it
+   * prints.
+   */
   redrawNow(): void {
     for (const listener of this.#onRange) listener()
     for (const listener of this.#onPointer) listener()

@@ -55,7 +55,8 @@ function anomalyCard(subject: ReportSubject, anomaly: Anomaly, place: number): H
     cycle !== undefined
       ? cycleFigure(cycle.cycle, cycle.result, anomaly, subject)
       : html`<div class="explanation">${witness === undefined ? sentences(anomaly, subject) : conflictInWords(witness, subject)}</div>${spaceTimeFigure(operations, witness)}`
-  // Without a cycle or witness figure, the checker's text drawing is kept, because it may show more than the bars do.
+  // If the report has no figure of a dependency cycle or linearizability conflict, the checker's own text drawing
+  // starts expanded, because it may show more than the operation bars do.
   const isDrawn = cycle !== undefined || witness !== undefined
   return html`<article class="anomaly" id="anomaly-${place + 1}">
 <h3><span class="number">${place + 1}</span>${anomaly.name}</h3>
@@ -81,7 +82,8 @@ function anomalyInWords(subject: ReportSubject, anomaly: Anomaly, place: number)
 
 function sentences({ explanation }: Anomaly, { record, operationOf }: ReportSubject): readonly Html[] {
   const { anomalies, summary } = record.results
-  // With a single anomaly, the first sentence equals the summary above.
+  // If there is only one anomaly, drop the first line of its explanation when it repeats the summary in the page
+  // header.
   const rest =
     anomalies.length === 1 && explanation.startsWith(`${summary}\n`)
       ? explanation.slice(summary.length + 1)
@@ -89,7 +91,7 @@ function sentences({ explanation }: Anomaly, { record, operationOf }: ReportSubj
   return rest.split('\n').map((line) => html`<p>${linkEvents(line, (event) => operationOf(event)?.call)}</p>`)
 }
 
-/** The graph, and beside it a sentence for each arrow, under the arrow's number. */
+/** Renders a dependency cycle as a graph, next to a numbered list with one explanation for each arrow. */
 function cycleFigure(
   cycle: Cycle,
   { transactions }: TransactionsResult,
@@ -116,7 +118,10 @@ function spaceTimeFigure(operations: readonly ReportOperation[], witness: Witnes
   return html`<figure>${drawSpaceTime([...shown].sort((a, b) => a.call - b.call))}<figcaption>Each bar spans an operation from call to return, in event order${left > 0 && `; ${left} more operations are involved`}.${isBeside && ' Pale bars are the last operations of a valid order of the others.'}</figcaption></figure>`
 }
 
-/** Describes only the conflict, because the table below shows the longest valid order. */
+/**
+ * Explains in words which operation cannot be linearized. It omits the longest valid order of operations, which
+ * `lastSteps` shows as a table.
+ */
 function conflictInWords(
   { blocked, conflict, isIrreducible, summary }: Witness,
   subject: ReportSubject,
@@ -202,7 +207,7 @@ function witnessOf(checked: CheckResult | undefined, place: number): Witness | u
   return (checked as LinearizabilityResult & { readonly verdict: 'invalid' }).witnesses[place]
 }
 
-/** The cycle behind an anomaly. Some anomalies have none, and exist only as text. */
+/** Finds the dependency cycle of the anomaly at index `place`. Returns undefined for an anomaly that is not a cycle. */
 function cycleOf(
   checked: CheckResult | undefined,
   place: number,

@@ -34,7 +34,10 @@ function callsRow(
   return html`<tr><th scope="row">${f}</th><td>${formatCount(acknowledged)}</td><td>${formatCount(failed)}</td><td>${formatCount(unknown)}</td>${latencyMs === undefined ? html`<td colspan="3" class="quiet">no acknowledged calls</td>` : latencies.map((each) => html`<td style="--share:${share(each, mostMs)}" class="latency">${formatDuration(each * 1e3)}</td>`)}</tr>`
 }
 
-/** A logarithmic scale, as in the latency chart. */
+/**
+ * The length of a latency bar in the table of calls, as a fraction of the longest bar. The scale is logarithmic, as in
+ * the latency chart.
+ */
 function share(valueMs: number, mostMs: number): string {
   if (valueMs <= 0 || mostMs <= 0) return '0'
   return Math.max(0.02, 1 + Math.log10(valueMs / mostMs) / 4).toFixed(3)

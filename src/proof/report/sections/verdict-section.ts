@@ -25,7 +25,7 @@ export function verdictSection({ record, operations, operationOf }: ReportSubjec
 </header>`
 }
 
-/** The shape conveys the verdict without relying on color. */
+/** Renders the verdict's icon. Each verdict has its own shape, so that it can be recognized without color. */
 function symbolOf(verdict: Verdict): Html {
   const [outline, sign] = shapeOf(verdict)
   return html`<svg class="symbol" viewBox="0 0 40 40" width="40" height="40" aria-hidden="true"><path class="outline" d="${outline}"/><path class="sign" d="${sign}"/></svg>`

@@ -2,7 +2,7 @@ import type { TimeRange } from '../../../dashboard/ui/common/scale.ts'
 import { OK } from './packed-history.ts'
 
 export interface RateBins {
-  /** By bin and outcome: `counts[3 * bin + outcome]`. */
+  /** The number of completed calls per time bin and outcome, at index `3 * bin + outcome`. */
   readonly counts: Uint32Array
   readonly size: number
   /** The start time of the first bin. */
@@ -36,7 +36,7 @@ export function rateBins(
 export interface QuantileLine {
   /** Middle of each bin, in microseconds. */
   readonly at: Float64Array
-  /** The latencies of each bin; NaN if no call was acknowledged in it. */
+  /** The median latency of each time bin; NaN if no call was acknowledged in it. */
   readonly median: Float64Array
   readonly p99: Float64Array
 }

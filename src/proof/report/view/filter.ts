@@ -7,7 +7,7 @@ export interface OperationFilter {
   /** An index into `functions`. */
   readonly f?: number
   readonly outcome?: number
-  /** Part of a key's text. */
+  /** Matches operations whose key contains this substring. */
   readonly key?: string
   /** A substring of a value, a response or an error. */
   readonly text?: string
@@ -22,7 +22,10 @@ export interface FilteredTexts {
   readonly processes: readonly string[]
 }
 
-/** The matching rows in history order. Each distinct string is tested only once. */
+/**
+ * Returns the indexes of the operations that match the filter, in history order. Each distinct string is tested only
+ * once.
+ */
 export function filterRows(
   columns: OperationColumns,
   { texts, processes }: FilteredTexts,
@@ -51,7 +54,10 @@ export function filterRows(
   return rows.subarray(0, count)
 }
 
-/** Indexed by string index plus one: 1 if it contains `part`. Undefined if `part` is empty. */
+/**
+ * Tests each of `texts` for the substring `part`, ignoring case. In the result, entry `i + 1` is 1 if `texts[i]`
+ * contains it. Returns undefined if `part` is empty.
+ */
 function matching(texts: readonly string[], part = ''): Uint8Array | undefined {
   const wanted = part.trim().toLowerCase()
   if (wanted === '') return undefined

@@ -44,7 +44,10 @@ export function lanesOf(operations: {
   return { laneOf, rows: rows.map((lane) => Int32Array.from(lane)), processes }
 }
 
-/** The most recently freed lane, which belongs to the continuing client, or a new lane if none is free. */
+/**
+ * Chooses the timeline lane for a process that starts at `begin`. It takes the most recently freed lane, because the
+ * process probably continues the client that used it, or a new lane if none is free.
+ */
 function lastFreed(freeFrom: readonly number[], begin: number): number {
   let best = freeFrom.length
   for (let lane = 0; lane < freeFrom.length; lane++) {

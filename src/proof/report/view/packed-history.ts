@@ -8,7 +8,7 @@ export interface PackedHistory {
   readonly processes: readonly string[]
   /** Keys, values and responses, formatted for display. */
   readonly texts: readonly string[]
-  /** Strings were truncated to this length, to keep the page small. */
+  /** The length to which the strings in `texts` were truncated, to keep the page small. */
   readonly charactersMax: number
   readonly hasTimes: boolean
   readonly call: readonly number[]
@@ -16,13 +16,16 @@ export interface PackedHistory {
   readonly events: readonly number[]
   readonly time: readonly number[]
   readonly duration: readonly number[]
-  /** Indexes into `processes`. */
+  /** For each operation, the index of its process in `processes`, as a delta from the previous operation's. */
   readonly process: readonly number[]
-  /** Indexes into `functions`. */
+  /** For each operation, the index of its function in `functions`. */
   readonly f: readonly number[]
   /** `OK`, `FAILED` or `UNKNOWN`. */
   readonly outcome: readonly number[]
-  /** Indexes into `texts`, plus one; 0 for none. */
+  /**
+   * For each operation, the 1-based index of its key in `texts`, or 0 if it has none. `value`, `answer` and `error` are
+   * encoded in the same way.
+   */
   readonly key: readonly number[]
   readonly value: readonly number[]
   readonly answer: readonly number[]

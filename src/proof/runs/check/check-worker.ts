@@ -7,7 +7,8 @@ import type { CheckJob, CheckJobResult } from './check-job.ts'
 function judge({ path, workload, memoryBytes, deadlineMs }: CheckJob): CheckJobResult {
   try {
     const history = readHistory(path)
-    // These options shape only the load, not the check.
+    // The plan is created only for its `check`. `workers` and `prefix` affect only the generated load, so placeholder
+    // values are enough.
     const plan = workloadNamed(workload).plan({ workers: 1, prefix: '' })
     const isOver = () => Date.now() > deadlineMs
     return {

@@ -43,7 +43,10 @@ export class HistoryFiles {
 class HistoryFile {
   readonly #line: (event: HistoryEvent) => string
   readonly #stream: WriteStream
-  /** Its rejection is handled from the start, because an unhandled rejection would end the process. */
+  /**
+   * Settles when the file stream has finished. The constructor attaches a rejection handler immediately, because an
+   * unhandled rejection would end the process.
+   */
   readonly #isWritten: Promise<void>
   #gathered: string
 

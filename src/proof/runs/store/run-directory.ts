@@ -37,7 +37,7 @@ export class RunDirectory {
       } catch (error) {
         const { code } = error as NodeJS.ErrnoException
         if (code === 'EEXIST') taken++
-        // Another run that failed to start has just removed the empty parent.
+        // Retry on ENOENT: another run that failed to start has just removed the empty parent directory.
         else if (code !== 'ENOENT') throw error
       }
     }
@@ -47,7 +47,7 @@ export class RunDirectory {
     return join(this.path, file)
   }
 
-  /** Writes the setup and makes this run the latest. */
+  /** Writes `test.json`, and points the `latest` links at this run's directory. */
   writeSetup(setup: TestSetup): void {
     this.#write('test.json', setup)
     const parent = join(this.path, '..')
@@ -60,7 +60,7 @@ export class RunDirectory {
     try {
       for (const path of ['.', '..', '../..']) rmdirSync(join(this.path, path))
     } catch {
-      // The directory is not empty.
+      // Stop at the first directory that is not empty, and keep it.
     }
   }
 
@@ -72,12 +72,12 @@ export class RunDirectory {
     writeFileSync(this.at('index.html'), page)
   }
 
-  /** Errors: `invalid` when no run was recorded here. */
+  /** Reads the run's `test.json`. Throws `invalid` if no run was recorded in this directory. */
   readSetup(): TestSetup {
     return this.#read('test.json') as TestSetup
   }
 
-  /** Undefined for a run that did not finish. */
+  /** Reads the run's `results.json`. Returns undefined for a run that did not finish. */
   readResults(): TestResults | undefined {
     try {
       return this.#read('results.json') as TestResults

@@ -14,7 +14,7 @@ export function finishedTest({
   surprises = [],
 }: {
   readonly path?: string
-  /** The total of the last read. */
+  /** The sum of all account balances that the last read returns. Any value but 100 makes the test invalid. */
   readonly total?: number
   readonly surprises?: readonly string[]
 } = {}): FinishedTest {

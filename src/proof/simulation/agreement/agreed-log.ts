@@ -32,7 +32,7 @@ export class AgreedLog {
     return this.#disagreement
   }
 
-  /** A restarted node reports its decisions from position 0 again. */
+  /** Records that the node restarted, after which it reports its decided log entries from position 0 again. */
   restarted(node: NodeId): void {
     this.#next.set(node, 0)
   }

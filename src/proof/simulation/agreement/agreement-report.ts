@@ -37,8 +37,8 @@ export interface AgreementReport {
   readonly broken?: readonly number[]
   /** The rows of the report's table, which all have the same columns. */
   readonly table: readonly Readonly<Record<string, string | number>>[]
-  /** One sentence per item. */
+  /** The conclusions of the report, with one sentence per array element. */
   readonly verdict: readonly string[]
-  /** The most instructive seed. */
+  /** The seed whose run is best to draw: one in which something went wrong, if there is any. */
   readonly shown: number
 }

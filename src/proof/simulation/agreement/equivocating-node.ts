@@ -5,27 +5,37 @@ import type { CoreEffect, CoreEvent, LogCore } from '../../../protocols/core.ts'
 type Face = 0 | 1
 
 export interface EquivocatingNodeOptions {
-  /** The Byzantine nodes, which collude and present the same two faces. */
+  /**
+   * The ids of all Byzantine nodes. They collude: each runs two conflicting identities (faces), and all show the same
+   * face to a given honest node.
+   */
   readonly liars: readonly NodeId[]
   /** Chooses which of the Byzantine node's identities an honest node sees. */
   readonly faceFor: (node: NodeId) => Face
 }
 
-/** A message between Byzantine nodes names the face that it belongs to. Honest nodes see ordinary messages. */
+/**
+ * Extra field in messages between Byzantine nodes. Each of them runs two conflicting identities, and `story` says which
+ * one the message is for. Messages to honest nodes do not have it.
+ */
 interface Told {
   readonly story?: Face
 }
 
 /**
- * A Byzantine node built from two honest cores with the same id and signature. Each receives every message
- * and sends to half of the nodes, and they get client requests in different orders. So the node proposes two
- * values for one position and votes for both, while each message on its own looks honest.
+ * A Byzantine node that equivocates. It runs two correct instances of the protocol (its faces) with the same id and
+ * signature. Each receives every message and sends to half of the nodes, and they get client requests in different
+ * orders. So the node proposes two values for one log position and votes for both, while each message on its own looks
+ * honest.
  */
 export class EquivocatingNode<Message, Saved> implements LogCore<unknown, never> {
   readonly #faces: readonly [LogCore<Message, Saved>, LogCore<Message, Saved>]
   readonly #options: EquivocatingNodeOptions
   readonly #others: ReadonlySet<NodeId>
-  /** The second face receives each pair of values in reverse order. */
+  /**
+   * A proposed value that is withheld from the second protocol instance until the next one arrives, so that this
+   * instance receives each pair of values in reverse order.
+   */
   #heldBack: string | undefined
 
   constructor(make: () => LogCore<Message, Saved>, options: EquivocatingNodeOptions) {
@@ -76,7 +86,8 @@ export class EquivocatingNode<Message, Saved> implements LogCore<unknown, never>
           return this.#options.faceFor(effect.to) === story ? [effect] : []
         case 'timer':
           return [{ ...effect, timer: `${story} ${effect.timer}` }]
-        // The node is never restarted, and its decisions are not checked.
+        // Ignore these effects: a Byzantine node is never restarted, so it needs no saved state, and its decisions are
+        // not checked.
         case 'save':
         case 'decided':
           return []

@@ -30,7 +30,10 @@ export interface ByzantineMessages<Message> {
 }
 
 const KEPT_MAX = 300
-/** How many of the most recent messages are preferred for forgery. They do the most harm. */
+/**
+ * Half of all forgeries are based on one of this many most recently received messages, because recent messages do the
+ * most harm.
+ */
 const LAST = 8
 /** The percentage of events that trigger a forged message. */
 const LIES_IN_100 = 15
@@ -109,8 +112,8 @@ export class Forger<Message extends object> implements LogCore<unknown, never> {
 type FieldRef = readonly [holder: Record<string, unknown>, key: string]
 
 /**
- * The mutable fields. `type` is excluded because it determines the message's shape, and lists of pairs lose
- * whole pairs.
+ * Lists the fields of a message, including nested ones, that a forgery may mutate. `type` is excluded because it
+ * determines the message's shape. The pairs in a list of pairs are not listed, so they can only be removed whole.
  */
 function fieldsIn(value: object): FieldRef[] {
   return Object.entries(value).flatMap(([key, inner]): FieldRef[] => {

@@ -7,7 +7,9 @@ import type { SimulatedProcess } from '../../../runtime/simulated/simulated-proc
 import type { SentAs } from './forger.ts'
 
 export interface CoreHost<Message, Saved, Hosted extends Core<Message, Saved>> {
-  /** Creates a core for each start of the process. */
+  /**
+   * Creates the protocol's state machine (its core) each time the process starts, from the state that it last saved.
+   */
   make(saved: Saved | undefined, runtime: Runtime): Hosted
   /** Called when a node has saved state, before any message that depends on it is sent. */
   onSaved?(saved: Saved, before: Saved | undefined): void
@@ -22,18 +24,18 @@ export interface CoreHost<Message, Saved, Hosted extends Core<Message, Saved>> {
 }
 
 export interface HostedCore<Message, Saved, Hosted extends Core<Message, Saved>> {
-  /** Undefined while the node is down. */
+  /** The protocol's running state machine; undefined while the node is down. */
   readonly core: Hosted | undefined
   /**
-   * Calls the core outside its events, for example to propose a value, and performs its effects. Does nothing
-   * while the node is down.
+   * Calls a method of the protocol's state machine directly, for example to propose a value, and performs the effects
+   * that it returns. Does nothing while the node is down.
    */
   act(call: (core: Hosted) => readonly CoreEffect<Message, Saved>[]): void
 }
 
 /**
- * Runs a core on a simulated process. Saved state is durable immediately, because these simulations test
- * messages and crashes, not disks.
+ * Runs a protocol's state machine (its core) on a simulated process. Saved state is durable immediately, because these
+ * simulations test messages and crashes, not disks.
  */
 export function hostCore<Message, Saved, Hosted extends Core<Message, Saved>>(
   process: SimulatedProcess,

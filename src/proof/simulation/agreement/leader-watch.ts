@@ -1,8 +1,8 @@
 import type { LeadershipView } from '../../../protocols/core.ts'
 
 /**
- * Measures the time without a leader, in which no running leader has a majority of running nodes that have
- * not moved to a later term.
+ * Measures the total time for which the cluster has no effective leader. A leader is effective if it is running, and a
+ * majority of all nodes are running and have not moved to a later term.
  */
 export class LeaderWatch {
   readonly #nodes: number

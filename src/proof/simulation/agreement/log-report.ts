@@ -9,7 +9,7 @@ export class LogStudy<Message extends object, Saved> implements AgreementStudy {
   readonly #faults: readonly LogFault[]
   readonly #runs: LogRun[] = []
 
-  /** `make` is called for each seed. */
+  /** `make` creates the protocol under study. It is called again for each seed, so that runs share no state. */
   constructor(make: () => LogProtocol<Message, Saved>, { nodes, liars, without }: AgreementOptions) {
     this.#make = make
     this.#nodes = nodes
@@ -56,7 +56,10 @@ export class LogStudy<Message extends object, Saved> implements AgreementStudy {
     }
   }
 
-  /** The cost of one value without faults, and the longest wait with them. */
+  /**
+   * Returns the cost of deciding one value in runs without faults, and the longest decision latency in runs with
+   * crashes and with partitions.
+   */
   price(): DecisionCost {
     const calm = this.#runs.filter(isCalm)
     const each = (count: (run: LogRun) => number) =>
@@ -120,7 +123,10 @@ function countRuns(runs: readonly LogRun[], fault: LogFault): AgreementReport['t
   ]
 }
 
-/** Every message has the same delay, so a value's latency gives the number of sequential messages. */
+/**
+ * Reports how many message delays a decision takes without faults. Every simulated message has the same delay, so this
+ * is the median decision latency divided by that delay.
+ */
 function price(runs: readonly LogRun[]): string[] {
   const calm = runs.filter((run) => isCalm(run) && run.isComplete && !isDisagreed(run))
   if (calm.length === 0) return []

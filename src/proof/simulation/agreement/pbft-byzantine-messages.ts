@@ -35,7 +35,7 @@ export class PbftByzantineMessages implements ByzantineMessages<PbftMessage> {
         const signature = this.#signatures.sign(statementOfChange(change))
         return { ...message, change: { ...change, signature } }
       }
-      // The contents of these messages are signed by other nodes.
+      // Leave these messages unchanged: they carry no signature of their sender, only signatures of other nodes.
       case 'new-view':
       case 'ask':
       case 'decided':

@@ -12,7 +12,7 @@ import { pbftInvariants } from './invariants/pbft-invariants.ts'
 import { PbftByzantineMessages } from './pbft-byzantine-messages.ts'
 import type { LogProtocol } from './run-log.ts'
 
-/** The nodes of one run, which share a `Notary`. */
+/** Creates the PBFT nodes for one simulation run. They share a `Notary`, which simulates their signatures. */
 export function pbftNodes(): LogProtocol<PbftMessage, PbftSaved> {
   const notary = new Notary()
   return {

@@ -10,7 +10,7 @@ import { Raft } from '../../../protocols/raft/raft.ts'
 import type { Runtime } from '../../../runtime/runtime.ts'
 import type { LogProtocol } from './run-log.ts'
 
-/** The same timing as the other protocols here, so that results are comparable. */
+/** Raft's heartbeat interval. The other simulated protocols use the same timing, so that results are comparable. */
 const HEARTBEAT_MS = 100
 const ELECTION_MS = 200
 
@@ -25,7 +25,10 @@ interface Saved {
   readonly entries: readonly Entry[]
 }
 
-/** Dure's own Raft core as a log of values. A new leader's no-op entry is the empty value. */
+/**
+ * Adapts Dure's own Raft implementation to the replicated-log simulation. The no-op entry that a new leader appends is
+ * reported as the empty value `''`.
+ */
 export const raftNodes: LogProtocol<SentByRaft, Saved> = {
   make: (self, nodes, runtime, saved) => new RaftLog(self, nodes, runtime, saved),
   emptyValue: '',

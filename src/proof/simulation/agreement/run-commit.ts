@@ -25,7 +25,10 @@ export interface CommitRunOptions {
   readonly fault: CommitFault
   /** False injects a bug: nodes lose their saved state. */
   readonly remembers?: boolean
-  /** Called when the participants have done all they can without the missing node. */
+  /**
+   * Called shortly after the fault is injected, when the participants have made all the progress that they can without
+   * the crashed or unreachable nodes.
+   */
   readonly onStruck?: (world: Simulation) => void
 }
 
@@ -39,7 +42,7 @@ interface Decided {
 export interface CommitRun {
   readonly seed: number
   readonly fault: CommitFault
-  /** Undefined where nodes disagreed, or never decided. */
+  /** Whether the transaction committed or aborted; undefined if nodes disagreed, or never decided. */
   readonly outcome: Decision | undefined
   /** The first two decisions that contradict each other. */
   readonly disagreement: readonly [Decided, Decided] | undefined
@@ -58,11 +61,16 @@ export interface CommitRun {
   readonly kindsOfMessages: number
 }
 
-/** Without a partition, a message takes at most 12 ms. */
+/**
+ * The range of network delays. With `JITTER_MS` added, a message takes at most 12 ms unless the network is partitioned.
+ */
 const DELAY_MS = { min: 1, max: 10 }
 const JITTER_MS = 2
 const ROUND_TRIP_MS = 30
-/** A transaction without faults ends within this time, so the fault strikes while it is in flight. */
+/**
+ * The fault is injected at a random time before this one. A transaction without faults ends within this time, so the
+ * fault hits it while it is in flight.
+ */
 const STRIKES_BEFORE_MS = 60
 const SHOWN_AFTER_MS = 200
 export const faultLastsMs = 10_000

@@ -22,17 +22,20 @@ export interface LogProtocol<Message extends object, Saved> {
     runtime: Runtime,
     saved: Saved | undefined,
   ): LogCore<Message, Saved>
-  /** The value that fills gaps. */
+  /** The no-op value with which the protocol fills gaps in its log. */
   readonly emptyValue: string
-  /** Created for each run. Raft's invariants are checked by its own tests and by the store's simulator. */
+  /**
+   * Creates the invariant checker for one run. Raft has none here, because its invariants are checked by its own tests
+   * and by the store's simulator.
+   */
   invariants?(nodes: number): SavedInvariants<Saved>
   /** The number of nodes that may be down at once. */
   downMax(nodes: number): number
   /** The number of Byzantine nodes that the protocol tolerates. */
   byzantineNodesMax(nodes: number): number
   /**
-   * Byzantine nodes forge and replay messages only in protocols with signatures. The others trust every
-   * message.
+   * Creates the message forger of a Byzantine node. Only protocols with signatures define it, because the others trust
+   * every message and have no defense to test.
    */
   lies?(self: NodeId, nodes: readonly NodeId[]): ByzantineMessages<Message>
 }
@@ -42,13 +45,16 @@ export interface LogRunOptions {
   readonly nodes: number
   readonly fault: LogFault
   /**
-   * The first this many nodes are Byzantine and equivocate. In every third seed they fall silent after a
-   * while.
+   * The number of Byzantine nodes, which take the lowest node ids. They send conflicting messages to different nodes.
+   * In every third seed they also stop sending after a while.
    */
   readonly liars?: number
   /** False injects a bug: nodes lose their saved state. */
   readonly remembers?: boolean
-  /** Called after the first two values, and again when nodes have disagreed. */
+  /**
+   * Called at the moments worth drawing: shortly after the first two values are proposed, and again if nodes have
+   * disagreed.
+   */
   readonly onShown?: (world: Simulation) => void
 }
 
@@ -60,8 +66,8 @@ export interface LogRun {
   /** A description of the first invariant that a node violated. */
   readonly broken: string | undefined
   /**
-   * Measured from the first proposal to the end. Undefined with Byzantine nodes, which do not report
-   * leadership.
+   * The total time without a leader, from the first proposal to the end of the run. Undefined if there are Byzantine
+   * nodes, which do not report leadership.
    */
   readonly leaderlessMs: number | undefined
   /** Whether all values were decided, and known to all nodes, soon after the faults. */
@@ -74,10 +80,16 @@ export interface LogRun {
   readonly waitsMs: readonly number[]
 }
 
-/** Every message has the same delay, so a wait gives the number of sequential messages. */
+/**
+ * The network delay of every simulated message. It is constant, so a latency divided by it gives the number of
+ * sequential messages.
+ */
 export const messageMs = 10
 const VALUES = 40
-/** Two concurrent clients, so that a Byzantine node can present their values in two orders. */
+/**
+ * The number of values that are proposed concurrently. With two, a Byzantine node can present them to different nodes
+ * in different orders.
+ */
 const VALUES_AT_ONCE = 2
 const PROPOSE_EVERY_MS = 100
 const PROPOSE_AGAIN_MS = 200

@@ -10,7 +10,7 @@ export const zabNodes: LogProtocol<ZabMessage, ZabSaved> = {
     const searchMs = () => random.integer(2 * HEARTBEAT_MS, 4 * HEARTBEAT_MS)
     return new Zab({ self, nodes, heartbeatMs: HEARTBEAT_MS, searchMs }, saved)
   },
-  // Unlike in Raft, a new leader appends no entry of its own.
+  // Never appears in the log: unlike in Raft, a new Zab leader appends no no-op entry.
   emptyValue: '',
   invariants: zabInvariants,
   downMax: (nodes) => Math.floor((nodes - 1) / 2),

@@ -1,4 +1,7 @@
-/** The newest write that any client knows to be committed. Every later operation must see it. */
+/**
+ * Tracks the log index of the newest write that was acknowledged to any client. Every operation that starts later must
+ * see that write.
+ */
 export class Acknowledged {
   #index = 0
 

@@ -9,8 +9,8 @@ import { EXPIRY_TTL_MS_MAX, ExpiryClient, LeaseTimes } from './expiry-client.ts'
 import { WatchingProcess } from './watching-process.ts'
 
 /**
- * With a leader, expiry is at most this late: it must be noticed, proposed and committed, perhaps by the next
- * leader.
+ * How long after its TTL a lease or key may still exist while the cluster has a leader. It allows for the expiry to be
+ * noticed, proposed and committed, perhaps by the next leader.
  */
 const GONE_WITHIN_MS = 5_000
 
@@ -91,14 +91,14 @@ export class Churn {
   }
 
   /**
-   * After `end`: whether everything has expired and all watchers have caught up. Ask only after the load has
-   * ended, because its workers hold leases until then.
+   * Whether all leases and keys with a TTL have expired, and all watchers have caught up. Read it only after `end`, and
+   * after the main workload has stopped, because its workers hold leases until then.
    */
   get isOver(): boolean {
     const { leases, isStill } = this.truth.expected
     this.#askedMs ??= this.#world.nowMs
     if (!isStill) {
-      // A workload's leases may have longer TTLs than those of the holders here.
+      // Wait for the longest remaining TTL, because the main workload's leases may outlive those of the expiry clients.
       const ttls = [...leases.values()].map(({ ttlMs }) => ttlMs)
       const goneMs = this.#askedMs + Math.max(EXPIRY_TTL_MS_MAX, ...ttls) + GONE_WITHIN_MS
       if (this.#world.nowMs <= goneMs) return false
@@ -107,7 +107,10 @@ export class Churn {
     return this.#watchers.every(({ isAtEnd }) => isAtEnd)
   }
 
-  /** After the end: describes a watcher whose mirror differs from the stored rows. */
+  /**
+   * Describes how some watcher's local copy of its range differs from the stored rows; undefined if all copies match.
+   * Read it only after the watchers have caught up.
+   */
   get wrongCopy(): string | undefined {
     for (const watcher of this.#watchers) {
       const problem = watcher.differsFrom(this.truth.expected.rows)
@@ -116,7 +119,10 @@ export class Churn {
     return undefined
   }
 
-  /** Describes what is still pending. */
+  /**
+   * Describes the leases and keys that have not expired yet, or else the watchers that have not caught up; undefined if
+   * there are none.
+   */
   get unfinished(): string | undefined {
     const { rows, leases, isStill } = this.truth.expected
     if (!isStill) {

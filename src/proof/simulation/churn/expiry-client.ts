@@ -26,7 +26,10 @@ export interface ExpiryPlan {
 export const EXPIRY_PREFIX = 'x'
 const KEYS = 6
 const CALL_TIMEOUT_MS = 3_000
-/** A TTL is a multiple of this, plus a number that identifies the call. */
+/**
+ * The granularity of lease TTLs. Each TTL is a multiple of this, plus a smaller number that identifies the request for
+ * the lease.
+ */
 const TTL_UNIT_MS = 512
 export const EXPIRY_TTL_MS_MAX = 7 * TTL_UNIT_MS
 const DOWN_MS_MAX = 3_000
@@ -159,7 +162,10 @@ class Life {
   readonly #runtime: Runtime
   readonly #client: Client
   #held: HeldLease | undefined
-  /** An earlier lease. Some writes name it, and must be refused. */
+  /**
+   * A lease that this client lost or released earlier. Some writes deliberately use it, to test that writes with an
+   * ended lease are refused.
+   */
   #former: HeldLease | undefined
 
   constructor(runtime: Runtime, owner: ExpiryClient) {
@@ -222,7 +228,7 @@ class Life {
     held.isLetGo = true
     this.#leave(held)
     this.#client.renewer.drop(held.kept)
-    // Some leases are abandoned and expire.
+    // Sometimes abandon the lease instead of ending it, so that it has to expire.
     if (this.#runtime.random.next() < 0.3) return this.#done()
     this.#client.leases.end(held.kept.id, CALL_TIMEOUT_MS, (error) => {
       if (error === undefined) this.#done()
@@ -233,7 +239,8 @@ class Life {
   #write(held: HeldLease | undefined): void {
     const { acknowledged, leases } = this.#owner.parts
     const operations = this.#operations(held)
-    // Check the clock first, because after a pause this code runs before the timers.
+    // Compare the lease's deadline with the clock directly, because after a process pause this code runs before the
+    // timer that reports the lease as lost.
     const isOver =
       held !== undefined && held === this.#held && this.#runtime.clock.monotonicMs() >= held.kept.aliveUntilMs
     if (isOver && operations.some((operation) => operation.kind === 'put' && operation.lease !== undefined))

@@ -29,15 +29,18 @@ export class WatchMirror {
   }
 
   /**
-   * The newest position, or the one `placesBack` before it; undefined if there is none. Newer positions are
-   * discarded.
+   * Returns the feed position from which to resume watching: the newest saved one, or the one `placesBack` before it,
+   * in which case the newer ones are discarded. Undefined if none is saved.
    */
   goOnFrom(placesBack = 0): CursorPosition | undefined {
     if (placesBack > 0) this.#places.length -= placesBack
     return this.#places.at(-1)
   }
 
-  /** Records that everything up to `place` was applied. Only a few old and new positions are kept. */
+  /**
+   * Saves `place` as a feed position up to which all changes were applied to the copy. If `PLACES_MAX` positions are
+   * already saved, a random one is dropped.
+   */
   reached(place: CursorPosition): void {
     const newest = this.#places.at(-1)
     if (newest?.index === place.index && newest.ordinal === place.ordinal) return
@@ -45,7 +48,7 @@ export class WatchMirror {
     this.#places.push(place)
   }
 
-  /** Discards all positions, so the rows must be read again. */
+  /** Discards all saved feed positions. The watcher can then no longer resume, and must read its rows again. */
   forgetPlaces(): void {
     this.#places.length = 0
   }
@@ -58,7 +61,7 @@ export class WatchMirror {
     this.#versions.set(text(key), version)
   }
 
-  /** The last change of a key wins, whatever the copy held before. */
+  /** Applies a change to the copy unconditionally, even if the copy holds a newer version of the key. */
   apply({ key, value, version }: WireChange): void {
     if (value === undefined) this.#versions.delete(text(key))
     else this.#versions.set(text(key), version)

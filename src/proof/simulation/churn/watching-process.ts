@@ -22,7 +22,10 @@ export interface WatcherPlan {
   readonly takeEveryMs: number
   /** The process exits at about this interval, and a new one resumes from its cursor. */
   readonly reopenEveryMs: number
-  /** Whether it keeps a mirror: it takes a cursor, reads the rows, and then watches from that cursor. */
+  /**
+   * Whether the watcher keeps a local copy of its range. It then takes a cursor, reads the rows, and watches from that
+   * cursor.
+   */
   readonly keepsCopy: boolean
 }
 
@@ -50,7 +53,10 @@ export class WatchingProcess {
   #stream: WatchStream | undefined
   #checked: CheckedWatch | undefined
   #isTaking = false
-  /** Whether changes are taken immediately, to check that the watcher catches up. */
+  /**
+   * Set at the end of the simulation: even a slow watcher then consumes changes immediately, so that it can be checked
+   * to catch up.
+   */
   #isHurried = false
 
   constructor(
@@ -77,14 +83,17 @@ export class WatchingProcess {
     return this.#process.name
   }
 
-  /** From now on the process stays up and takes changes immediately. */
+  /**
+   * Lets the watcher catch up at the end of the simulation: from now on its process stays up, and consumes changes
+   * immediately.
+   */
   hurry(): void {
     this.#isHurried = true
     if (!this.#process.isRunning) this.#process.restart()
     this.#takeAll()
   }
 
-  /** Whether it has received every change, and its position shows that. */
+  /** Whether the watcher has received every committed change, and its stream position is past the last one. */
   get isAtEnd(): boolean {
     const { position, isEmpty } = this.#stream ?? {}
     const last = this.#truth.all.at(-1)
@@ -92,7 +101,10 @@ export class WatchingProcess {
     return isEnd && this.#checked?.isCaughtUp === true
   }
 
-  /** Once it has caught up: describes a missing, extra or outdated row in its mirror. */
+  /**
+   * Describes a missing, extra or outdated row in the watcher's local copy; undefined if there is none. Call it only
+   * after the watcher has caught up.
+   */
   differsFrom(rows: ReadonlyMap<string, { readonly version: number }>): string | undefined {
     if (!this.#plan.keepsCopy) return undefined
     const problem = this.#copy.differsFrom(rows, this.#plan.range)
@@ -198,7 +210,7 @@ export class WatchingProcess {
   #takeAll(): void {
     while (this.#takeOne());
     const position = this.#stream?.position
-    // Also check the position that the stream reports without changes.
+    // The stream's position can advance without delivering changes. Check that this skipped no change.
     if (this.#checked === undefined || position === undefined) return
     this.#checked.upTo(position)
     this.#copy.reached(position)

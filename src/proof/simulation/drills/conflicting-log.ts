@@ -6,13 +6,16 @@ const CUT_MS_MAX = 6_000
 const CATCH_UP_MS_MAX = 10_000
 const FURTHER_ENTRIES = 20
 
-/** The number of uncommitted writes on the old leader. It exceeds what its successors commit before they compact. */
+/**
+ * The number of writes sent to the partitioned leader, which it cannot commit. It exceeds the number of entries that
+ * later leaders commit before they compact their logs, so their snapshot ends among these writes.
+ */
 const LEFT_OVER_WRITES = 60
 
 /**
- * A partitioned leader keeps accepting writes. By the time it reconnects, its successors have compacted their
- * logs, so it receives a snapshot that ends in the middle of its own uncommitted entries. The standard
- * scenario reaches this only once in hundreds of seeds.
+ * Tests installing a snapshot over a conflicting log. A partitioned leader keeps accepting writes. By the time it
+ * reconnects, its successors have compacted their logs, so it receives a snapshot that ends in the middle of its own
+ * uncommitted entries. The standard scenario reaches this only once in hundreds of seeds.
  */
 export const conflictingLog: Drill = {
   name: 'a snapshot over a conflicting log',
@@ -31,8 +34,8 @@ export const conflictingLog: Drill = {
     }
     for (let i = 0; i < LEFT_OVER_WRITES; i++)
       old.node!.request(putRequest('left over', utf8(`left over ${i}`)), 1_000, () => {})
-    // Ready when the new leader has compacted the entry after the last shared one, but has not passed the old
-    // leader's log.
+    // Whether the partition can be healed: the new leader's snapshot must end after the last entry that both leaders
+    // share, but before the end of the old leader's log.
     const isReady = (): boolean => {
       const successor = leaderOf(cluster.nodes, raft.term)
       if (successor === undefined) return false

@@ -1,7 +1,10 @@
 import { calmFaults, type Drill } from './drill.ts'
 
 const TRANSFERS = 6
-/** The maximum delay, in election timeouts. A vote can arrive as late as the second candidacy after its own. */
+/**
+ * The maximum delay of a vote message, in election timeouts. With 2, a vote can arrive up to two elections after the
+ * one in which it was cast.
+ */
 const DELAY_TIMEOUTS_MAX = 2
 const BETWEEN_TIMEOUTS = 6
 const RECOVER_MS_MAX = 10_000

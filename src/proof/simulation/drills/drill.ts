@@ -22,15 +22,15 @@ import { MessageTally } from '../scenarios/message-tally.ts'
 import { type ClusterPlan, SimulatedCluster, type SimulatedNode } from '../simulated-cluster.ts'
 
 /**
- * One isolated fault, and what must hold under it. The standard scenario mixes all faults, so only a drill
- * can assert, for example, that this fault alone causes no election.
+ * A drill is a scripted simulation that injects one kind of fault, and asserts what must hold under it. The standard
+ * scenario mixes all faults, so only a drill can assert, for example, that a slow disk alone causes no election.
  */
 export interface Drill {
   readonly name: string
-  /** The only fault that it injects. */
+  /** The only kind of fault that the drill injects. */
   readonly fault: FaultKind
   readonly faults: (random: SeededRandom) => FaultPlan
-  /** Defaults to the nodes' usual settings. */
+  /** Overrides of the nodes' default Raft settings. */
   readonly raft?: NonNullable<NodeOptions['raft']>
   readonly storage?: NonNullable<NodeOptions['storage']>
   readonly run: (stage: Stage) => void

@@ -5,8 +5,8 @@ const AWAY_TIMEOUTS = 12
 const DEAF_MS = 8_000
 
 /**
- * Partial connectivity needs both mechanisms. Pre-vote lets a partitioned follower return without deposing a
- * working leader. Check-quorum makes a leader step down if it can send but not receive.
+ * Tests the two Raft mechanisms for partial connectivity. Pre-vote lets a partitioned follower return without deposing
+ * a working leader. Check-quorum makes a leader step down if it can send but not receive.
  */
 export const partialConnectivity: Drill = {
   name: 'partial connectivity',

@@ -3,21 +3,26 @@ import { putRequest } from './put-request.ts'
 
 const BOUND_BYTES = 16 << 10
 const WRITE_BYTES = 1 << 10
-/** Without faults, a write commits within a few of these intervals. */
+/**
+ * The interval between writes. Without faults a write commits within a few intervals, so few writes are uncommitted at
+ * a time.
+ */
 const WRITE_EVERY_MS = 2
-/** Three times as many writes as the bound allows. */
+/**
+ * The number of writes to send. Together they are three times the leader's limit on uncommitted bytes (`BOUND_BYTES`).
+ */
 const WRITES = 48
 
 /**
- * A partitioned leader keeps receiving writes, and accepts them for a while because it is unaware of the
- * partition. It must stop at its bound and tell clients to slow down. The writes that it refused certainly
- * did not happen.
+ * Tests backpressure. A partitioned leader keeps receiving writes, and accepts them for a while because it is unaware
+ * of the partition. Once it reaches its limit on uncommitted bytes, it must reject writes as `overloaded`. Rejected
+ * writes have certainly not taken effect.
  */
 export const saturatedLeader: Drill = {
   name: 'a cut-off leader does not take all that it gets',
   fault: 'partition',
   faults: calmFaults,
-  // Long enough that it still leads when all are written.
+  // The election timeout is long enough that the partitioned leader does not step down before all writes are sent.
   raft: { electionTimeoutMs: 600, heartbeatIntervalMs: 100, uncommittedBytesMax: BOUND_BYTES },
   run({ world, cluster, isCalm, leader, require, ...stage }) {
     world.run({ untilMs: world.nowMs + 1_000 })

@@ -6,8 +6,9 @@ const CATCH_UP_MS_MAX = 10_000
 const AFTER_MS = 2_000
 
 /**
- * A follower is partitioned while new clients open sessions, until the log that it missed is compacted. The
- * snapshot that it receives holds those sessions, and it must respond to them like every other node.
+ * Tests that installing a snapshot replaces a node's in-memory sessions. A follower is partitioned while new clients
+ * open sessions, until the log entries that it missed are compacted. It then receives those sessions in a snapshot, and
+ * must handle their requests like every other node.
  */
 export const snapshotReplacesMemory: Drill = {
   name: 'a snapshot replaces what memory holds',

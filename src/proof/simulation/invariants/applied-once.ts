@@ -24,7 +24,7 @@ export class AppliedOnce implements Invariant {
       if (operation.kind !== 'put') continue
       const value = text(operation.value)
       const before = this.#versions.get(value)
-      // A retry is applied too, but returns the stored response with the original version.
+      // A retried command gets its own log entry, but its result must be the stored one, with the original version.
       if (before === undefined) this.#versions.set(value, result.version as number as LogIndex)
       else if (before !== (result.version as number)) {
         const message = `the write of ${value} was committed at index ${before} and again at ${result.version}`

@@ -3,10 +3,16 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
-/** A leader's own entries, such as a no-op or a membership change, are exempt from the bound. */
+/**
+ * Slack in the limit on uncommitted bytes, for entries that the limit does not apply to: those that a leader appends
+ * itself, such as a no-op or a membership change.
+ */
 const OWN_ENTRIES_BYTES = 256
 
-/** A leader never has more uncommitted proposals than its bound. Beyond it, it tells clients to slow down. */
+/**
+ * Checks that a leader's uncommitted proposals never exceed `uncommittedBytesMax`. At that limit it must reject new
+ * proposals (backpressure).
+ */
 export class BoundedPipeline implements Invariant {
   readonly name = 'bounded pipeline'
   readonly #boundBytes: number

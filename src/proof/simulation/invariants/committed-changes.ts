@@ -12,7 +12,9 @@ import { ExpectedState, type StepEvents, UnexpectedStep } from '../expected-stat
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 
 export interface CommittedChangesOptions {
-  /** Must match the state machine's setting. */
+  /**
+   * The maximum number of expired rows and leases that one log entry removes. Must match the state machine's setting.
+   */
   readonly expiredPerEntryMax?: number
   readonly events?: StepEvents
 }
@@ -21,7 +23,10 @@ export interface CommittedChangesOptions {
 interface Applied {
   /** A checksum of the entry's changes; 0 if it changed nothing. */
   readonly sum: number
-  /** The feed's compacted index after this entry; undefined until it is observed. */
+  /**
+   * The index up to which the change feed has discarded changes after this entry; undefined until a node's feed is
+   * observed.
+   */
   compactedIndex: number | undefined
 }
 
@@ -51,7 +56,7 @@ export class CommittedChanges implements Invariant {
   /** Indexes of the entries that changed something, in order. */
   readonly #changedAt: number[] = []
   readonly #versionsOf = new Map<string, { readonly index: number; readonly version: number }[]>()
-  /** The newest entry, until its changes are known. */
+  /** The newest applied log entry, held until the node that applied it has reported its changes. */
   #open:
     | {
         readonly node: NodeId
@@ -59,7 +64,10 @@ export class CommittedChanges implements Invariant {
         readonly result: CommandResult | undefined
       }
     | undefined
-  /** For each node, an entry that others have applied and whose changes it has yet to report. */
+  /**
+   * For each node, the index of an entry that it has just applied without reporting its changes yet. Another node
+   * applied it earlier, so it is known to have changes.
+   */
   readonly #owed = new Map<NodeId, LogIndex>()
 
   constructor({ expiredPerEntryMax = 1_024, events = silent }: CommittedChangesOptions = {}) {
@@ -76,7 +84,10 @@ export class CommittedChanges implements Invariant {
     return { index: logIndex(this.newestIndex + 1), ordinal: 0 }
   }
 
-  /** No node keeps changes up to here any more once it has applied the newest entry. */
+  /**
+   * The highest index up to which any node's change feed has been compacted. A node that has applied the newest entry
+   * keeps no changes up to this index.
+   */
   get compactedIndex(): number {
     return this.#compactedIndex
   }
@@ -166,7 +177,10 @@ export class CommittedChanges implements Invariant {
     )
   }
 
-  /** Finalizes the previously applied entry. */
+  /**
+   * Called when `node` can report no more changes for its last applied entry. Records a new entry without reported
+   * changes as having none, and throws if the node omitted changes that other nodes reported.
+   */
   #settle(node: NodeId): void {
     if (this.#open !== undefined) this.#take(this.newestIndex, [])
     const owed = this.#owed.get(node)

@@ -14,19 +14,25 @@ interface Committed {
 }
 
 /**
- * State-machine safety and leader completeness (paper, figure 3).
+ * State-machine safety and leader completeness (Raft paper, figure 3).
  *
- * All nodes apply the same entry at an index, in order, with the same result. A new leader holds the newest
- * committed entry of an earlier term and therefore, by log matching, all of them.
+ * All nodes apply the same entry at an index, in order, with the same result. A new leader holds the newest committed
+ * entry of an earlier term and therefore, by log matching, all of them.
  */
 export class CommittedEntries implements Invariant {
   readonly name = 'state machine safety'
   readonly #committed = new Map<number, Committed>()
   readonly #newest = new Map<GroupId, LogIndex>()
   readonly #appliedBy = new PerReplica<LogIndex>()
-  /** The term in which the node led when its log was last checked. */
+  /**
+   * For each replica, the last term in which it was checked for leader completeness, so that the check runs once per
+   * term.
+   */
   readonly #led = new PerReplica<number>()
-  /** A snapshot has replaced the table. The log is reset in the next step. */
+  /**
+   * For each replica that has just installed a snapshot, the snapshot's index. Its log is reset only in the next Raft
+   * step, so the log is checked against the snapshot then.
+   */
   readonly #installed = new PerReplica<LogIndex>()
   #installedCount = 0
 
@@ -70,7 +76,8 @@ export class CommittedEntries implements Invariant {
     const { term } = this.#committed.get(groupKey(group, newest))!
     if (term > raft.term) return
     const held = raft.termAt(newest)
-    // A compacted entry was applied, and applied entries were compared above.
+    // The leader has compacted the entry, so it has applied it, and `applied` has already checked it against the other
+    // nodes.
     if (held === undefined && raft.lastIndex >= newest) return
     if (held !== term) {
       const message = `node ${node} leads term ${raft.term} without the committed entry at index ${newest} of term ${term}`

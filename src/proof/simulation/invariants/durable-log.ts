@@ -43,7 +43,8 @@ export class DurableLog implements Invariant {
   stepped(node: NodeId, group: GroupId, raft: Raft): void {
     const durable = this.#of(node, group)
     if (durable.isRestarted) this.#compare(node, durable, raft)
-    // The replacing entries may be in flight to the disk, so a crash may now leave either version.
+    // The node has truncated its log to replace conflicting entries. A crash may now leave either the old or the new
+    // entries on disk, so stop requiring the old ones.
     if (raft.lastIndex < durable.lastIndex) durable.lastIndex = raft.lastIndex
     const { durableIndex } = raft
     if (durableIndex === raft.base.index) return
@@ -65,14 +66,15 @@ export class DurableLog implements Invariant {
       const message = `node ${node} had synced term ${durable.term} but restarted in term ${raft.term}`
       throw new BrokenInvariant(this.name, message)
     }
-    // A deliberately removed replica has discarded its log. It has no members, so it never votes with the
-    // shorter log.
+    // A replica that was removed from its group has deliberately discarded its log. That is safe: its membership is
+    // empty, so it never votes on the basis of the shorter log.
     const isRemoved = raft.membership.voters.length === 0 && raft.base.index > 0
     if (raft.lastIndex < durable.lastIndex && !isRemoved) {
       const message = `node ${node} had synced entries up to ${durable.lastIndex} but restarted with ${raft.lastIndex}`
       throw new BrokenInvariant(this.name, message)
     }
-    // The log may also hold entries that were being written at the crash.
+    // Continue from the recovered log, which may also hold entries that were written but not yet reported as synced at
+    // the crash.
     durable.lastIndex = raft.lastIndex
     durable.terms.clear()
   }
@@ -87,7 +89,7 @@ export class DurableLog implements Invariant {
   }
 }
 
-/** Written mostly in order: a list from the first index on. */
+/** Maps log indexes to terms. Indexes are set mostly in order, so it uses an array that starts at the lowest one. */
 class TermsByIndex {
   #first = 0
   #terms: (number | undefined)[] = []

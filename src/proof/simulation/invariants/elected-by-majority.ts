@@ -44,7 +44,8 @@ export class ElectedByMajority implements Invariant {
       const given = votes?.get(voter)
       return given === undefined ? undefined : given === node
     }
-    // The winning vote may also commit a membership change, in which case the previous membership counted it.
+    // Accept a majority of either the current or the previous membership. The winning vote response may also commit a
+    // membership change, after the votes were counted under the previous one.
     if (jointVoteResult(before, voteOf) === 'won' || jointVoteResult(raft.membership, voteOf) === 'won')
       return
     const given = [...(votes ?? [])].map(([voter, candidate]) => `${voter} for ${candidate}`).join(', ')

@@ -15,7 +15,7 @@ import type { Entry } from '../../../protocols/raft/entry.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
-/** Checksums of rows, by the characters of their keys. */
+/** The checksum of each row's value, by the row's key as a string. */
 type Rows = ReadonlyMap<string, number>
 
 interface Seal {
@@ -25,8 +25,8 @@ interface Seal {
 }
 
 /**
- * The key spaces whose rows users depend on. Each maps to the offset at which the user's key begins in a row's key,
- * or to 0 if every successor needs the row.
+ * The key spaces (first byte of a row's key) that a partition split must preserve. Each maps to the offset at which the
+ * user's key begins in a row's key, or to 0 if all partitions that result from the split need the row.
  */
 const keyOffsets: ReadonlyMap<number, number> = new Map([
   [space.user, 1],
@@ -41,9 +41,9 @@ const keyOffsets: ReadonlyMap<number, number> = new Map([
 ])
 
 /**
- * A partition changes nothing after its seal. On every node, its successors start at that index with exactly
- * their share of its rows, and commit nothing earlier. So versions, fencing tokens and log time only increase
- * across a split.
+ * Checks partition splits. A split first seals the parent partition, which must not change afterwards. On every node,
+ * the new partitions (its successors) start at the seal's log index with exactly their share of its rows, and commit
+ * nothing earlier. So versions, fencing tokens and the log's clock only increase across a split.
  */
 export class ExactSuccessors implements Invariant {
   readonly name = 'a successor partition starts from the sealed state of its parent'

@@ -10,7 +10,10 @@ interface Seen {
   waitedMs: number
 }
 
-/** A leader checks its disk only at heartbeats, so allow this much beyond the bound. */
+/**
+ * Tolerance added to the time within which a leader with a hung disk must step down, because it checks its disk only at
+ * heartbeats.
+ */
 const GRACE_MS = 1_000
 
 /**

@@ -14,11 +14,11 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 export interface Invariant {
   /** The name that a failure report prints. */
   readonly name: string
-  /** A node's core processed an event. */
+  /** Called after a node's Raft state machine has processed an event. */
   stepped?(node: NodeId, group: GroupId, raft: Raft): void
-  /** A message is sent to another node. */
+  /** Called when a node sends a Raft message to another node. */
   sent?(node: NodeId, group: GroupId, message: Message): void
-  /** A write of a node's log was synced. */
+  /** Called when a write to a node's log has been synced to disk. */
   persisted?(node: NodeId, group: GroupId, hardState: HardState | undefined, entries: readonly Entry[]): void
   applied?(node: NodeId, group: GroupId, entry: Entry, result: CommandResult | undefined): void
   /** Called after `applied` with the changes of an entry, if it has any. */

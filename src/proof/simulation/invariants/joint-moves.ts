@@ -8,8 +8,9 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * A partition never passes through four voters, where two nodes of one zone could block it. A replica that
- * has discarded its rows never supports a candidate.
+ * Checks that moving a replica swaps two voters in one joint-consensus change. A partition must never have four voters,
+ * because losing two nodes in one zone could then block it. Also checks that a removed replica, which has discarded its
+ * rows, grants no pre-vote.
  */
 export class JointMoves implements Invariant {
   readonly name = 'a replica is replaced in one membership change'

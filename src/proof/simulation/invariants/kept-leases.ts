@@ -18,9 +18,12 @@ export interface HeldLease {
   isLetGo: boolean
 }
 
-/** The grace period for a holder's timer that was due at the same moment. */
+/**
+ * How long after a lease expires its holder must have been notified. It allows for a holder's timer that is due at the
+ * same simulated moment.
+ */
 const TOLD_WITHIN_MS = 1
-/** The rate of one clock relative to another at maximum drift. */
+/** The lowest rate at which one simulated clock can run relative to another, given the maximum drift. */
 const RATE_MIN = 0.99
 
 /**
@@ -36,7 +39,7 @@ export class KeptLeases implements StepEvents {
   /** Live leases by their requested TTL. */
   readonly #byTtl = new Map<number, LeaseId>()
   readonly #ttlOf = new Map<LeaseId, number>()
-  /** The earliest expiry time of each value that was put. */
+  /** For each value written with a TTL, the earliest simulated time at which it may expire. */
   readonly #dueMs = new Map<string, number>()
   #newestToken = 0
 
@@ -53,7 +56,10 @@ export class KeptLeases implements StepEvents {
     return this.#newestToken
   }
 
-  /** Records an acknowledged grant whose call began when `newestToken` was `before`. */
+  /**
+   * Records an acknowledged lease grant, and checks that its fencing token exceeds `before`, the newest acknowledged
+   * token at the time it was requested.
+   */
   taken(held: HeldLease, token: number, before: number): void {
     if (token <= before) {
       const message = `the grant of token ${token} began after that of token ${before} was answered`
@@ -63,7 +69,10 @@ export class KeptLeases implements StepEvents {
     this.#held.set(held.kept.id, held)
   }
 
-  /** Records the first attempt to put this value. */
+  /**
+   * Records the earliest time at which a value with this TTL may expire. Call it before the first attempt to write the
+   * value.
+   */
   put(value: string, ttlMs: number): void {
     this.#dueMs.set(value, this.#world.nowMs + ttlMs * RATE_MIN)
   }
@@ -94,7 +103,8 @@ export class KeptLeases implements StepEvents {
       const message = `lease ${lease} expired ${leftMs} ms earlier than ${held.process.name} expected`
       throw new BrokenInvariant('a lease never expires earlier than its holder expects', message)
     }
-    // A paused holder is notified when its timers fire.
+    // Skip the notification check for a paused holder, which learns of the expiry only when it resumes and its timers
+    // fire.
     if (held.process.isPaused) return
     this.#world.after(TOLD_WITHIN_MS, () => {
       if (held.isLost || !isHeld(held) || held.process.isPaused) return

@@ -12,8 +12,8 @@ interface Known {
 }
 
 /**
- * Entries with the same index and term are the same on all nodes (paper, figure 3). With every write remembered by
- * (index, term) this needs no comparison of whole logs.
+ * Checks log matching: entries with the same index and term are identical on all nodes (Raft paper, figure 3). It
+ * remembers a checksum of every persisted entry by index and term, so it never has to compare whole logs.
  */
 export class LogMatching implements Invariant {
   readonly name = 'log matching'

@@ -17,20 +17,21 @@ interface Reign {
   mostMs: number
   atMs: number
   /**
-   * The clock's upper bound when the entries up to each index were proposed. Holds unsynced entries, oldest
-   * first.
+   * For entries that the leader has proposed but not yet synced, oldest first: the highest timestamp (`mostMs`) that
+   * the entries up to `lastIndex` may carry.
    */
   readonly proposals: { readonly lastIndex: number; readonly mostMs: number }[]
 }
 
 /**
- * Log time advances only while a node leads. A leader starts from its applied time, and between two commands
- * adds no more than the time that passed. Clock jumps have no effect.
+ * Checks log time, the replicated clock whose value leaders stamp on commands. It advances only while a node leads. A
+ * new leader continues from the timestamp of the last applied entry, and between two commands adds no more than the
+ * real time that passed. Wall-clock jumps must have no effect.
  */
 export class LogTime implements Invariant {
   readonly name = 'log time advances no faster than real time'
   readonly #nowMs: () => number
-  /** The highest log time applied on any node. */
+  /** Returns the highest timestamp of any log entry that some node has applied. */
   readonly #appliedMs: () => number
   readonly #reigns = new Map<NodeId, Reign>()
 
@@ -56,7 +57,10 @@ export class LogTime implements Invariant {
     reign.proposals.push({ lastIndex, mostMs: reign.mostMs })
   }
 
-  /** This is the first hook that sees proposed entries. */
+  /**
+   * Checks the timestamps of a leader's new entries. This happens when they are persisted, because no earlier hook sees
+   * their contents.
+   */
   persisted(
     node: NodeId,
     group: GroupId,

@@ -13,7 +13,7 @@ interface Seen {
 
 /**
  * A running node's commit index and term never decrease. After a restart, it starts no lower than what it had
- * persisted. A leader's log only grows within its term (leader append-only, paper, figure 3).
+ * persisted. A leader's log only grows within its term (leader append-only, Raft paper, figure 3).
  */
 export class MonotonicCommit implements Invariant {
   readonly name = 'monotonic commit index'

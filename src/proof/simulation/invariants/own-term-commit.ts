@@ -4,9 +4,9 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * A leader advances its commit index only to entries of its own term, which commits earlier entries with them
- * (paper, 5.4.2). The loss in figure 8 of the paper needs four elections in a specific order, so the rule
- * itself is checked.
+ * A leader advances its commit index only to entries of its own term, which commits earlier entries with them (Raft
+ * paper, 5.4.2). The rule is checked directly, because the data loss that it prevents (figure 8) needs four elections
+ * in a specific order, and would rarely show up.
  */
 export class OwnTermCommit implements Invariant {
   readonly name = 'a leader commits entries of its own term'

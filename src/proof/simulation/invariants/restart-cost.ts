@@ -4,7 +4,10 @@ import type { Raft } from '../../../protocols/raft/raft.ts'
 import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
-/** The maximum delay of a flush, which allows for two table stalls and a process pause. */
+/**
+ * How much later than its interval a flush of applied entries to the table may finish. It allows for two table stalls
+ * and a process pause.
+ */
 const LATE_MS_MAX = 14_000
 const SAMPLE_MS = 500
 
@@ -12,7 +15,10 @@ interface Life {
   /** Periodic samples of the applied index, newest last. */
   readonly samples: { readonly timeMs: number; readonly index: number }[]
   lastMs: number
-  /** The table must hold everything up to this index at the next start. */
+  /**
+   * The log index up to which entries must have been flushed to the table before the last restart. Applying one of them
+   * again violates the invariant.
+   */
   mustHold: number
 }
 
@@ -56,7 +62,8 @@ export class RestartCost implements Invariant {
 
   restarted(node: NodeId): void {
     for (const life of this.#lives.of(node)) {
-      // Nothing was applied since the last restart, so the previous requirement still holds.
+      // Find the last entry that was applied long enough before the stop to have been flushed. If there is none, the
+      // requirement from the previous restart still holds.
       const held = life.samples.findLast(({ timeMs }) => timeMs <= life.lastMs - this.#boundMs)
       life.mustHold = Math.max(life.mustHold, held?.index ?? 0)
       life.samples.length = 0

@@ -6,9 +6,9 @@ import { BrokenInvariant, type Invariant } from './invariant.ts'
 import { PerReplica } from './per-replica.ts'
 
 /**
- * A node votes for at most one candidate per term, across restarts, and its persisted term never decreases
- * (paper, 5.2). A vote counts when its response is sent or, for a self-vote, when the vote requests are. A
- * node that restarts in the same term must remember its vote, or it could grant a second one.
+ * A node votes for at most one candidate per term, across restarts, and its persisted term never decreases (Raft paper,
+ * 5.2). A vote counts when its response is sent or, for a self-vote, when the vote requests are. A node that restarts
+ * in the same term must remember its vote, or it could grant a second one.
  */
 export class SingleVote implements Invariant {
   readonly name = 'single vote'

@@ -7,7 +7,10 @@ import type { Scenario } from '../scenario.ts'
 
 const EVERY_MS = 12_000
 
-/** Drains nodes and switches the balancer during the faults. Workloads must not do that: they also run on clusters that are in use. */
+/**
+ * Periodically drains or undrains a node, and turns the partition balancer on or off, during the fault phase. This is
+ * not part of any workload, because workloads also run on real clusters that are in use.
+ */
 export function drainPeriodically(
   store: KeyValueStore,
   runtime: Runtime,

@@ -24,8 +24,8 @@ const LARGE_SHARE = 0.08
 export type Recorder = HistoryRecorder<KeyValueInput, KeyValueOutput>
 
 /**
- * The second key of a two-key commit. It is fixed, so that the checker sees independent pairs of keys; one
- * connected set would be too hard to decide.
+ * Returns the key that is written together with `key` in a two-key commit. The pairing is fixed, so that the
+ * linearizability checker can check each pair independently; one connected set of keys would be too expensive to check.
  */
 const partnerOf = (key: string, keyCount: number): string => {
   const partner = Number(key.slice(1)) ^ 1
@@ -45,7 +45,10 @@ export class MixedClient {
   readonly #recorder: Recorder
   readonly #random: Random
   readonly #options: MixedClientOptions
-  /** The versions seen, so that comparisons can succeed. */
+  /**
+   * The last version that this client saw of each key. Conditional writes use it, so that they have a chance to
+   * succeed.
+   */
   readonly #versions = new Map<string, Version>()
   #writes = 0
   #isStopped = false
@@ -108,7 +111,10 @@ export class MixedClient {
     })
   }
 
-  /** Reads all keys from one snapshot, and records a read of each between this call and its return. */
+  /**
+   * Lists all keys from one snapshot. The history records this as one `get` per key, each lasting from the start of the
+   * listing to its end.
+   */
   #list(): void {
     const keys = Array.from({ length: this.#options.keyCount }, (_, i) => keyName(i))
     const operations = keys.map((key) => this.#recorder.start(this.#process, { kind: 'get', key }))

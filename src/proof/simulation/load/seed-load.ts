@@ -15,7 +15,7 @@ export interface SeedLoad {
   end(): void
   /** How long the final reads may take on a healthy cluster. */
   readonly endWithinMs: number
-  /** After `end`: whether all calls and final reads have finished. */
+  /** Whether all client calls and final reads have finished. Meaningful only after `end` was called. */
   readonly isOver: boolean
   /** Checks the clients' history, once `isOver`. */
   judge(): LoadVerdict

@@ -22,14 +22,20 @@ const PREFIX = 'load/'
 /** The limit for the final reads, in virtual time. */
 const FINAL_READS_MS_MAX = 60_000
 const RETRY_MS = 100
-/** The limit for all nodes to converge afterwards. A snapshot in small chunks on a slow disk takes a minute. */
+/**
+ * Timeout for all nodes to converge after the final reads. It is long because transferring a snapshot in small chunks
+ * to a slow disk can take a minute.
+ */
 const SETTLED_WITHIN_MS = 150_000
 
 /** Runs a workload of `proof/workloads` as the load of a seed. Each worker has its own client and simulated process. */
 export class WorkloadLoad implements SeedLoad {
   readonly invariants = []
   readonly endWithinMs = FINAL_READS_MS_MAX + SETTLED_WITHIN_MS
-  /** Some workers wait for others, so progress is measured for all of them together. */
+  /**
+   * A single entry that represents all workers in the liveness check. Some workers wait for others, so their progress
+   * is measured together.
+   */
   readonly clients: readonly LoadClient[] = [new Together(this)]
   readonly #world: Simulation
   readonly #scenario: Scenario
@@ -80,7 +86,10 @@ export class WorkloadLoad implements SeedLoad {
     return this.#isOver
   }
 
-  /** Takes the addresses of each cluster. Workers are assigned to the clusters round-robin. */
+  /**
+   * Starts the workers. Each argument lists the node addresses of one cluster, and workers are assigned to the clusters
+   * round-robin.
+   */
   start(...clusters: (readonly string[])[]): void {
     for (let worker = 0; worker < this.#workers; worker++) {
       const addresses = clusters[worker % clusters.length]!
@@ -139,7 +148,7 @@ export class WorkloadLoad implements SeedLoad {
       try {
         return await this.#plan.prepare?.(this.#stores[worker]!, runtime)
       } catch {
-        // Faults may strike from the very start, so retry.
+        // Faults are injected from the very start of the run, so the workload's setup can fail. Retry it after a pause.
         await new Promise<void>((resolve) => {
           runtime.timer(RETRY_MS, resolve)
         })

@@ -17,7 +17,10 @@ export function write(
   expect(ask(cluster, node, writing(key, value))).toMatchObject({ result: { kind: 'committed' } })
 }
 
-/** A write in no session; `value` undefined deletes. */
+/**
+ * Builds a request that puts `key`, or deletes it if `value` is undefined. It belongs to no client session, so retries
+ * are not deduplicated.
+ */
 export function writing(
   key: Uint8Array,
   value: Uint8Array | undefined,

@@ -49,7 +49,10 @@ function membersOf(cluster: ScenarioCluster, leader: NodeId): readonly NodeId[] 
   return [...voters, ...learners].filter((id) => cluster.present.includes(id))
 }
 
-/** Covers only user rows, because sessions become rows at a flush, whose timing differs between nodes. */
+/**
+ * A checksum of a node's user rows, for comparing nodes. Internal rows are excluded: client sessions are written to the
+ * table only at a flush, whose timing differs between nodes.
+ */
 function sumOf(cluster: ScenarioCluster, id: NodeId): number {
   let sum = 0
   for (const { key, value } of cluster.group(id).table.scan(new Uint8Array([space.user]), undefined)) {

@@ -59,12 +59,12 @@ export class MessageTally {
     this.#bytes = 0
   }
 
-  /** Applies from now on. Undefined removes the delay. */
+  /** Sets the function that delays Raft messages sent from now on. Undefined removes it. */
   slowDown(slowness: Slowness | undefined): void {
     this.#slowness = slowness
   }
 
-  /** Applies from now on. Undefined removes the loss. */
+  /** Sets the function that selects Raft messages to drop from now on. Undefined removes it. */
   lose(loss: Loss | undefined): void {
     this.#loss = loss
   }

@@ -48,7 +48,7 @@ export interface Proposal {
   outcome: 'open' | 'committed' | 'failed' | 'unknown'
 }
 
-/** `response` is undefined until one arrives. */
+/** Holds the response to a membership request. `response` is undefined until it arrives. */
 export interface MemberAnswer {
   response: Response | undefined
 }
@@ -111,7 +111,7 @@ export class ScenarioCluster {
     const plan: ClusterPlan = {
       nodeCount: shape.nodes,
       raft: shape.raft ?? {},
-      // Small segments: preparing large ones would be most of the work.
+      // Use small log segments, because preallocating large ones would dominate the test's run time.
       storage: { segmentBytes: 64 << 10, ...shape.storage },
       groupCount: shape.groupCount ?? 1,
       firstProtocolVersion: shape.firstProtocolVersion,
@@ -131,7 +131,7 @@ export class ScenarioCluster {
     this.#cluster.start()
   }
 
-  // Time.
+  // Advancing virtual time.
 
   run(forMs: number): void {
     this.world.run({ untilMs: this.world.nowMs + forMs })
@@ -143,7 +143,7 @@ export class ScenarioCluster {
     throw new Error(`${what}: not within ${withinMs} ms of virtual time`)
   }
 
-  // Nodes.
+  // Inspecting and controlling nodes.
 
   get ids(): readonly NodeId[] {
     return this.#cluster.nodes.map(({ id }) => id)
@@ -228,7 +228,7 @@ export class ScenarioCluster {
     return this.#process(id).abortReason ?? this.#node(id).refused
   }
 
-  // The network.
+  // Injecting network faults.
 
   cutOff(...ids: readonly NodeId[]): void {
     for (const id of ids) {
@@ -279,7 +279,7 @@ export class ScenarioCluster {
     this.messages.lose(undefined)
   }
 
-  // Leaders.
+  // Finding the leader.
 
   /** The leader that a majority follows. Waits for an election if necessary. */
   leader(): NodeId {
@@ -316,7 +316,7 @@ export class ScenarioCluster {
     return followers.length > membership.voters.length / 2 ? leader : undefined
   }
 
-  // Values.
+  // Writing values.
 
   /** Proposes a value to one node, without waiting for the result. */
   propose(to: NodeId, options: { readonly key?: string; readonly bytes?: number } = {}): Proposal {
@@ -423,9 +423,9 @@ export class ScenarioCluster {
     return this.clients.reduce((sum, { completed }) => sum + completed, 0)
   }
 
-  // Members.
+  // Changing the membership.
 
-  /** Starts a new node that is not yet a member. With `empty` it starts as after `dure member add`. */
+  /** Starts a node that is not yet a member. With `empty` it has no state, as after `dure member add`. */
   join(options: { readonly empty?: boolean } = {}): NodeId {
     return this.#cluster.join(options).id
   }
@@ -451,7 +451,7 @@ export class ScenarioCluster {
     return answer
   }
 
-  /** Retries the change on different nodes until it is done. */
+  /** Requests a membership change, and retries it through different nodes until it succeeds. */
   changeMember(change: MemberRequest['change'], node: NodeId): void {
     const giveUpMs = this.world.nowMs + AGREEMENT_MS_MAX
     for (let attempt = 0; this.world.nowMs < giveUpMs; attempt++) {
@@ -470,7 +470,7 @@ export class ScenarioCluster {
     throw new Error(`${change} ${node} was not done within ${AGREEMENT_MS_MAX} ms of virtual time`)
   }
 
-  /** Asks the current leader until the change is in effect. */
+  /** Proposes the membership steps directly to the current leader, and retries until they are in effect. */
   changeMembers(...steps: readonly MembershipStep[]): void {
     const isDone = (): boolean => {
       const leader = this.presentLeader

@@ -19,7 +19,10 @@ type StepAt = `${Step} in ${number}`
 /** A client whose requests to partitions a test can hold back or lose, to play one exact schedule. */
 export class SteppedClient {
   readonly store: ClientStore
-  /** These requests never arrive. */
+  /**
+   * The requests to drop, by transaction step and partition, such as `decide in 2`. They time out with an unknown
+   * outcome.
+   */
   readonly lost = new Set<StepAt>()
   onAnswer: (step: Step, partition: number, response: Response) => void = () => {}
   readonly #runtime: Runtime
@@ -31,7 +34,10 @@ export class SteppedClient {
     this.store = new ClientStore(runtime, new Client(runtime, transport), remoteGuarantees)
   }
 
-  /** Holds the next such request back, and resolves with the function that sends it. */
+  /**
+   * Intercepts the next request for this transaction step and partition. Resolves when the client issues it, with a
+   * function that lets it through.
+   */
   before(step: StepAt): Promise<() => void> {
     return new Promise((resolve) => this.#stops.set(step, resolve))
   }

@@ -1,6 +1,6 @@
 import { NodeRandom } from '../../../runtime/node/node-random.ts'
 
-/** `.ci/run` and `npm run test:long` run more seeds. */
+/** The seeds that tests always run by default. `.ci/run` and `npm run test:long` run more seeds. */
 const FIXED_SEEDS = [1]
 const SEED_MAX = 2 ** 32 - 1
 

@@ -17,7 +17,7 @@ export interface WatchingOptions {
 
 /** A process that watches a range throughout the scenario, and checks every change that it receives. */
 export class WatchingClient {
-  /** How often it had to restart after `compacted`. */
+  /** How often the watch failed with `compacted` (its position was no longer in the change feed) and was reopened. */
   compacted = 0
   seen = 0
   error: DureError | undefined
@@ -83,7 +83,7 @@ export class WatchingClient {
 
   #takeAll(): void {
     while (this.#takeOne());
-    // Also check the position that the stream reports without changes.
+    // The stream's position can advance without delivering changes. Check that this skipped no change.
     if (this.#checked !== undefined) this.#checked.upTo(this.#stream!.position!)
   }
 

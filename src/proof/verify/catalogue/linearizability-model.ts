@@ -7,7 +7,10 @@ import { type AnyLibraryModel, modelNamed, modelNames } from '../linearizability
 import { type CheckName, describeCheck } from './checks.ts'
 import type { NamedCheck } from './named-check.ts'
 
-/** Maps a check's name to its model's name, where the two differ because a simpler check has the model's name. */
+/**
+ * Maps a linearizability check's name to its model's name, where they differ. The checks have a prefix because `queue`,
+ * `set` and `counter` already name simpler checks.
+ */
 const otherNames: Readonly<Partial<Record<CheckName, string>>> = {
   'linearizable-queue': 'queue',
   'linearizable-set': 'set',
@@ -37,10 +40,12 @@ export function linearizabilityModel({
 }
 
 /**
- * Whether each event's value is a `[key, value]` pair, as in Jepsen's multi-object tests. The setting `keyed`
- * decides; without it, all values must be pairs. For checks whose own values may be pairs, such as
- * compare-and-set, all calls must be pairs and some reads must ask for `[key, nil]`. A response without its
- * key is then a recording error.
+ * Whether each event's value is a `[key, value]` pair, as in Jepsen's tests of many independent objects. The setting
+ * `keyed` decides if given; otherwise this is true if all values are pairs.
+ *
+ * Some checks have plain values that are pairs, such as the `[from, to]` of a compare-and-set. For them, all calls must
+ * be pairs, and at least one must be a read of the form `[key, nil]`. Responses are not examined, so one without its
+ * key is later reported as a recording error.
  */
 export function hasKeysInValues(history: RecordedHistory, { name, family, settings }: NamedCheck): boolean {
   if (describeCheck(name).settings?.keyed === undefined) return false
@@ -52,7 +57,10 @@ export function hasKeysInValues(history: RecordedHistory, { name, family, settin
   return calls.some(asksForKey) && isIndependent({ ...history, events: calls })
 }
 
-/** Moves the keys of such a history to the events' `key` field. Other histories are returned unchanged. */
+/**
+ * If the history's values are `[key, value]` pairs, moves each key to its event's `key` field. Other histories are
+ * returned unchanged.
+ */
 export function withKeysApart(history: RecordedHistory, check: NamedCheck): RecordedHistory {
   if (!hasKeysInValues(history, check)) return history
   return { ...history, events: history.events.map((event) => withKeyApart(event, history)) }
@@ -65,7 +73,7 @@ function withKeyApart(event: HistoryEvent, history: RecordedHistory): HistoryEve
   if (event.process === 'nemesis') return event
   const pair = pairIn(event.value)
   if (pair !== undefined) return { ...event, key: pair[0], value: pair[1] }
-  // An event without a response may lack its key, which is then taken from the call.
+  // An `info` or `fail` event may lack its key, which is then taken from its call.
   if (event.type === 'info' || event.type === 'fail') return event
   throw wrongShape(history, event.index, event.value, {
     expected: 'a pair of a key and a value',

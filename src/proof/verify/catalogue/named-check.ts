@@ -21,7 +21,10 @@ import { suggest } from './suggest.ts'
 
 /** Names a check and its options. */
 export interface CheckRequest {
-  /** A name from the catalogue. Defaults to the check that the history's origin implies. */
+  /**
+   * The name of a check in `checks`. If omitted, it is inferred from the tool that recorded the history, where that
+   * tool suits only one check.
+   */
   readonly model?: CheckName | (string & {})
   /** The claimed consistency model of transactions (default `serializable`). */
   readonly consistency?: ConsistencyModel | IsolationLevel | (string & {})

@@ -44,7 +44,10 @@ const byName: Readonly<Record<SingleName, SingleCheck>> = {
   log: checkLog,
 }
 
-/** Runs one such check, per key if the history has many independent objects. */
+/**
+ * Runs a check of one specific property, such as `bank` or `set`. If the history's values are `[key, value]` pairs,
+ * each key is checked separately.
+ */
 export function runSingleCheck(history: RecordedHistory, named: NamedCheck): CheckResult {
   const { name, initial, nilRead, settings } = named
   const check = byName[name as SingleName]

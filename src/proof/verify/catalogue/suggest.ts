@@ -23,7 +23,10 @@ export function suggest(word: string, known: readonly string[]): string | undefi
   return best ?? known.find((candidate) => wanted.length >= 3 && candidate.toLowerCase().startsWith(wanted))
 }
 
-/** ` (did you mean list-append?)`, to append to the word in an error message. Empty if no word is close. */
+/**
+ * Returns a hint such as ` (did you mean list-append?)` to append to an error message, or an empty string if no known
+ * word is close.
+ */
 export function didYouMean(word: string, known: readonly string[]): string {
   const meant = suggest(word, known)
   return meant === undefined ? '' : ` (did you mean ${meant}?)`

@@ -19,7 +19,7 @@ export class AnomalyList<Name extends string> {
     this.#told = Object.fromEntries(names.map((name) => [name, [] as Anomaly[]])) as Record<Name, Anomaly[]>
   }
 
-  /** `tell` is called only if this anomaly will be reported. */
+  /** Counts an anomaly. `tell` builds its explanation, and is called only for the first few of each kind. */
   add(name: Name, tell: () => Omit<Anomaly, 'name'>): void {
     this.#counts[name]++
     if (this.#told[name].length < this.#max) this.#told[name].push({ name, ...tell() })
@@ -46,7 +46,7 @@ export class AnomalyList<Name extends string> {
   }
 }
 
-/** The plurals of names whose noun is not their last word. */
+/** Plural forms of the anomaly names that cannot be pluralized by appending an `s`. */
 const plurals: Readonly<Record<string, string>> = {
   'stale-token-accepted': 'stale tokens accepted',
   'token-not-growing': 'tokens not increasing',

@@ -29,7 +29,10 @@ export function wrongShape(
   })
 }
 
-/** Like `valueKey`, but small integers are their own key, so most histories need no strings. */
+/**
+ * A `Map` key that identifies a history value. Safe integers are their own key, which avoids building strings for most
+ * histories; other values use `valueKey`.
+ */
 export type ElementKey = string | number
 
 export function elementKey(value: HistoryValue): ElementKey {
@@ -50,5 +53,8 @@ export function spentOn(steps: number, held: number): Spent {
   return { steps, memoryBytes: held * bytesOfOne }
 }
 
-/** Greater than every index. It is the return time of operations that never returned. */
+/**
+ * An event index greater than all real ones. It stands for an event that never happened, such as the return of an
+ * operation that did not complete.
+ */
 export const never = Number.POSITIVE_INFINITY

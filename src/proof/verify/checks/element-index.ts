@@ -14,7 +14,9 @@ import { type ElementKey, elementKey } from './client-operations.ts'
 export class ElementIndex {
   size = 0
   readonly #others = new Map<ElementKey, number>()
-  /** Indexed by the integer element: its index plus one. */
+  /**
+   * Lookup table for small integers: `#small[n]` is the index of the element `n` plus one, or 0 if it was never added.
+   */
   #small = new Int32Array(1024)
 
   static readonly #smallMax = 1 << 24

@@ -1,9 +1,12 @@
 import type { HistoryValue } from '../history/event.ts'
 
-/** An exact integer: a number while it is safe, else a bigint, so that equal ones are `===`. */
+/**
+ * An exact integer: a number within the safe integer range, and a bigint outside it. Each value has one representation,
+ * so `===` compares them correctly.
+ */
 export type Integer = number | bigint
 
-/** Undefined if the value is not an integer. */
+/** Converts a history value to an `Integer`; undefined if the value is not an integer. */
 export function integerFrom(value: HistoryValue | undefined): Integer | undefined {
   if (typeof value === 'number') {
     if (Number.isSafeInteger(value)) return value

@@ -7,7 +7,7 @@ export interface Quantiles {
   readonly greatest: number
 }
 
-/** Undefined for an empty list. */
+/** Computes the quantiles of `values`; undefined for an empty list. */
 export function quantilesOf(values: readonly number[]): Quantiles | undefined {
   if (values.length === 0) return undefined
   const sorted = Float64Array.from(values).sort()

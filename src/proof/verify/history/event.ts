@@ -21,7 +21,7 @@ export interface HistoryEvent {
   readonly f: string
   /** The argument of a call, or the result of a return. Transactions are lists of `['append', key, value]`. */
   readonly value: HistoryValue
-  /** Nanoseconds since the run began, where the file says. */
+  /** Nanoseconds since the run began, if the history file records times. */
   readonly timeNs?: number
   /** The object that the call addresses, if the file names it separately from the value. */
   readonly key?: HistoryValue
@@ -32,9 +32,9 @@ export interface HistoryEvent {
 export type EventType = 'invoke' | 'ok' | 'fail' | 'info'
 
 /**
- * What files hold. EDN's keywords and symbols are strings here (`:x` is `'x'`), its `nil` and JSON's null are null, its
- * lists and vectors arrays; maps of EDN and objects of JSON are Maps (`{0 100}` has the key 0, `{"0": 100}` the key
- * `'0'`), sets are Sets. Integers that a double cannot hold are bigints.
+ * A value in a history, as parsed from EDN or JSON. EDN's keywords and symbols are strings here (`:x` is `'x'`), its
+ * `nil` and JSON's null are null, its lists and vectors arrays; maps of EDN and objects of JSON are Maps (`{0 100}` has
+ * the key 0, `{"0": 100}` the key `'0'`), sets are Sets. Integers that a double cannot hold are bigints.
  */
 export type HistoryValue =
   | null

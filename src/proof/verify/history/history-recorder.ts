@@ -47,7 +47,10 @@ export class HistoryRecorder<Input, Output> {
   }
 }
 
-/** Exactly one of the three methods must be called, once. */
+/**
+ * A handle for recording the outcome of an operation that is in flight. Exactly one of its three methods must be
+ * called, once.
+ */
 export interface OpenOperation<Output> {
   complete(output: Output): void
   /** Records that the operation certainly did not and will not take effect. */

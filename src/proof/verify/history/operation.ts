@@ -1,4 +1,6 @@
 /**
+ * The outcome of an operation, as far as its client knows:
+ *
  * - `ok`: it happened, and `output` is what the caller saw (a failed comparison also counts as `ok`).
  * - `failed`: it certainly did not and will not happen.
  * - `unknown`: it may have happened, may happen at any later time, or never.
@@ -12,11 +14,14 @@ export interface Operation<Input, Output> {
   readonly input: Input
   /** The call's position in the total order of events. */
   readonly call: number
-  /** The return's position; undefined while open. It does not bound when an `unknown` operation takes effect. */
+  /**
+   * The position of the operation's end in the order of all events; undefined while it is in flight. An operation with
+   * an `unknown` outcome may still take effect after this position.
+   */
   readonly return: number | undefined
-  /** An open operation is `unknown`. */
+  /** How the operation ended. It is `unknown` while the operation is still in flight. */
   readonly outcome: OperationOutcome
-  /** Undefined unless `ok`. */
+  /** The operation's result. Undefined unless the outcome is `ok`. */
   readonly output: Output | undefined
 }
 

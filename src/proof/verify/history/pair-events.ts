@@ -41,7 +41,10 @@ export function pairEvents(history: RecordedHistory): RecordedOperation[] {
   return operations
 }
 
-/** All operations have the same object shape, which keeps the checkers' loops fast. */
+/**
+ * A mutable `RecordedOperation` whose fields are all present from the start. All operations then have the same object
+ * shape, which keeps the checkers' loops fast.
+ */
 interface OpenOperation extends RecordedOperation {
   key: HistoryValue | undefined
   answer: HistoryValue | undefined

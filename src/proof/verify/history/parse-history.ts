@@ -65,7 +65,7 @@ export function collectHistory(stream: HistoryStream): RecordedHistory {
 }
 
 /**
- * The events of a history one by one, holding no more of the text than the event that is being read.
+ * Parses a history lazily, event by event, without holding the whole text in memory.
  *
  * ```ts
  * for (const event of streamHistory(chunks).events) count(event.type)

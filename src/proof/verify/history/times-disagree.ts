@@ -1,8 +1,8 @@
 import type { RecordedHistory } from './recorded-history.ts'
 
 /**
- * Clients that record their own times differ by microseconds. This share of disagreeing calls indicates a
- * larger problem.
+ * The fraction of calls whose timestamps may contradict the event order before that is reported. A few are normal,
+ * because the times that clients record differ by microseconds.
  */
 const DISAGREEING_SHARE = 0.1
 

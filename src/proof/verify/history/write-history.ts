@@ -68,7 +68,10 @@ function writerOf(format: HistoryFormat, origin: HistoryOrigin): Writer {
   }
 }
 
-/** The formats that imply their origin. */
+/**
+ * Returns the writer for a format without a header. Such a format cannot record which tool produced the history, so
+ * readers infer it from the format.
+ */
 function bareWriterOf(format: Exclude<HistoryFormat, 'dure' | 'edn'>): Writer {
   switch (format) {
     case 'json':

@@ -40,8 +40,8 @@ export interface IsolationOptions {
 const MEMORY_BYTES_MAX = 2 ** 30
 const STEPS_MAX = 1_000_000_000
 /**
- * The step budget for finding an order without saturation. Each node gets the first amount, plus the second amount
- * for each session.
+ * The step budget for the first quick search for a commit order, which runs before any ordering constraints are
+ * inferred. For each graph node it allows `AT_ONCE_STEPS`, plus `AT_ONCE_STEPS_A_SESSION` for each session.
  */
 const AT_ONCE_STEPS = 100
 const AT_ONCE_STEPS_A_SESSION = 4
@@ -106,7 +106,8 @@ class Check {
       case 'causal':
         return this.#causal()
       default: {
-        // The search requires causal consistency, and a causal violation is the simpler explanation.
+        // Check causal consistency first. The search for a commit order assumes it, and a causal violation is simpler
+        // to explain.
         const causal = this.#causal()
         if (causal.verdict !== 'valid') return causal
         const result = this.#schedule()
@@ -218,8 +219,9 @@ class Check {
   }
 
   /**
-   * Tries a search that skips saturation, which is the most expensive phase. For most histories of correct stores it
-   * finds an order with little backtracking. Returns undefined after a few steps per node.
+   * Tries to find a commit order without first inferring ordering constraints (`saturate`), which is the most expensive
+   * phase. For most histories of correct stores this succeeds with little backtracking. Returns undefined if it finds
+   * none within a small step budget.
    */
   #orderAtOnce(nodes: Nodes, slots: ReadSlots, forbidsWriteConflicts: boolean): CommitOrder | undefined {
     const history = this.#history
@@ -244,8 +246,9 @@ class Check {
   }
 
   /**
-   * Looks for a serial order, which also satisfies snapshot isolation and needs half the nodes and no locks.
-   * Returns undefined if a share of the budget finds none.
+   * Looks for a serial order of the transactions, which also proves snapshot isolation. That search is cheaper: it
+   * needs one graph node per transaction instead of two, and no write locks. Returns undefined if it finds none within
+   * `SERIAL_SHARE` of the budget.
    */
   #serialOrder(slots: ReadSlots, byKey: WritersByKey): CommitOrder | undefined {
     const history = this.#history

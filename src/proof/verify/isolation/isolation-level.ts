@@ -33,8 +33,8 @@ export function consistencyModelOf(level: IsolationLevel): ConsistencyModel {
 }
 
 /**
- * The titles mention session order, because elsewhere these names do not require it. Causal consistency
- * includes it by definition.
+ * How each isolation level is described in messages. The descriptions mention session order because it is checked here,
+ * although these names usually do not imply it. Causal consistency includes it by definition.
  */
 const titles: Record<IsolationLevel, string> = {
   'read-committed': 'read committed (each session in its order)',

@@ -10,7 +10,10 @@ export interface IsolationResult extends CheckResult {
   readonly level: IsolationLevel
   /** The level's name in the lattice of consistency models. */
   readonly model: ConsistencyModel
-  /** For a cycle of transactions: how many of its edges depend on an overwritten version. */
+  /**
+   * If the anomaly is a cycle of transactions: how many of its edges were inferred by the checker, rather than given by
+   * session order or by a read of another transaction's write.
+   */
   readonly inferred?: number
   /** If this level could not be decided: a weaker level that certainly holds. */
   readonly holds?: IsolationLevel

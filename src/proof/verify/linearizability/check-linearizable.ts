@@ -56,11 +56,16 @@ export function checkLinearizable<Input, Output>(
 /** A history split by key, with its model. Each part can be checked independently, even in another thread. */
 export interface SplitHistory<Input, Output, Of> {
   readonly parts: readonly Part<Input, Output>[]
-  /** For a library model: the model with the defaults of the history's origin applied. */
+  /**
+   * The model to check the parts against. A built-in model has its unset options filled in from the conventions of the
+   * tool that recorded the history.
+   */
   readonly model: Of
 }
 
 /**
+ * Splits a history into parts that share no key, so that each can be checked separately.
+ *
  * ```ts
  * const { parts, model } = splitHistory(readHistory(file), models.casRegister())
  * // in a worker: modelNamed(model.name, model.options)
@@ -86,7 +91,7 @@ export function splitHistory<Input, Output>(
   return { parts: partsOf(resolved.decode(history), specificationOf(resolved)), model: resolved }
 }
 
-/** Checks one part independently. */
+/** Checks the linearizability of one of the independent parts that `splitHistory` returns. */
 export function checkPart<Input, Output>(
   part: Part<Input, Output>,
   model: AnyModel<Input, Output>,
@@ -97,7 +102,10 @@ export function checkPart<Input, Output>(
 
 const STEPS = 20_000_000
 const MEMORY_BYTES = 512 * 2 ** 20
-/** The steps of a part's first turn. Each further turn is `TURN_GROWTH` times longer. */
+/**
+ * The independent parts of a history are searched round-robin. Each gets this many steps in the first round, and
+ * `TURN_GROWTH` times more in each further round.
+ */
 const TURN_STEPS = 2_000
 const TURN_GROWTH = 4
 /** The number of steps between budget checks. */
@@ -187,7 +195,7 @@ class OpenPart<Input, Output> {
 
   invalid(): PartResult {
     const base = this.#base()
-    // Free the search, because the witness needs its memory.
+    // Release the search first, because building the counterexample runs more searches that need its memory.
     this.#search = undefined
     return { verdict: 'invalid', witness: describeWitness(this.#part, this.#model), ...base }
   }

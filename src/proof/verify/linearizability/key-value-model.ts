@@ -9,8 +9,8 @@ import { VersionedSearch } from './versioned/search.ts'
 import { type Span, type ValueSpan, zonesContradict } from './zones.ts'
 
 /**
- * Versioned registers. A version belongs to one write, and increases along the writes of a key. If a write
- * did not report its version, the version is learned from a read.
+ * The linearizability model of Dure's key-value store: one versioned register per key. Each version belongs to one
+ * write, and a key's versions increase. If a write did not report its version, it is learned from a later read.
  */
 export const keyValueModel: Specification<KeyValueInput, KeyValueOutput> = {
   keysOf(input) {
@@ -19,8 +19,7 @@ export const keyValueModel: Specification<KeyValueInput, KeyValueOutput> = {
   },
   observes: (input) => input.kind === 'get',
   prepare: (operations, keys) => ({
-    // The known versions and values depend on which operations are included, so each selection is compiled
-    // again.
+    // Compile the model again for each subset of operations, because the known versions and values depend on it.
     search(chosen) {
       const some = Array.from(chosen, (place) => operations[place]!)
       const intervals = some.map(({ call, outcome, return: returned }) => ({
@@ -34,7 +33,7 @@ export const keyValueModel: Specification<KeyValueInput, KeyValueOutput> = {
     `${describeInput(input)}${output === undefined ? '' : ` → ${describeOutput(output)}`}`,
 }
 
-/** Compiles the operations of one part. Afterwards they are identified by their index. */
+/** Compiles the key-value model for one independent part of a history. The result identifies operations by index. */
 export function compileKeyValue(
   operations: readonly Operation<KeyValueInput, KeyValueOutput>[],
   keys: readonly string[],
@@ -45,7 +44,7 @@ export function compileKeyValue(
 /** A key's state. `value` is the id of the interned string. */
 interface Register {
   readonly value: number
-  /** `UNTOLD` if the version has not been observed yet. */
+  /** The key's current version; `UNTOLD` if neither its write nor a later read has reported it yet. */
   readonly version: number
   /** The newest version that this key is known to have had. */
   readonly newest: number
@@ -55,8 +54,8 @@ type State = readonly Register[]
 
 const ABSENT = 0
 /**
- * Values that no read returned are indistinguishable, so they share one id and their writes are
- * interchangeable.
+ * The id shared by all values that no read returned. The history cannot tell them apart, so the search can treat their
+ * writes as interchangeable.
  */
 const UNREAD = 1
 const UNTOLD = -1
@@ -246,8 +245,8 @@ class KeyValuePartition implements CompiledModel<State> {
   }
 
   /**
-   * The state in which the key has this version, learning it if it was unknown; undefined if that is
-   * impossible.
+   * Applies the observation that `key` has `version`. Returns the state, updated if the key's version was unknown until
+   * now, or undefined if the observation contradicts it.
    */
   #holds(state: State, key: number, version: number): State | undefined {
     const register = state[key]!
@@ -269,7 +268,8 @@ class KeyValuePartition implements CompiledModel<State> {
       }
       return differs ? learned : undefined
     }
-    // An unknown version is assumed to differ. This may miss a violation, but never reports a false one.
+    // A failed comparison needs some key whose version differs. A key whose version is unknown is assumed to differ,
+    // which may miss a violation, but never reports a false one.
     for (const { key, version } of comparisons) {
       const register = state[key]!
       const current = register.value === ABSENT ? ABSENT : register.version
@@ -395,7 +395,9 @@ function firstNewer(writes: readonly VersionedWrite[], version: number): number 
   return writes[low]?.operation
 }
 
-/** Returns the versions that existing keys must have had when a required operation took effect. */
+/**
+ * The versions that an acknowledged operation shows its keys to have had when it took effect. Absent keys are omitted.
+ */
 function versionsSeen(step: Step): { readonly key: number; readonly version: number }[] {
   switch (step.kind) {
     case 'read':
@@ -418,8 +420,8 @@ function versionsSeen(step: Step): { readonly key: number; readonly version: num
 const NO_FACTS: readonly number[] = []
 
 /**
- * Assigns ids to facts of two kinds: "this key has this version" and "this key has this value, which only one operation
- * writes".
+ * Numbers the conditions (facts) that operations depend on: "this key has this version", and "this key has this value,
+ * which only one operation writes". Once overwritten, neither can hold again, which lets the search prune.
  */
 class Facts {
   count = 0

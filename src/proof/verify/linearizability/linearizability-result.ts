@@ -2,8 +2,8 @@ import type { CheckResult, Spent } from '../verdict/verdict.ts'
 import type { Witness } from './witness/witness.ts'
 
 /**
- * The result of `checkLinearizable`. `key` names the deciding part, or is `''` for a single object. A step is
- * one operation tried at one position.
+ * The result of `checkLinearizable`. `key` names the keys that are not linearizable or could not be decided, and is
+ * `''` if the history has a single object. In `spent`, a step is one attempt to append an operation to the order.
  */
 export type LinearizabilityResult = Linearizable | NotLinearizable | Undecided
 
@@ -14,9 +14,9 @@ export interface Linearizable extends CheckResult {
 export interface NotLinearizable extends CheckResult {
   readonly verdict: 'invalid'
   readonly key: string
-  /** The explanation for the first invalid part. */
+  /** The counterexample for the first group of keys that is not linearizable. */
   readonly witness: Witness
-  /** The explanations for all invalid parts. There are several only with `findAll`. */
+  /** The counterexamples for all groups of keys that are not linearizable. There are several only with `findAll`. */
   readonly witnesses: readonly Witness[]
 }
 
@@ -25,7 +25,7 @@ export interface Undecided extends CheckResult {
   readonly key: string
 }
 
-/** The result of one part, as plain data that a worker thread can return. */
+/** The result for one independent part of a history, as plain data that a worker thread can return. */
 export type PartResult =
   | { readonly verdict: 'valid'; readonly key: string; readonly spent: Spent }
   | { readonly verdict: 'invalid'; readonly key: string; readonly spent: Spent; readonly witness: Witness }

@@ -6,14 +6,21 @@ import { Times } from './search/schedule.ts'
 import { Search } from './search/search.ts'
 import { structuralKey } from './search/structural-key.ts'
 
-/** The interface that the checker needs from a model, whichever search decides its parts. */
+/**
+ * What the linearizability checker needs from a model. It hides which search is used: the generic one, or one that is
+ * specific to the model.
+ */
 export interface Specification<Input, Output> {
   keysOf(input: Input): readonly string[]
-  /** Whether an operation is read-only. With an unknown outcome it carries no information, and is omitted. */
+  /**
+   * Whether an operation is read-only. Such an operation is dropped from the history if its outcome is unknown, because
+   * it then carries no information.
+   */
   observes(input: Input, output: Output | undefined): boolean
   /**
-   * `skippable`: for each operation with an unknown outcome, whether it can only have happened by its return.
-   * A specification may also let it happen later.
+   * Compiles the operations of one independent part of a history for searching. `skippable` is 1 for each operation
+   * with an unknown outcome that, if it took effect at all, did so by its return. An implementation may ignore this,
+   * and let it take effect later too.
    */
   prepare(
     operations: readonly Operation<Input, Output>[],
@@ -23,13 +30,16 @@ export interface Specification<Input, Output> {
   describe(input: Input, output: Output | undefined): string
 }
 
-/** A part whose operations are identified by index. */
+/** An independent part of a history, compiled for searching. Its operations are identified by their index. */
 export interface PreparedPart {
   /** Starts a search over a subset of the operations, given in call order. */
   search(chosen: Int32Array): PartSearch
 }
 
-/** The search of one part. It can be paused, so that parts are searched round-robin. */
+/**
+ * The search for a linearization of one independent part of a history. It can be paused, so that all parts can be
+ * searched round-robin.
+ */
 export interface PartSearch {
   /** Runs for at most `stepsMax` steps. Returns undefined if the search is unfinished. */
   run(stepsMax: number): 'valid' | 'invalid' | undefined
@@ -37,8 +47,8 @@ export interface PartSearch {
   /** The estimated memory of the search's data structures. */
   readonly memoryBytes: number
   /**
-   * After `run` returns `valid`: the operation indexes in order, without unknown operations that had no
-   * visible effect.
+   * After `run` returns `valid`: the operation indexes in linearization order. Operations with an unknown outcome are
+   * omitted if they had no visible effect.
    */
   order(): ArrayLike<number>
   /** Describes the state after each of the last `count` operations of `order()`. */

@@ -4,7 +4,7 @@ import type { Specification } from './specification.ts'
 /** A group of operations that shares no object with any other part. It is plain data, so it can be sent to a worker thread. */
 export interface Part<Input, Output> {
   readonly keys: readonly string[]
-  /** In call order, without irrelevant operations. */
+  /** The part's operations in call order, without failed operations and reads with an unknown outcome. */
   readonly operations: readonly Operation<Input, Output>[]
 }
 

@@ -3,7 +3,10 @@ import { broadcast, counter, gSet } from './gossip.ts'
 import { kafka, linKv, transactions } from './on-services.ts'
 import { echo, uniqueIds } from './simple.ts'
 
-/** A correct program for each workload, each with one optional bug. */
+/**
+ * A reference program for each Maelstrom workload. Each is correct by default, and has one deliberate bug that
+ * `isWrong` enables.
+ */
 export const programs: Readonly<Record<string, Program>> = {
   echo,
   'unique-ids': uniqueIds,

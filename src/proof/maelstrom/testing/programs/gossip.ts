@@ -2,7 +2,10 @@ import type { Program, ProgramNode } from '../program-node.ts'
 
 const GOSSIP_MS = 200
 
-/** Resends to each neighbor until it confirms. Bug: sends only once, so lost messages stay lost. */
+/**
+ * Broadcasts by gossip: resends each message to each neighbor until the neighbor acknowledges it. With `isWrong` it
+ * sends only once, so lost messages stay lost.
+ */
 export const broadcast: Program = (node, isWrong) => {
   const seen = new Set<unknown>()
   const confirmed = new Map<string, Set<unknown>>()
@@ -43,7 +46,7 @@ export const broadcast: Program = (node, isWrong) => {
   })
 }
 
-/** Bug: the first node receives no updates. */
+/** A grow-only set that is replicated by gossip. With `isWrong`, node `n1` ignores the other nodes' elements. */
 export const gSet: Program = (node, isWrong) => {
   const elements = new Set<unknown>()
   node.on('add', ({ body }) => {
@@ -61,7 +64,10 @@ export const gSet: Program = (node, isWrong) => {
   )
 }
 
-/** Tracks each node's increments and decrements. Bug: keeps one number and merges by maximum. */
+/**
+ * A PN-counter, which tracks each node's increments and decrements separately. With `isWrong`, all nodes share one
+ * entry that is merged by maximum, which loses concurrent additions.
+ */
 export const counter: Program = (node, isWrong) => {
   const counts = new Map<string, { readonly added: number; readonly taken: number }>()
   node.on('add', ({ body }) => {

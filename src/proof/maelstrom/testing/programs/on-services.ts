@@ -1,7 +1,10 @@
 import type { Body } from '../../protocol/message.ts'
 import { type Program, ProgramError, type ProgramNode } from '../program-node.ts'
 
-/** Forwards requests to a store service. Bug: uses an eventually consistent one. */
+/**
+ * Forwards key-value requests to the linearizable `lin-kv` service. With `isWrong` it uses the eventually consistent
+ * `lww-kv` instead.
+ */
 export const linKv: Program = (node, isWrong) => {
   for (const type of ['read', 'write', 'cas']) {
     node.on(type, async ({ body: { msg_id: _, ...body } }) => {
@@ -13,7 +16,10 @@ export const linKv: Program = (node, isWrong) => {
 
 type Step = readonly [f: string, key: number, value: unknown]
 
-/** Keeps all data under one key, replaced by compare-and-set. Bug: replaces it unconditionally. */
+/**
+ * Runs transactions by keeping all data under one key of `lin-kv`, and replacing it by compare-and-set. With `isWrong`
+ * it overwrites the key unconditionally, which loses updates.
+ */
 export const transactions: Program = (node, isWrong) => {
   node.on('txn', async ({ body }) => {
     const before = await read(node, 'data')
@@ -27,14 +33,17 @@ export const transactions: Program = (node, isWrong) => {
       if (isWrong) await node.rpc('lin-kv', { type: 'write', key: 'data', value: data })
       else await exchange(node, 'data', before, data, 30)
     } else if (!isWrong) {
-      // Verify that the data is unchanged.
+      // Validate the read-only transaction: a compare-and-set to the same value fails if the data has changed.
       await exchange(node, 'data', before, before ?? {}, 30)
     }
     return { type: 'txn_ok', txn }
   })
 }
 
-/** Keeps each log under one key. Bug: concurrent sends from two nodes overwrite each other. */
+/**
+ * A Kafka-style log service that keeps each log under one key of `lin-kv`. With `isWrong` it appends without
+ * compare-and-set, so concurrent sends from two nodes overwrite each other.
+ */
 export const kafka: Program = (node, isWrong) => {
   const logOf = async (key: string) => (await read(node, `log ${key}`)) as unknown[] | undefined
   node.on('send', async ({ body: { key, msg } }) => {
@@ -79,7 +88,10 @@ async function read(node: ProgramNode, key: string): Promise<unknown> {
   }
 }
 
-/** Responds with `refusal` if another writer came first. */
+/**
+ * Performs a compare-and-set of `key` on the `lin-kv` service. If another writer changed the key first, throws a
+ * `ProgramError` with the error code `refusal`.
+ */
 async function exchange(
   node: ProgramNode,
   key: string,

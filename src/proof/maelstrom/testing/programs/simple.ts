@@ -1,6 +1,6 @@
 import type { Program } from '../program-node.ts'
 
-/** Bug: occasionally echoes another client's message. */
+/** Echoes each request. With `isWrong` it occasionally responds with the previous request's text instead. */
 export const echo: Program = (node, isWrong) => {
   let last: unknown = 'nothing'
   node.on('echo', ({ body }) => {
@@ -10,7 +10,10 @@ export const echo: Program = (node, isWrong) => {
   })
 }
 
-/** Bug: two nodes generate the same numbers. */
+/**
+ * Generates ids from the node name and a counter. With `isWrong` it omits the name, so different nodes generate the
+ * same ids.
+ */
 export const uniqueIds: Program = (node, isWrong) => {
   let count = 0
   node.on('generate', () => {

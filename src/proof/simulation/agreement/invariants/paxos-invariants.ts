@@ -4,7 +4,10 @@ import type { SavedInvariants } from './saved-invariants.ts'
 
 type Votes = Map<Ballot, { readonly value: string; readonly voters: Set<NodeId> }>
 
-/** P1a and P2a of Paxos Made Simple, section 2.2. */
+/**
+ * Checks the acceptors' saved state against the invariants P1a and P2a of Paxos Made Simple, section 2.2: an acceptor
+ * accepts no ballot below its promise, and higher ballots keep a chosen value.
+ */
 export function paxosInvariants(nodes: number): SavedInvariants<PaxosSaved> {
   const places: Votes[] = []
   return (node, { promised, accepted }, before) => {

@@ -1,13 +1,16 @@
 import type { PbftSaved } from '../../../../protocols/pbft/message.ts'
 import { FirstValues, type SavedInvariants } from './saved-invariants.ts'
 
-/** Castro and Liskov, section 4.2. */
+/**
+ * Checks the nodes' saved state against the invariants of PBFT (Castro and Liskov, section 4.2): views never decrease,
+ * and each view has one vote per node and one prepared value for each log position.
+ */
 export function pbftInvariants(): SavedInvariants<PbftSaved> {
   const votes = new FirstValues()
   const certified = new FirstValues()
   return (node, { view, isChanging, accepted, prepared }, before) => {
     if (view < (before?.view ?? 0)) return 'view numbers never decrease'
-    // During a view change, the saved votes still belong to the previous view.
+    // Skip this check during a view change, because the saved votes then still belong to the previous view.
     if (!isChanging && accepted.some(([place, value]) => votes.differs(`${node} ${view} ${place}`, value))) {
       return 'a node votes for one value per slot and view'
     }

@@ -29,10 +29,16 @@ export interface StoryRequest {
   readonly nodes?: number | undefined
 }
 
-/** The default seed. With it, no proposers compete, and the Byzantine Paxos node becomes the leader. */
+/**
+ * The default seed for the narrated simulations. It was chosen so that no proposers compete, and so that the Byzantine
+ * node becomes the leader in Paxos.
+ */
 const SEED = 51
 
-/** Throws `invalid` if the protocol has no such story, or none for this number of nodes. */
+/**
+ * Simulates a protocol under one fault, and returns a step-by-step narration of the run (a story). Throws `invalid` if
+ * the protocol does not support this fault, or needs more nodes.
+ */
 export function playStory({ protocol, fault, seed = SEED, nodes }: StoryRequest): Story {
   const faults = faultsOf(protocol)
   if (!faults.includes(fault)) {

@@ -5,8 +5,8 @@ const COLUMN = 4
 const TIME_WIDTH = 6
 
 /**
- * Draws a story with time running downwards, one column per node and one line per step. Arrows go from sender
- * to receiver.
+ * Draws a narrated protocol run as a text diagram, with time running downwards, one column per node and one line per
+ * step. Arrows go from sender to receiver.
  *
  * ```
  *     ms  1   2   3

@@ -17,9 +17,12 @@ import { words } from './narrations/words.ts'
 import { StoryRecorder } from './story-recorder.ts'
 import { constantDelayNetwork, injectFault, type StoryOptions } from './story-setup.ts'
 
-/** After all have voted, and before the coordinator knows it. */
+/** The time at which the coordinator crashes: after all participants have voted, and before their votes reach it. */
 const DIES_AT_MS = 15
-/** The coordinator has just sent the result of the vote to all participants. */
+/**
+ * The time at which the network is partitioned: just after the coordinator has sent the result of the vote to all
+ * participants.
+ */
 const SPLITS_AT_MS = 25
 const FAULT_LASTS_MS = 1_000
 

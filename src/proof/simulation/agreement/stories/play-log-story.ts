@@ -14,7 +14,10 @@ const PROPOSE_AGAIN_MS = 200
 const DECIDES_WITHIN_MS = 10_000
 const PAUSE_MS = 30
 
-/** Clients propose “A”, a fault occurs, and then they propose “B”. */
+/**
+ * Simulates and narrates a short run of a replicated-log protocol: clients propose “A”, the fault is injected, and then
+ * they propose “B”.
+ */
 export function playLogStory<Message extends object, Saved>(
   protocol: LogProtocol<Message, Saved>,
   telling: Narration<Message>,

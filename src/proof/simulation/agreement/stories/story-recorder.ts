@@ -9,11 +9,17 @@ export interface Sentence extends Words {
 
 /** How the messages of a protocol are narrated. */
 export interface Narration<Message> {
-  /** Returns undefined if the message does not deserve a step. */
+  /** Returns the sentence that narrates a message, or undefined to leave the message out of the narration. */
   readonly say: (message: Message) => Sentence | undefined
-  /** The sender of such a message leads, unless another node has sent one with a higher number. */
+  /**
+   * If the message shows that its sender is a leader, returns the sender's term, ballot or view number. The sender with
+   * the highest number is shown as the leader.
+   */
   readonly leads: (message: Message) => number | undefined
-  /** Whether the message informs its receiver of a decision, which then needs no separate step. */
+  /**
+   * Whether the message informs its receiver of a decision. If so, the narration needs no separate step to say that the
+   * receiver has decided.
+   */
   readonly tellsDecision: (message: Message) => boolean
 }
 
@@ -27,7 +33,10 @@ interface Told {
   readonly tellsDecision: boolean
 }
 
-/** Messages take 10 ms, and what a node does takes microseconds. */
+/**
+ * Events less than this far apart are narrated as simultaneous. It lies between a node's processing time (microseconds)
+ * and the message delay (10 ms).
+ */
 const SAME_MOMENT_MS = 2
 
 /** Turns the events of a simulation into steps. Messages of one kind that arrive together form one step. */
@@ -37,7 +46,7 @@ export class StoryRecorder<Message> {
   readonly #steps: StoryStep[] = []
   readonly #has = new Map<NodeId, readonly string[]>()
   readonly #down = new Set<NodeId>()
-  /** Nodes repeat messages, but the story mentions each only once. */
+  /** The sentences that were already narrated. Nodes retransmit messages, but each is mentioned only once. */
   readonly #said = new Set<string>()
   #last: Told | undefined
   #moment: Told[] = []
@@ -67,7 +76,10 @@ export class StoryRecorder<Message> {
     this.#tell(sentence, this.#telling.tellsDecision(message)).messages.push([from, to])
   }
 
-  /** Records a node's current state, with a sentence if it is news. */
+  /**
+   * Records the state to display for a node. `sentence` narrates the change, unless a message that the node has just
+   * received already announces that decision.
+   */
   has(atMs: number, node: NodeId, has: readonly string[], sentence?: Sentence): void {
     this.#go(atMs)
     this.#has.set(node, has)
@@ -120,7 +132,7 @@ export class StoryRecorder<Message> {
     return told
   }
 
-  /** Converts the current moment's events to steps, and starts the next moment. */
+  /** Converts the current group of simultaneous events to narration steps, and starts a new group at `nextMs`. */
   #end(nextMs: number): void {
     const nodes = this.#cast.nodes.map((node) => {
       return { node, isRunning: !this.#down.has(node), has: this.#has.get(node) ?? [] }
@@ -138,7 +150,10 @@ export class StoryRecorder<Message> {
     this.#momentMs = nextMs
   }
 
-  /** Whether this only repeats the last step, from some of the same senders. */
+  /**
+   * Whether these messages would only repeat the previous narration step: they have the same sentence, and all their
+   * senders were senders in that step.
+   */
   #isEcho({ sentence, messages }: Told): boolean {
     const last = this.#last
     if (messages.length === 0 || last?.sentence.en !== sentence.en || sentence.what !== undefined)

@@ -9,7 +9,10 @@ import type { StoryRecorder } from './story-recorder.ts'
 
 const MESSAGE_MS = 10
 
-/** Every message has the same delay, so simultaneous events appear together. */
+/**
+ * A fault-free network in which every message has the same delay, so that messages sent together arrive together and
+ * are narrated as one step.
+ */
 export const constantDelayNetwork = {
   ...noFaults(),
   network: { ...noFaults().network, delayMs: { min: MESSAGE_MS, max: MESSAGE_MS }, jitterMs: 0 },

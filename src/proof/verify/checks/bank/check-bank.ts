@@ -29,7 +29,7 @@ export interface BankStatistics {
   readonly reads: number
   /** Transfers that were acknowledged. */
   readonly transfers: number
-  /** Reads that are wrong in some way. */
+  /** The number of reads with a wrong total, a forbidden negative balance, an unknown account or a missing balance. */
   readonly wrongReads: number
   /** The expected total; undefined if no read could be summed. */
   readonly total: Integer | undefined
@@ -157,7 +157,7 @@ function nameOf(account: HistoryValue): string {
   return typeof account === 'string' ? account : valueKey(account)
 }
 
-/** On a tie, the total that was found first. */
+/** The sum of balances that most reads found. On a tie, the one that was found first. */
 function mostCommonTotal(all: readonly Balances[]): Integer | undefined {
   const counts = new Map<Integer, number>()
   for (const { total, missing } of all)

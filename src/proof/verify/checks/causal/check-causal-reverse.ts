@@ -16,7 +16,10 @@ export interface CausalReverseResult extends CheckResult {
 export interface CausalReverseStatistics {
   readonly writes: number
   readonly reads: number
-  /** Reads that saw a write and not one that was acknowledged before it was called. */
+  /**
+   * The number of reads that saw a write, but missed an earlier write that was acknowledged before the first one was
+   * called.
+   */
   readonly reversed: number
 }
 
@@ -75,8 +78,8 @@ export function checkCausalReverse(
       if (newest === undefined || write.call > newest.call) newest = write
     }
     if (newest === undefined) continue
-    // It is enough to compare with the newest observed write: a write that was acknowledged before any observed write
-    // was called was also acknowledged before the newest one was called.
+    // Count the writes that this read must see: those acknowledged before `newest`, the last-called write that it saw,
+    // was called. The other writes that it saw were called earlier, so they add no requirement.
     const due = countBefore(acknowledged, newest.call)
     let seenDue = 0
     for (const value of answer) {
@@ -118,7 +121,10 @@ function valuesOf(history: RecordedHistory, read: RecordedOperation): readonly H
   })
 }
 
-/** Counts the operations that returned before an event. They are sorted by return. */
+/**
+ * Counts the operations that returned before the event at `index`, by binary search. `acknowledged` must be sorted by
+ * return event.
+ */
 function countBefore(acknowledged: readonly RecordedOperation[], index: number): number {
   let [low, high] = [0, acknowledged.length]
   while (low < high) {

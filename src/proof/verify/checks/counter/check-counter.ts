@@ -25,7 +25,9 @@ export interface CounterStatistics {
   readonly widestBounds: Integer
 }
 
-/** The sums of the increments and of the decrements that were called, or had returned, by some time. */
+/**
+ * The sum of the positive additions (`raised`) and of the negative ones (`lowered`) up to some point in the history.
+ */
 interface Added {
   raised: Integer
   lowered: Integer

@@ -22,7 +22,7 @@ export function isIndependent(history: RecordedHistory): boolean {
   let isAny = false
   for (const event of history.events) {
     if (event.process === 'nemesis') continue
-    // An event without a response may lack its key, or hold an error instead.
+    // Skip `info` and `fail` events, whose value may lack the key, or hold an error instead.
     if (event.type === 'info' || event.type === 'fail') continue
     if (pairIn(event.value) === undefined) return false
     isAny = true

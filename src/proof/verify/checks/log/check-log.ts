@@ -32,7 +32,9 @@ export interface LogStatistics {
   readonly acknowledged: number
   /** Distinct messages that were polled. */
   readonly polled: number
-  /** Acknowledged messages that no client polled, and beyond which no client polled either. */
+  /**
+   * The number of acknowledged messages that no client polled. Those that a client polled past count as lost instead.
+   */
   readonly unseen: number
   /** Sends of one transaction that were interleaved with other sends, which is allowed. */
   readonly interleavedSends: number
@@ -92,7 +94,7 @@ export function checkLog(history: RecordedHistory, options: LogOptions = {}): Lo
   }
 }
 
-/** Offsets are learned from acknowledged sends and from polls. */
+/** Reconstructs each partition's log from the offsets that acknowledged sends and polls returned. */
 function buildLogs(operations: readonly LogOperation[]): ReadonlyMap<string, PartitionLog> {
   const logs = new Map<string, PartitionLog>()
   const logOf = (key: string): PartitionLog => {
@@ -169,13 +171,14 @@ function findConflicts(log: PartitionLog, anomalies: LogAnomalies): void {
 }
 
 /**
- * Returns a polled message which proves that its client must also have polled `index`, or undefined if there is none.
+ * Given a position in a partition's log, returns a message at or after it that a client polled, and could not have
+ * reached without polling that position too. Undefined if there is none.
  */
 type Beyond = (index: number) => KnownMessage | undefined
 
 /**
- * The `Beyond` for clients that read from the beginning: every index before the furthest polled message must have
- * been polled.
+ * Builds the lookup for skipped messages when clients read partitions from the beginning: every position up to the
+ * furthest polled message must then have been polled.
  */
 function beyondAll(log: PartitionLog): Beyond {
   let furthest = -1
@@ -250,8 +253,8 @@ function beyondSpans(spans: readonly PolledSpan[]): Beyond {
 }
 
 /**
- * Every message before a polled message must have been polled too. For a message at several offsets, the
- * first determines how far polls went, and the last whether it must have been polled.
+ * Reports acknowledged messages that were never polled although a client polled past them. If a message appears at
+ * several offsets, its first offset counts for how far clients polled, and its last for whether it was skipped.
  */
 function findLost(log: PartitionLog, beyondOf: Beyond, anomalies: LogAnomalies): ReadonlySet<KnownMessage> {
   const lost = new Set<KnownMessage>()

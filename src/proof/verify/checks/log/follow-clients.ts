@@ -56,13 +56,15 @@ export function followClients(
     if (outcome === 'failed') continue
     if (assigned !== undefined) {
       client.isSubscribed = f === 'subscribe'
-      // The client keeps its position in the partitions that it retains.
+      // A reassignment keeps the client's poll position in the partitions that it retains. Forget the other positions,
+      // or all if the outcome is unknown.
       for (const key of client.polled.keys())
         if (!assigned.has(key) || outcome === 'unknown') client.polled.delete(key)
       continue
     }
     if (outcome === 'unknown') {
-      // A poll without a response may have advanced the position. A send without one has no offset.
+      // A poll with an unknown outcome may have advanced the client's position, so forget it. A send with an unknown
+      // outcome has no offset to check.
       if (f !== 'send') client.polled.clear()
       continue
     }

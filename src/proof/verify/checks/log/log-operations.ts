@@ -26,8 +26,12 @@ export interface LogOperation {
 }
 
 /**
- * `send`, `poll` and `txn` with lists of `['send', key, value]`, answered by `['send', key, [offset, value]]`, and of
- * `['poll']`, answered by `['poll', { key: [[offset, value], …] }]`; `assign` and `subscribe` with lists of keys.
+ * Parses the operations of a Kafka-style history. The value of a `send`, `poll` or `txn` is a list of steps:
+ *
+ * - `['send', key, value]`, whose response is `['send', key, [offset, value]]`;
+ * - `['poll']`, whose response is `['poll', { key: [[offset, value], …] }]`.
+ *
+ * The value of an `assign` or `subscribe` is a list of partition keys.
  */
 export function readLogOperations(history: RecordedHistory): readonly LogOperation[] {
   return operationsOf(history, ['send', 'poll', 'txn', 'assign', 'subscribe']).map((operation) => {

@@ -72,7 +72,7 @@ export class PartitionLog {
     }
   }
 
-  /** Numbers the offsets, once all are known. */
+  /** Assigns consecutive indexes to the observed offsets, in order. Call it once all sends and polls are recorded. */
   seal(): void {
     const offsets = Float64Array.from(this.#first.keys()).sort()
     for (let index = 0; index < offsets.length; index++) this.#indices.set(offsets[index]!, index)

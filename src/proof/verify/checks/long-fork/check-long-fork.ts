@@ -30,12 +30,15 @@ export interface LongForkStatistics {
   readonly writes: number
   /** Reads that found none of their keys written, which carry little information. */
   readonly earlyReads: number
-  /** Reads that found all of their keys written. */
+  /** The number of reads that found a written value for every key that they read. */
   readonly lateReads: number
   readonly forks: number
 }
 
-/** The observations of reads of the same keys. Each is a string of `1` and `0` for written and unwritten keys. */
+/**
+ * The reads of one set of keys. `seen` maps each distinct result to the first read with it. A result is a string with
+ * one character per key: `1` if it was written, `0` if not.
+ */
 interface Group {
   readonly keys: readonly HistoryValue[]
   readonly seen: Map<string, RecordedOperation>
@@ -132,8 +135,8 @@ export function checkLongFork(history: RecordedHistory, options: LongForkOptions
 }
 
 /**
- * The observed sets form a chain exactly when, sorted by size, each is a subset of the next. So one
- * comparison per distinct observation is enough.
+ * Reports pairs of reads in which each saw a write that the other missed. There is no such pair exactly when the sets
+ * of observed writes, sorted by size, are each a subset of the next. So only neighbors in that order are compared.
  */
 function findForks(group: Group, anomalies: AnomalyList<'long-fork' | 'unwritten-value'>): void {
   const size = (seen: string): number => seen.length - seen.replaceAll('1', '').length
@@ -164,7 +167,7 @@ function whyUnwritten(
   value: HistoryValue,
   read: RecordedOperation,
 ): string | undefined {
-  // A history of reads alone was recorded without its writes.
+  // If the history has no writes at all, assume that they were not recorded, and accept every value.
   if (written.size === 0) return undefined
   const write = written.get(key)
   if (write === undefined) return 'that key was never written'

@@ -22,9 +22,9 @@ export interface FencedMutualExclusionResult extends CheckResult {
 
 export interface FencedMutualExclusionStatistics {
   readonly grants: number
-  /** The number of uses that the resource accepted. */
+  /** The number of `use` operations whose fencing token the protected resource accepted. */
   readonly accepted: number
-  /** The number of uses that the resource refused. */
+  /** The number of `use` operations that the protected resource refused. */
   readonly refused: number
   /** Grants made before an earlier holder had released the lock. */
   readonly overlaps: number
@@ -91,7 +91,8 @@ export function checkFencedMutualExclusion(
     if (operation.f !== 'use' || operation.outcome !== 'ok') continue
     const token = tokenOf(history, operation.call, operation.value)
     const grant = grants.get(token)
-    // The token may have been granted to an acquire that got no response.
+    // A token that no grant returned is still valid if some acquire has an unknown outcome, because that acquire may
+    // have been granted it.
     if (grant === undefined ? unanswered > 0 : grant.call < operation.return!) continue
     const because =
       grant === undefined ? 'was never granted' : `was granted only later, to operation ${grant.call}`
@@ -167,7 +168,10 @@ function tellShrinking(
     }))
 }
 
-/** A hold is certain from the return of its acquire to the call of its release. */
+/**
+ * Counts the grants of the lock that were made while another holder certainly had it. A holder certainly has the lock
+ * from the return of its acquire until the call of its release.
+ */
 function countOverlaps(
   grants: ReadonlyMap<Integer, RecordedOperation>,
   releases: ReadonlyMap<Integer, number>,

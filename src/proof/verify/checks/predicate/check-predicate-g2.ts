@@ -26,15 +26,14 @@ interface Inserts {
 }
 
 /**
- * Checks that at most one succeeds among the transactions that insert a row for a key after a predicate read
- * found none.
+ * Checks transactions that insert a row for a key only if a predicate read finds none. For each key, at most one of
+ * them may commit.
  *
  * ```ts
  * checkPredicateG2(history) // { f: 'insert', value: [key, [1, null]] } and { f: 'insert', value: [key, [null, 2]] }
  * ```
  *
- * Each reads by predicate what the other writes, so two successes form a cycle of anti-dependencies, Adya's
- * G2.
+ * Each reads by predicate what the other writes, so two successes form a cycle of anti-dependencies, Adya's G2.
  */
 export function checkPredicateG2(history: RecordedHistory, options: CheckOptions = {}): PredicateG2Result {
   const operations = operationsOf(history, ['insert'])

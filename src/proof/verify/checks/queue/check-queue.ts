@@ -54,8 +54,8 @@ export function checkQueue(history: RecordedHistory, options: CheckOptions = {})
 }
 
 /**
- * Matches each dequeue, in order of return, with the first unmatched enqueue that was called before it
- * returned.
+ * Reports the dequeues of this element that no enqueue explains, and returns the number that are explained. Each
+ * dequeue, in order of return, is matched with the first unmatched enqueue that was called before it returned.
  */
 export function findUnexplained(
   element: QueuedElement,

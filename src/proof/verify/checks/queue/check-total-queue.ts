@@ -91,8 +91,9 @@ export function checkTotalQueue(history: RecordedHistory, options: TotalQueueOpt
 }
 
 /**
- * The minimum number of lost elements among the enqueues acknowledged before the queue was empty. Matching
- * each dequeue, in order of return, with the earliest enqueue leaves the fewest.
+ * How many copies of this element must have been lost, among the enqueues acknowledged before event `emptyAfter`, when
+ * the queue was empty. Each dequeue, in order of return, is matched with the earliest unmatched enqueue, which gives
+ * the lowest possible count.
  */
 function missingOf({ acknowledged, dequeues }: QueuedElement, emptyAfter: number): number {
   const due = acknowledged.filter((enqueue) => enqueue.return < emptyAfter)
@@ -101,7 +102,10 @@ function missingOf({ acknowledged, dequeues }: QueuedElement, emptyAfter: number
   return due.length - taken
 }
 
-/** A dequeue without a response may have removed one element, and a drain without one all of them. */
+/**
+ * The most elements that operations with an unknown outcome may have removed: one for each dequeue, and any number for
+ * a drain.
+ */
 function takenUnseen({ unansweredDequeues, unansweredDrains }: QueueOperations): number {
   return unansweredDrains > 0 ? Number.POSITIVE_INFINITY : unansweredDequeues
 }

@@ -36,7 +36,7 @@ export interface QueueOperations {
   readonly operations: number
 }
 
-/** A queue is empty when a dequeue fails, or answers, with one of these. */
+/** The response or error values with which a failed dequeue reports that the queue is empty. */
 const emptyAnswers: ReadonlySet<HistoryValue | undefined> = new Set(['empty', 'exhausted'])
 
 export function readQueue(history: RecordedHistory): QueueOperations {

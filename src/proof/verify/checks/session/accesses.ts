@@ -24,9 +24,9 @@ export interface ObjectAccesses {
 }
 
 /**
- * Accepts `read` and `write` on the event's key or the only object, and `txn` with the micro-operations
- * `['r', key, value]` and `['w', key, value]`. A value may carry its version, as `{ value, version }` or
- * after the value in a micro-operation. Reads without a result are omitted.
+ * Groups a history's reads and writes by object. Accepts `read` and `write`, on the event's key or else on a single
+ * unnamed object, and `txn` with the micro-operations `['r', key, value]` and `['w', key, value]`. A value may carry
+ * its version, as `{ value, version }` or after the value in a micro-operation. Reads without a result are omitted.
  */
 export function accessesByObject(history: RecordedHistory): {
   readonly objects: readonly ObjectAccesses[]

@@ -31,7 +31,10 @@ export interface SessionGuaranteesOptions extends CheckOptions {
 }
 
 export interface SessionGuaranteesResult extends CheckResult {
-  /** The verdict for each guarantee alone. `unknown` means that either it or another guarantee is violated. */
+  /**
+   * The verdict for each session guarantee. `unknown` means that the history could not be checked, or that it violates
+   * a combination of guarantees in which this one may not be at fault.
+   */
   readonly guarantees: Readonly<Partial<Record<SessionGuarantee, Verdict>>>
   readonly statistics: SessionGuaranteesStatistics
 }
@@ -133,7 +136,8 @@ function verdictsOf(
 
 function tellsVersion({ kind, value, version, operation }: Access): boolean {
   if (version !== undefined) return true
-  // An unacknowledged write has no version, and a read of nothing is older than every version.
+  // Two kinds of access need no recorded version: an unacknowledged write is ignored, and a read of nil counts as older
+  // than every version.
   return kind === 'write' ? operation.outcome !== 'ok' : value === null
 }
 
@@ -246,7 +250,10 @@ function isInitial(value: HistoryValue, { initial, nilIsAny }: Register): boolea
   return equalValues(value, initial) || (value === null && !nilIsAny)
 }
 
-/** The initial state is the oldest version, so a session that has seen a write must not read it. */
+/**
+ * Reports a read of the initial value by a session that had already written or read another value. The initial value is
+ * the oldest version, so this violates read-your-writes or monotonic reads.
+ */
 function tellInitial(
   check: Check,
   access: Access,
@@ -345,8 +352,8 @@ interface Step {
 }
 
 /**
- * Converts a cycle to steps between writes. A path through a session's knowledge nodes is one step,
- * attributed to its last edge.
+ * Converts a cycle of the version-order graph to steps from one write to the next, for the explanation. A path through
+ * helper nodes, which summarize a session's earlier accesses, becomes one step that is attributed to its last edge.
  */
 function stepsOf(cycle: readonly Edge[], { writes }: VersionOrder): readonly Step[] {
   const start = cycle.findIndex(({ from }) => writes[from] !== undefined)

@@ -9,7 +9,10 @@ export interface Edge {
   readonly from: number
   readonly to: number
   readonly guarantee: SessionGuarantee
-  /** The operation that causes the constraint: the later of the session's two. */
+  /**
+   * The operation that causes the constraint. A guarantee relates two operations of one session, and this is the later
+   * one.
+   */
   readonly because: RecordedOperation
 }
 
@@ -22,7 +25,10 @@ export interface Edge {
  */
 export class VersionOrder {
   readonly edges: Edge[] = []
-  /** The write of each node; undefined for the nodes that summarize a session. */
+  /**
+   * For each graph node, the write that it stands for. Undefined for helper nodes, which stand for all earlier reads or
+   * writes of a session.
+   */
   readonly writes: (Access | undefined)[] = []
   /** Whether some edges were omitted because there would have been too many. */
   isIncomplete = false
@@ -50,8 +56,8 @@ export class VersionOrder {
   }
 
   /**
-   * Whether there is room for another edge of the only kind whose count can be quadratic: to a session's
-   * write from its own later writes.
+   * Counts one edge against `ownOlderMax`, and returns whether it may still be added. The limit applies to edges from a
+   * session's later writes to an earlier write of its own that it read, the only kind whose number can be quadratic.
    */
   hasRoom(): boolean {
     this.isIncomplete ||= this.#ownOlder++ >= VersionOrder.ownOlderMax
@@ -62,12 +68,15 @@ export class VersionOrder {
 /** One session's accesses to the object so far. */
 interface Session {
   /**
-   * The nodes of its acknowledged writes, oldest first, each with the node that summarizes all writes up to
-   * it.
+   * The graph nodes of the session's acknowledged writes, oldest first. `upTo` is the helper node that stands for this
+   * write and all earlier ones.
    */
   readonly written: { readonly node: number; readonly upTo: number }[]
   readonly places: Map<number, number>
-  /** For each of its own writes that it reread, the last of its writes that has an edge to it. */
+  /**
+   * For each of the session's own writes that it has read: the position in `written` up to which its later writes
+   * already have an edge to that write. This avoids duplicate edges.
+   */
   readonly ownOlder: Map<number, number>
   lastRead: number | undefined
   /** The node that summarizes all of the session's reads so far. */
@@ -111,7 +120,8 @@ function addRead(
     const own = session.places.get(found)
     if (own === undefined) order.add(written.at(-1)!.upTo, found, 'read-your-writes', because)
     else {
-      // It read its own write: the session's other writes must be older, but not that write itself.
+      // The session read one of its own writes. Read-your-writes then requires all its other writes to be older than
+      // that one.
       if (own > 0) order.add(written[own - 1]!.upTo, found, 'read-your-writes', because)
       for (let at = (session.ownOlder.get(found) ?? own) + 1; at < written.length; at++) {
         if (!order.hasRoom()) break
@@ -143,7 +153,8 @@ function addWrite(
     order.add(last.node, node, 'monotonic-writes', because)
   if (guarantees.has('writes-follow-reads') && session.readUpTo !== undefined)
     order.add(session.readUpTo, node, 'writes-follow-reads', because)
-  // An unacknowledged write may take effect after anything that the session does later.
+  // An unacknowledged write may take effect after anything that the session does later, so it puts no constraint on the
+  // session's later accesses.
   if (because.outcome !== 'ok') return
   session.places.set(node, session.written.length)
   let upTo = node

@@ -27,7 +27,10 @@ export interface SetFullStatistics {
   readonly lost: number
   /** The number of elements for which no read shows whether they were kept. */
   readonly neverRead: number
-  /** Stable elements that a read missed although it began after they were known to be there. */
+  /**
+   * The number of elements that were not lost, but were missing from a read that began after they were known to be in
+   * the set.
+   */
   readonly stale: number
   /** Elements that one read had more than once. */
   readonly duplicated: number
@@ -35,13 +38,13 @@ export interface SetFullStatistics {
   readonly failed: number
   readonly reads: number
   /**
-   * The time from when a stable element was known until every read had it; undefined without times or stable
-   * elements.
+   * Quantiles of the time from when an element was known to be in the set until every read had it. Undefined if the
+   * history has no times, or no element stayed in the set.
    */
   readonly stableLatencyMs: Quantiles | undefined
   /** The time from when a lost element was known to exist until it disappeared. */
   readonly lostLatencyMs: Quantiles | undefined
-  /** The stale elements that took longest, worst first. */
+  /** The elements that stale reads kept missing for the longest time, longest first. */
   readonly worstStale: readonly StaleElement[]
 }
 
@@ -52,7 +55,7 @@ export interface StaleElement {
    * it.
    */
   readonly known: number
-  /** The last read without it. */
+  /** The call event of the last read that did not contain the element. */
   readonly lastAbsent: number
   readonly latencyMs: number | undefined
 }
@@ -139,8 +142,8 @@ export function checkSetFull(history: RecordedHistory, options: SetFullOptions =
 }
 
 /**
- * Visits each value of each read once, instead of each element for each read. An element that reappears was
- * absent in the preceding read.
+ * Finds, for each added element, the last read that had it and the last that did not. For speed it visits only the
+ * values that reads returned, and infers an element's absence from the gaps between the reads that had it.
  */
 function followElements(
   history: RecordedHistory,
@@ -229,7 +232,10 @@ function tellMissed(life: Life, absentCall: number, after: string) {
   }
 }
 
-/** The time since the element was known, in whole milliseconds as in Jepsen; 0 if the change came earlier. */
+/**
+ * The time from when the element was known to be in the set until `changeTimeNs`, in whole milliseconds as in Jepsen.
+ * It is 0 if `changeTimeNs` is earlier.
+ */
 function latencyOf(life: Life, changeTimeNs: number | undefined): number | undefined {
   if (life.knownTimeNs === undefined) return undefined
   if (changeTimeNs === undefined) return life.lastAbsent < 0 ? 0 : undefined

@@ -24,7 +24,10 @@ export interface SetStatistics {
   readonly unexpected: number
   /** Elements that were found although all their adds failed. */
   readonly failed: number
-  /** Elements acknowledged after the final read was called, which it cannot verify. */
+  /**
+   * The number of elements that are missing from the final read, but were acknowledged only after it was called, so
+   * they do not count as lost.
+   */
   readonly addedLater: number
 }
 

@@ -28,7 +28,10 @@ export function cutOff(history: RecordedHistory, place: number): RecordedHistory
   return { ...history, events: history.events.slice(0, place) }
 }
 
-/** The same history with other process ids and later times, in the same order. */
+/**
+ * Returns an equivalent history with different process ids, event indexes and times, but the same event order. A check
+ * must reach the same verdict on it.
+ */
 export function disguised(history: RecordedHistory): RecordedHistory {
   const events = history.events.map((event) => ({
     ...event,

@@ -3,7 +3,10 @@ import { pairEvents } from '../../history/pair-events.ts'
 import type { RecordedHistory } from '../../history/recorded-history.ts'
 import type { RecordedOperation } from '../../history/recorded-operation.ts'
 
-/** For a longer run, set `DURE_CHECK_HISTORIES=100000`. */
+/**
+ * The number of random histories on which each check is compared with its reference. For a longer run, set
+ * `DURE_CHECK_HISTORIES=100000`.
+ */
 const HISTORIES = Number(process.env.DURE_CHECK_HISTORIES ?? 1_500)
 
 /**

@@ -77,7 +77,10 @@ export function checkUniqueIds(history: RecordedHistory, options: CheckOptions =
   }
 }
 
-/** Meaningless for values of different types, for which no range is reported. */
+/**
+ * Compares two ids, to find the lowest and highest. The result is meaningless for ids of different types, but no range
+ * is reported then.
+ */
 function isBefore(left: HistoryValue, right: HistoryValue): boolean {
   return (left as number) < (right as number)
 }

@@ -27,7 +27,10 @@ const underscore = 95
 const openMap = 123
 const closeMap = 125
 
-/** 1 for characters that end a word; 2 for characters that are illegal in one. */
+/**
+ * A lookup table by ASCII code, for scanning symbols, keywords and numbers: 1 for characters that end such a token, 2
+ * for characters that are illegal in one, and 0 for the rest.
+ */
 const wordClass = new Uint8Array(128)
 for (let code = 0; code <= 32; code++) wordClass[code] = 1
 for (const character of ',;"()[]{}\\') wordClass[character.charCodeAt(0)] = 1
@@ -249,7 +252,7 @@ export class EdnReader {
 
   #number(): HistoryValue {
     const value = plainInteger(this.#source, wordClass)
-    // EDN integers have no -0.
+    // Adding 0 turns -0 into 0, because EDN integers have no negative zero.
     return value === undefined ? this.#symbol('a value') : value + 0
   }
 
@@ -381,8 +384,8 @@ export class EdnReader {
   }
 
   /**
-   * The end of the word that continues at `from`, as an index into the possibly refilled text. `source.at`
-   * stays before the word.
+   * Scans a token from position `from`, loading more input as needed, and returns the index of its end in
+   * `source.text`. It does not consume the token.
    */
   #wordEnd(from: number): number {
     const source = this.#source
@@ -410,7 +413,10 @@ function isDigit(code: number): boolean {
   return code >= zero && code <= nine
 }
 
-/** `#:account{:id 1}` is `{:account/id 1}`, and `:_/id` in it stays `:id`. */
+/**
+ * Qualifies a key of a namespaced EDN map: `#:account{:id 1}` means `{:account/id 1}`. The key `:_/id` in such a map
+ * means plain `:id`.
+ */
 function inNamespace(namespace: string, key: string): string {
   if (key.startsWith('_/')) return key.slice(2)
   return key.includes('/') ? key : `${namespace}/${key}`

@@ -1,8 +1,8 @@
 import type { HistoryValue } from '../event.ts'
 
 /**
- * As the first element of a nested list, these name a micro-operation, which Jepsen's tools expect as a
- * keyword.
+ * The names of transaction steps, as in `[:append 1 2]`. As the first element of a nested list they are written as EDN
+ * keywords rather than strings, because Jepsen's tools expect that.
  */
 const microOperations: ReadonlySet<unknown> = new Set([
   ...['r', 'w', 'read', 'write', 'append', 'add', 'cas', 'inc', 'send', 'poll', 'assign', 'subscribe'],

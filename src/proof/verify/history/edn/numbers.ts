@@ -2,7 +2,10 @@ const integer = /^[+-]?(?:0|[1-9]\d*)N?$/
 const decimal = /^[+-]?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?M?$/
 const ratio = /^([+-]?\d+)\/(\d+)$/
 
-/** Longer integers are increasingly slow to convert, and no tool writes them. */
+/**
+ * The maximum length of a number in a history file. Longer integers are increasingly slow to convert, and no tool
+ * writes them.
+ */
 export const digitsMax = 1000
 
 /** Parses an EDN word as a number; undefined if it is not one. */

@@ -3,7 +3,7 @@ import type { TextSource } from '../text/text-source.ts'
 import { type HistoryFormat, listFormats } from './history-format.ts'
 import { operationInLine } from './read-jepsen-log.ts'
 
-/** How far into a log the first operation may be. */
+/** The maximum number of characters that format detection searches for the first operation line of a Jepsen log. */
 const logPrefixMax = 1 << 20
 const beginningMax = 1 << 12
 
@@ -39,7 +39,7 @@ function formatsOfContent(source: TextSource): readonly HistoryFormat[] {
   const text = withoutBlanks(beginning)
   const isList = text.startsWith('[') || text.startsWith('(')
   const first = isList ? withoutBlanks(text.slice(1)) : text
-  // An empty list is valid in both formats.
+  // `[]` is a valid empty history in both EDN and JSON.
   if (text.startsWith('[') && first.startsWith(']')) return ['edn', 'json']
   if (first.startsWith('{')) return formatsOfObject(first)
   if (/^#[_\w]/.test(first) || (text.startsWith('(') && first.startsWith(')'))) return ['edn']
@@ -57,14 +57,19 @@ function withoutBlanks(text: string): string {
   return text.replace(/^(?:[\s,]|;[^\n]*(?:\n|$))+/, '')
 }
 
-/** A quoted key followed by a colon indicates JSON. A colon that starts a keyword does not. */
+/**
+ * Detects the format of a history from its first `{…}` event. A quoted key followed by a colon indicates JSON, unless
+ * that colon starts an EDN keyword.
+ */
 function formatsOfObject(text: string): readonly HistoryFormat[] {
   if (/^\{\s*"dure-history"\s*:/.test(text)) return ['dure']
   if (/^\{\s*"(?:[^"\\]|\\.)*"\s*:\s*(?:["\d[{-]|(?:null|true|false)\b)/.test(text)) return ['json']
   return [isPorcupine(text) ? 'porcupine' : 'edn']
 }
 
-/** Porcupine's events have a separate key, and call get, put and append. */
+/**
+ * Whether the first EDN event is in Porcupine's key-value format: it has a `:key` field, and calls get, put or append.
+ */
 function isPorcupine(text: string): boolean {
   const event = text.slice(0, text.indexOf('}'))
   return /:key\b/.test(event) && /:f\s+:(?:get|put|append)\b/.test(event)

@@ -94,7 +94,8 @@ export class EventBuilder {
     const timeNs = this.#timeNs
     const key = this.#key
     const error = this.#error
-    // Use few object shapes, because checkers loop over many events.
+    // Build events in only a few object shapes, so that V8 keeps property access fast in the checkers' loops over many
+    // events.
     if (error !== undefined) return { index, process, type, f, value, ...given(timeNs, key), error }
     if (key !== undefined)
       return timeNs === undefined

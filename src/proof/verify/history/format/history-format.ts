@@ -4,7 +4,10 @@ import type { HistoryOrigin } from '../recorded-history.ts'
 interface HistoryFormatEntry {
   readonly name: string
   readonly description: string
-  /** The tool whose defaults apply to this format. Dure's own files state their origin. */
+  /**
+   * The tool whose conventions, such as a register's initial value, checkers assume for this format. Dure's own files
+   * name the tool in their header.
+   */
   readonly origin: HistoryOrigin
 }
 
@@ -34,12 +37,15 @@ export function isHistoryFormat(value: unknown): value is HistoryFormat {
   return historyFormats.some(({ name }) => name === value)
 }
 
-/** The tool whose defaults apply to a format, unless the file states otherwise. */
+/**
+ * The tool whose conventions, such as a register's initial value, checkers assume for a format, unless the file names
+ * another tool.
+ */
 export function originOf(format: HistoryFormat): HistoryOrigin {
   return historyFormats.find(({ name }) => name === format)!.origin
 }
 
-/** For messages: `dure (Dure’s JSON Lines format, with a header), edn (…)`. */
+/** Lists all history formats for error messages: `dure (Dure’s JSON Lines format, with a header), edn (…)`. */
 export function listFormats(): string {
   return historyFormats.map(({ name, description }) => `${name} (${description})`).join(', ')
 }

@@ -8,7 +8,10 @@ import { readJson } from './read-json.ts'
 
 export const dureVersion = 1
 
-/** Reads the header line, `{"dure-history":1,"origin":"dure"}`, and returns the origin whose defaults apply. */
+/**
+ * Reads the header line, `{"dure-history":1,"origin":"dure"}`, and returns the origin: the tool whose conventions
+ * checkers assume for this history.
+ */
 export function readDureHeader(source: TextSource): HistoryOrigin {
   const reader = new JsonReader(source)
   const header = reader.read('the header {"dure-history":1,"origin":"dure"}')

@@ -5,8 +5,9 @@ import { readLines } from '../text/read-lines.ts'
 import { TextSource } from '../text/text-source.ts'
 
 /**
- * An operation in a line of Jepsen's log: process, type, function, value and perhaps an error, with tabs between, or with
- * the blanks that a terminal makes of them, after whatever the logger put before: `INFO  jepsen.util - 3⇥:invoke⇥:cas⇥[1 2]`, `…{GMT}⇥INFO⇥[jepsen worker 3] jepsen.util: 3⇥…`.
+ * Matches an operation in a line of Jepsen's log. After the logger's prefix come the process, type, function, value and
+ * optional error, separated by tabs, or by spaces if the log was copied from a terminal: `INFO  jepsen.util -
+ * 3⇥:invoke⇥:cas⇥[1 2]`, `…{GMT}⇥INFO⇥[jepsen worker 3] jepsen.util: 3⇥…`.
  */
 export const operationInLine =
   /(?:^|\s)(\d+|:(?!type\b)[\w.-]+)[ \t]+:(invoke|ok|fail|info)[ \t]+:([^\s,}]+)(?:[ \t]+|$)/
@@ -72,7 +73,10 @@ function readParts(text: string, from: number, line: number): readonly HistoryVa
   return parts
 }
 
-/** Most values are a small number or nil. */
+/**
+ * Fast path that parses nil or a small integer, the most common values, without an EDN reader. Returns undefined for
+ * anything else.
+ */
 function plainValue(text: string, from: number): HistoryValue | undefined {
   const length = text.length - from
   if (length === 0) return null

@@ -11,10 +11,10 @@ const operation = /^\s*([rw])\(\s*(\d{1,39})\s*,\s*(\d{1,39})\s*,\s*(\d{1,39})\s
 const aborted = '-1'
 
 /**
- * Reads operations that name their session and transaction, as Plume, PolySI, IsoVista and AWDIT write them:
- * one `w(key,value,session,transaction)` per line, with `-1` for an aborted transaction. Lines of different
- * transactions may be interleaved, and a session's transactions are in the order in which they begin. So
- * nothing can be reported before the end of the text.
+ * Reads operations that name their session and transaction, as Plume, PolySI, IsoVista and AWDIT write them: one
+ * `w(key,value,session,transaction)` per line, with `-1` for an aborted transaction. Lines of different transactions
+ * may be interleaved, and a session's transactions are in the order in which they begin. So the visitor is called only
+ * after the whole text has been read.
  */
 export class NumberedSessions implements SessionsReader {
   line = 0

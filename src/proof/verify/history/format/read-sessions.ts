@@ -24,7 +24,10 @@ const expectations: readonly string[] = [
   'the end of the line',
 ]
 
-/** Identifiers have 64 or 128 bits. No tool writes much longer numbers, and they are slow to parse. */
+/**
+ * The limit on keys and values in a session file. It allows 64- and 128-bit identifiers. No tool writes much longer
+ * numbers, and they are slow to parse.
+ */
 const numberMax = 10n ** 38n
 
 const newline = 10
@@ -49,7 +52,10 @@ export function readSessions(chunks: Iterable<string>, visitor: SessionsVisitor)
   reader.end()
 }
 
-/** Reads the same history as events: a call and an ok for each transaction, sequentially. */
+/**
+ * Reads a file in the session format of `readSessions` as history events. Each transaction becomes an `invoke` followed
+ * directly by its `ok`.
+ */
 export function* readSessionEvents(chunks: Iterable<string>, place: LinePosition): Generator<HistoryEvent> {
   const { isNumbered, text } = lookAtBeginning(chunks)
   const collector = new EventCollector(() => reader.line)
@@ -63,7 +69,10 @@ export function* readSessionEvents(chunks: Iterable<string>, place: LinePosition
   yield* collector.take(place)
 }
 
-/** Detects which of the two formats it is, from the start of the first operation. */
+/**
+ * Peeks at the first operation to tell the format `r(key,value,session,transaction)` (`isNumbered`) from `r key value`.
+ * The returned `text` is still the whole input.
+ */
 function lookAtBeginning(chunks: Iterable<string>): {
   readonly isNumbered: boolean
   readonly text: Iterable<string>
@@ -252,7 +261,7 @@ class EventCollector implements SessionsVisitor {
     )
   }
 
-  /** The transaction ends here. */
+  /** Ends the current transaction, and queues its `invoke` and `ok` events. An empty transaction is dropped. */
   close(): void {
     if (this.#answered.length === 0) return
     const process = this.#session

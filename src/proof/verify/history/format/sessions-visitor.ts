@@ -7,7 +7,7 @@ export interface SessionsVisitor {
   session(number: number): void
   /** Called before the first operation of each transaction. `event` is the index of the transaction's call event. */
   transaction(event: number): void
-  /** Numbers that a double cannot hold are bigints. */
+  /** Called for each read of the current transaction. Keys and values beyond the safe integer range are bigints. */
   read(key: number | bigint, value: number | bigint): void
   write(key: number | bigint, value: number | bigint): void
   /** Reports a write of an aborted transaction. `event` is the index of that transaction's call event. */
@@ -16,7 +16,7 @@ export interface SessionsVisitor {
 
 /** Consumes text in chunks, and reports its contents to a visitor. */
 export interface SessionsReader {
-  /** The line of the last reported item. */
+  /** The line number in the input of the item that was last passed to the visitor. */
   readonly line: number
   feed(chunk: string): void
   end(): void

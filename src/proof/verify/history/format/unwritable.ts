@@ -4,7 +4,10 @@ import { formatValue } from '../value/format-value.ts'
 
 const advice = 'Write it as dure or edn, which hold every history.'
 
-/** The error for an event that a format cannot express. Nothing is written that would read back differently. */
+/**
+ * Creates the error for an event that the output format cannot express. Writers throw it rather than write something
+ * that would read back differently.
+ */
 export function unwritable(
   event: HistoryEvent,
   what: string,
@@ -15,7 +18,10 @@ export function unwritable(
   return new HistoryError({ found, expected, advice, index: event.index })
 }
 
-/** Validates an event for formats that number events by position and have no timestamps. */
+/**
+ * Throws unless the event has no timestamp, and its index equals its position in the history. Formats that store
+ * neither field can hold only such events.
+ */
 export function assertBare(event: HistoryEvent, position: number, form: string): void {
   if (event.index !== position)
     throw unwritable(event, 'the index', event.index, `${position}, its place: ${form} writes none`)

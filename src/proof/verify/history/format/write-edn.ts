@@ -2,7 +2,10 @@ import { ednText, keywordText, numberText } from '../edn/edn-text.ts'
 import type { HistoryEvent } from '../event.ts'
 import type { HistoryOrigin } from '../recorded-history.ts'
 
-/** The header line. Jepsen's tools see a comment; Dure's reader finds the origin in it. */
+/**
+ * The first line of an EDN history, which names the tool that recorded it. It is an EDN comment, so Jepsen's tools
+ * ignore it.
+ */
 export function ednHeader(origin: HistoryOrigin): string {
   return `; dure-history 1, origin ${origin}\n`
 }

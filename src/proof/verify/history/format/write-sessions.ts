@@ -35,7 +35,7 @@ export class SessionsWriter {
     return operations.map(([name, of, result]) => `${name} ${of} ${result}\n`).join('')
   }
 
-  /** Finishes the output. */
+  /** Called after the last event. Throws if the last transaction has no `ok`, and otherwise returns an empty string. */
   end(): string {
     const call = this.#call
     if (call === undefined) return ''

@@ -30,7 +30,10 @@ export function decodeTagged(value: HistoryValue, fail: (expected: string) => Er
 
 type Tag = '$map' | '$set' | '$number'
 
-/** A map whose only key is a tag is written as `$map`, so that it is not mistaken for that tag. */
+/**
+ * Whether a JSON key is one of the tags that encode values which JSON cannot express. A real map whose only key is such
+ * a tag is written as a `$map`, so that it is not mistaken for one.
+ */
 export function isTag(key: HistoryValue): key is Tag {
   return key === '$map' || key === '$set' || key === '$number'
 }

@@ -15,7 +15,7 @@ export function* decodeChunks(chunks: HistoryChunks): Generator<string> {
     isFirst = false
     linesBefore += linesIn(text)
   }
-  // Any remaining bytes are an incomplete character.
+  // Flush the decoder. It throws if the input ended in the middle of a character.
   yield decode(decoder, undefined, linesBefore)
 }
 
@@ -27,7 +27,8 @@ function decode(
   try {
     return chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true })
   } catch {
-    // The strict decoder reports no position, but the lenient one puts U+FFFD there.
+    // Find the line of the invalid bytes by decoding the chunk again leniently, which replaces them with U+FFFD. The
+    // strict decoder reports no position.
     const text = chunk === undefined ? '' : new TextDecoder().decode(chunk)
     const place = text.indexOf('\ufffd')
     throw new HistoryError({

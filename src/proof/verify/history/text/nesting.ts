@@ -1,2 +1,5 @@
-/** The nesting limit: far more than any tool records, and far less than the stack allows. */
+/**
+ * The maximum nesting depth of values in a history file. It is far more than any tool records, and low enough that the
+ * recursive parsers cannot overflow the stack.
+ */
 export const nestingMax = 256

@@ -3,13 +3,15 @@ import type { TextSource } from './text-source.ts'
 const minus = 45
 const zero = 48
 const nine = 57
-/** A double represents every integer with this many digits. */
+/**
+ * The maximum number of digits for the fast integer parser. A double represents every integer of this length exactly.
+ */
 const digitsMax = 15
 
 /**
- * Parses a short integer, the common case, without creating a string. Consumes nothing and returns undefined
- * for anything else, or at the end of the window. `endsNumber` has a 1 for each ASCII character that may
- * follow.
+ * Parses a short integer, the common case, without creating a string. Consumes nothing and returns undefined for
+ * anything else, or if the number may continue beyond the buffered text. `endsNumber` has a 1 for each ASCII character
+ * that may follow.
  */
 export function plainInteger(source: TextSource, endsNumber: Uint8Array): number | undefined {
   const { text } = source

@@ -14,7 +14,10 @@ export class TextSource {
   #isEnded = false
   #pinned = 0
   #line = 1
-  /** Where the pinned line begins in `text`; negative if its start was discarded. */
+  /**
+   * The index in `text` at which the line of the last `pin` position begins; negative if the start of that line was
+   * discarded.
+   */
   #lineStart = 0
   /** The index of the first newline at or after `#pinned`, or the length of `text` if none has been read yet. */
   #newline = 0
@@ -23,7 +26,9 @@ export class TextSource {
     this.#chunks = chunks[Symbol.iterator]()
   }
 
-  /** Discards everything before `at`. */
+  /**
+   * Marks `at` as the earliest position that is still needed, so that the next `refill` can discard the text before it.
+   */
   pin(): void {
     while (this.#newline < this.at) {
       this.#line++
@@ -39,8 +44,8 @@ export class TextSource {
   }
 
   /**
-   * Returns false at the end. Reads at least as much as is buffered, so that one long form costs no more than
-   * many short ones.
+   * Loads more input into `text`, and returns false if there is none. It reads at least as much as is already buffered,
+   * so that one very long value is still parsed in linear time.
    */
   refill(): boolean {
     if (this.#isEnded) return false

@@ -8,7 +8,8 @@ export function equalValues(left: HistoryValue, right: HistoryValue): boolean {
   if (typeof left === 'number') return Number.isNaN(left) && Number.isNaN(right)
   if (left === null || right === null || typeof left !== 'object') return false
   if (Array.isArray(left)) return Array.isArray(right) && equalArrays(left, right)
-  // Keys may be collections, which a Map compares by identity, so compare their string keys.
+  // Compare maps and sets by `valueKey`. Looking up their entries would not work, because keys may be collections,
+  // which `Map` and `Set` compare by identity.
   return valueKey(left) === valueKey(right)
 }
 

@@ -27,7 +27,8 @@ export function valueKey(value: HistoryValue): string {
 }
 
 function numberKey(value: number): string {
-  // From 10^21 on, numbers are printed with an exponent, but bigints are not.
+  // Convert numbers from 10^21 on to bigints. `String` would print them with an exponent, and their key would differ
+  // from that of the equal bigint.
   if (Math.abs(value) >= 1e21 && Number.isFinite(value)) return String(BigInt(value))
   return String(value)
 }

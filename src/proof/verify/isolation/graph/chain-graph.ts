@@ -1,8 +1,8 @@
 import { assert } from '../../../../foundation/assert.ts'
 
 /**
- * A graph of chains, in which each node precedes the next of its chain, plus edges between chains. Nodes are
- * numbered chain by chain.
+ * A precedence graph made of chains, one per session, in which each node precedes the next, plus edges between chains.
+ * Nodes are numbered chain by chain.
  *
  * Edges are indexed by their target, because every algorithm here needs a node's predecessors.
  */
@@ -84,19 +84,23 @@ export function orderNodes(graph: ChainGraph): { order: Int32Array; placed: Uint
   return { order, placed, complete: count === nodes }
 }
 
-/** The visit limit when looking for a short cycle. The first cycle found is always kept. */
+/**
+ * The maximum number of edge visits spent on finding a shorter cycle, which gives a simpler explanation. The limit does
+ * not apply until a first cycle is found.
+ */
 const VISITS_MAX = 4_000_000
 
 /**
- * A short cycle among the nodes that `orderNodes` could not place: the shortest one through as many of them as the
- * bound on work allows.
+ * Finds a short cycle among the nodes that the topological sort (`orderNodes`) left unsorted, which are 0 in `placed`.
+ * It searches from each such node until `VISITS_MAX` is reached, and returns the shortest cycle found.
  */
 export function shortCycle(graph: ChainGraph, placed: Uint8Array): LabelledEdge[] {
   const nodes = placed.length
   let best: LabelledEdge[] | undefined
   const seenFor = new Int32Array(nodes).fill(-1)
   let visits = 0
-  // Unplaced nodes include those that only follow a cycle, so first walk backwards into one.
+  // The nodes that the topological sort left over include some that only come after a cycle. Follow predecessors until
+  // a node repeats, to get one that is on a cycle.
   let inside = placed.indexOf(0)
   assert(inside >= 0, 'a node without a place is there')
   const walked = new Uint8Array(nodes)
@@ -127,7 +131,10 @@ function unplacedPredecessor(graph: ChainGraph, node: number, placed: Uint8Array
   return node - 1
 }
 
-/** Breadth-first search backwards from `start` to itself, among the unplaced nodes. */
+/**
+ * Finds the shortest cycle through `start` by a backward breadth-first search. It visits only nodes that the
+ * topological sort left over, which are 0 in `placed`.
+ */
 function shortestCycleThrough(
   graph: ChainGraph,
   start: number,

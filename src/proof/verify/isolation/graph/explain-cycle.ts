@@ -14,7 +14,10 @@ import {
 import { type InferredEdges, type Nodes, OVERWRITTEN, READ_BEFORE, WRITE_CONFLICT } from './inferred-edges.ts'
 
 const COLUMNS_MAX = 90
-/** Reasons can be nested, and an explanation with more sentences than this is unreadable. */
+/**
+ * The maximum number of sentences before an explanation omits further reasons. The reason for one edge can depend on
+ * other inferred edges, recursively, and listing them all would be unreadable.
+ */
 const REASONS_MAX = 16
 
 export interface Explained {
@@ -177,7 +180,10 @@ class Explanation {
     }
   }
 
-  /** Explains the path between two nodes, using only edges inferred before the one that depends on it. */
+  /**
+   * Explains why node `from` precedes node `to`, by describing the shortest path between them. It uses only inferred
+   * edges numbered below `labelEnd`, so that no edge is justified by itself or by a later inference.
+   */
   #because(from: number, to: number, labelEnd: number): string {
     if (from === to) return ''
     const seen = new Set<number>()
@@ -212,7 +218,10 @@ class Explanation {
       : `${this.#transaction(one)} comes before ${this.#transaction(other)} in ${this.#history.sessionName(one)}`
   }
 
-  /** Relabels edges with their real meaning if the chains are not client sessions. */
+  /**
+   * Corrects the labels of edges for the explanation. If the graph's chains are not client sessions, a step along a
+   * chain really means real-time order or a reads-from relation.
+   */
   #asKnown(edges: readonly LabelledEdge[]): readonly LabelledEdge[] {
     const { within } = this.#history.order
     if (within === 'sessions') return edges

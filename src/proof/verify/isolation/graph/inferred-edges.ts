@@ -9,14 +9,12 @@ export const READ_BEFORE = 1
 export const WRITE_CONFLICT = 2
 
 /**
- * Edges that every commit order must keep, with the reason of each:
+ * Edges between transactions that every commit order must respect. Each edge leads from a transaction A to a
+ * transaction B, and stores a `key`, a `third` transaction, and the rule by which it was inferred:
  *
- * - `OVERWRITTEN`: `reader` read `key` from the second, and what it saw includes the first, which writes `key` too: so
- *   the first committed before.
- * - `READ_BEFORE`: the first read `key` from `reader` (its writer), and the second, which writes `key` too, comes after
- *   that: so the second committed after the first had read.
- * - `WRITE_CONFLICT`: both write `key`, and the second cannot have committed before the first began: so the first had
- *   committed before the second began.
+ * - `OVERWRITTEN`: `third` read `key` from B, although it also saw A, which writes `key` too. So A committed before B.
+ * - `READ_BEFORE`: A read `key` from `third`, and B overwrites `key` after `third`. So B committed after A had read.
+ * - `WRITE_CONFLICT`: both write `key`, and B cannot have committed before A began. So A committed before B began.
  */
 export class InferredEdges {
   readonly #from = new IntList()

@@ -13,9 +13,14 @@ import {
 import { hashPair } from './pair-table.ts'
 import type { ReadProblem, ReadProblemName } from './read-problem.ts'
 
-/** The limit per kind of problem. One is enough to make the history invalid. */
+/**
+ * The maximum number of invalid reads that are reported for each kind of problem. One is enough to decide the verdict.
+ */
 const PROBLEMS_MAX = 16
-/** The ids of small integer keys are stored in an array, and all others in a map. */
+/**
+ * Integer keys below this limit look up their numeric ids in an array, which is faster than the map used for all other
+ * keys.
+ */
 const DIRECT_KEYS_MAX = 1 << 22
 const SMALL_VALUES_MAX = 1 << 30
 

@@ -74,7 +74,7 @@ export class IsolationHistory {
   readonly keys: number
   /** The id of the fictitious transaction that wrote the initial state: one past the last transaction. */
   readonly initial: number
-  /** Reads that are invalid at every level; see `ReadProblem`. */
+  /** Reads that are invalid at every isolation level, or whose writer is ambiguous; see `ReadProblem`. */
   readonly problems: readonly ReadProblem[]
   readonly order: KnownOrder
   readonly #dictionary: Dictionary

@@ -23,9 +23,10 @@ export interface OrderedHistoryOptions extends IsolationHistoryOptions {
 }
 
 /**
- * Arranges the committed register transactions for a level that respects one of these orders. Isolation
- * checks always respect session order, so the sessions here encode the required order. There are as few as
- * possible, because the check's cost grows with them.
+ * Builds an `IsolationHistory` of the committed transactions that enforces the order `kept`: none, each client's call
+ * order, or real time. Isolation checks always respect session order, so the transactions are regrouped into artificial
+ * sessions that encode that order. It uses as few sessions as possible, because the check's cost grows with their
+ * number.
  */
 export function orderedHistoryOf(
   transactions: readonly Transaction[],
@@ -55,7 +56,7 @@ export function orderedHistoryOf(
 /** A transaction, and when it had certainly taken effect. */
 interface Span {
   readonly transaction: Transaction
-  /** Infinite if unknown. */
+  /** The index of the event by which the transaction had certainly taken effect; infinite if there is none. */
   readonly end: number
 }
 
@@ -83,15 +84,18 @@ function readersOf(transactions: readonly Transaction[]): ReadonlyMap<number, re
 const version = ({ key, value }: MicroOperation): string =>
   `${valueKey(key)} ${valueKey(value as HistoryValue)}`
 
-/** A transaction that never returned had taken effect once one of its readers returned. */
+/**
+ * Determines the event by which a transaction had certainly taken effect: its own return or, if its outcome is unknown,
+ * the first return of a transaction that read its writes.
+ */
 function spanOf(transaction: Transaction, readers: readonly Transaction[]): Span {
   if (transaction.outcome === 'ok') return { transaction, end: transaction.return! }
   return { transaction, end: Math.min(...readers.map((reader) => reader.return!)) }
 }
 
 /**
- * Packs transactions into as few sessions as ran concurrently. Each follows one that ended before it was
- * called.
+ * Groups transactions into sessions in which each transaction ended before the next was called. It uses only as many
+ * sessions as there were concurrent transactions.
  */
 function inTime(spans: readonly Span[]): Span[][] {
   const sessions: Span[][] = []
@@ -104,8 +108,8 @@ function inTime(spans: readonly Span[]): Span[][] {
 }
 
 /**
- * A transaction with an unknown outcome may take effect at any later time, so its client's next call is not
- * ordered after it. It then gets its own session.
+ * Groups transactions into one session per client. A transaction with an unknown outcome gets its own session unless it
+ * is the client's last, because it may take effect after the client's later calls.
  */
 function byClient(spans: readonly Span[]): Span[][] {
   const lastOf = new Map(spans.map((span) => [span.transaction.process, span]))
@@ -121,7 +125,10 @@ function byClient(spans: readonly Span[]): Span[][] {
   return [...ofClient.values(), ...alone]
 }
 
-/** Each transaction follows one that it read from, unless another already does. */
+/**
+ * Groups transactions into sessions in which each transaction read from the one before it. Such sessions add no
+ * constraint beyond the reads-from relation.
+ */
 function byReads(spans: readonly Span[], readers: ReadonlyMap<number, readonly Transaction[]>): Span[][] {
   const next = new Map<number, number>()
   const hasBefore = new Set<number>()
@@ -162,7 +169,10 @@ function knownOrder(kept: KeptOrder, sessions: readonly Span[][]): KnownOrder {
 
 type Earlier = (span: Span, before: Span | undefined) => Iterable<Span>
 
-/** For a transaction in its own session: its client's last earlier acknowledged transaction. */
+/**
+ * Restores client order for a transaction that was moved to its own session because its outcome is unknown. The
+ * returned function gives the last acknowledged transaction that its client called before it.
+ */
 function calledBefore(sessions: readonly Span[][]): Earlier {
   const ofClient = new Map(sessions.toReversed().map((session) => [session[0]!.transaction.process, session]))
   return (span) => {
@@ -175,9 +185,9 @@ function calledBefore(sessions: readonly Span[][]): Earlier {
 }
 
 /**
- * For each transaction, the transactions that ended before it was called. Those whose order is already implied are
- * omitted: any that ended before another of them was called, or before the session's previous transaction was called.
- * At most one per session remains.
+ * Returns a function that lists a transaction's real-time predecessors: the transactions that ended before it was
+ * called. It omits those whose order follows by transitivity, because they ended before another predecessor was called,
+ * or before the session's previous transaction was called. At most one per session remains.
  */
 function overBefore(sessions: readonly Span[][]): Earlier {
   const byEnd = sessions.flat().sort((one, other) => one.end - other.end)

@@ -1,5 +1,5 @@
 /**
- * An open-addressing hash table of pairs of 32-bit integers, numbered from 0 in insertion order.
+ * A set of pairs of 32-bit integers, implemented as an open-addressing hash table.
  *
  * ```ts
  * const table = new PairTable()

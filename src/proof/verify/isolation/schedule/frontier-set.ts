@@ -1,6 +1,6 @@
 /**
- * The frontiers (each session's progress) that are dead ends. They are compared in full, so a hash collision
- * cannot cause a false violation.
+ * The set of dead ends in the search for a commit order. Each is a frontier: an array that says how many steps of each
+ * session are already in the order. Frontiers are compared in full, so a hash collision cannot cause a false violation.
  */
 export class FrontierSet {
   readonly #width: number

@@ -31,7 +31,8 @@ export class ReadSlots {
       this.slotStart[reader] = slots
       for (let at = readStart[reader]!; at < readStart[reader + 1]!; at++) {
         const key = readKey[at]!
-        // A repeated read of a key sees the same version, or the history would have failed the read atomic check.
+        // Skip repeated reads of a key. They return the same version, or the history would already have failed the
+        // weaker read atomic check.
         if (seenBy[key] === reader) continue
         seenBy[key] = reader
         const writer = readWriter[at]!

@@ -22,7 +22,10 @@ export interface SaturationInput {
   /** Whether transactions that write the same key must not overlap. */
   readonly forbidsWriteConflicts: boolean
   readonly memoryBytesMax: number
-  /** Called periodically with the number of steps done. Returning true stops the saturation. */
+  /**
+   * Called periodically with the number of steps done since the last call. Returning true means that the budget is
+   * exhausted, and stops the inference.
+   */
   readonly spend: (steps: number) => boolean
 }
 
@@ -112,7 +115,10 @@ class Round {
     this.#width = input.history.sessions
   }
 
-  /** Returns false once the budget is spent. The budget is checked periodically, and at the end of a stretch. */
+  /**
+   * Returns false once the step budget is exhausted. To save time it consults the budget only every
+   * `STEPS_BETWEEN_LOOKS` steps, or when `isEnd` marks the end of a pass.
+   */
   #goesOn(isEnd = false): boolean {
     if (!isEnd && this.#steps < STEPS_BETWEEN_LOOKS) return true
     const steps = this.#steps
@@ -121,8 +127,8 @@ class Round {
   }
 
   /**
-   * `clocks[node * width + s]` is the number of nodes of chain s that precede the node. Returns false if the budget ran
-   * out.
+   * Computes each node's vector clock: `clocks[node * width + s]` is the number of nodes of session s that precede it.
+   * Returns false if the budget ran out.
    */
   fillClocks(): boolean {
     const { chainStart, chainOf, predecessorStart, predecessor } = this.#graph
@@ -245,8 +251,8 @@ class Round {
     for (let group = byKey.groupStart[key]!; group < groupEnd; group++) {
       const session = byKey.groupSession[group]!
       const start = byKey.writerStart[group]!
-      // The session's transactions that began before this one commits. An odd count includes one that has
-      // begun but not committed.
+      // This session's transactions numbered below `begun` took their snapshot before `writer` commits. Each
+      // transaction has two nodes, snapshot and commit, so round up to include one that has begun but not committed.
       const begun = sessionStart[session]! + Math.ceil(this.#clocks[writeNode * this.#width + session]! / 2)
       let place = indexBelow(byKey.writers, start, byKey.writerStart[group + 1]!, begun, start)
       if (place > start && byKey.writers[place - 1] === writer) place--

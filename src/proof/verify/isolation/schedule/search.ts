@@ -11,7 +11,7 @@ export interface SearchInput {
   readonly history: IsolationHistory
   readonly nodes: Nodes
   readonly slots: ReadSlots
-  /** The precedence constraints that saturation has found. */
+  /** The known precedence constraints between nodes, including any that `saturate` inferred. */
   readonly graph: ChainGraph
   /** Per node: its priority among the available choices, lowest first. */
   readonly rank: Int32Array
@@ -25,22 +25,25 @@ export type SearchResult = SearchEnd & { readonly memoryBytes: number }
 
 type SearchEnd =
   | { readonly kind: 'found'; readonly order: Int32Array }
-  /** `frontier`: each session's progress in the longest order found. */
+  /** No valid order exists. `frontier` counts each session's nodes in the longest partial order that was found. */
   | { readonly kind: 'none'; readonly frontier: Int32Array; readonly tried: number }
   | { readonly kind: 'spent'; readonly what: 'memory' | 'steps' }
 
 const STEPS_BETWEEN_LOOKS = 1 << 13
-/** After this many dead ends in one region, the search backtracks by about this many choices. */
+/** After this many dead ends without progress, the search abandons about this many of its latest choices at once. */
 const DEAD_ENDS_MAX = 32
-/** The initial and maximum number of nodes that a lookahead visits. The search finds later whatever it misses. */
+/**
+ * The initial and maximum number of nodes that the lookahead for dead ends (`#isDoomed`) visits. A limit is safe,
+ * because the search itself later finds any dead end that the lookahead misses.
+ */
 const WALK_MIN = 1 << 6
 const WALK_MAX = 1 << 12
 
 /**
- * Searches for an order of all nodes in which each read returns the last preceding write (Biswas and Enea
- * 2019, section 5). Sessions advance node by node. Whether the rest can be placed depends only on each
- * session's progress, because a version with remaining readers must be the newest. So each frontier is tried
- * once.
+ * Searches for a total order of the transactions' snapshots and commits in which each read returns the last preceding
+ * write (Biswas and Enea 2019, section 5). It extends the order with the next node of one session at a time. A version
+ * with remaining readers is never overwritten, so whether the order can be completed depends only on how far each
+ * session has advanced (the frontier). Each frontier is therefore tried once.
  */
 export function searchOrder(input: SearchInput): SearchResult {
   return new Search(input).run()
@@ -49,24 +52,24 @@ export function searchOrder(input: SearchInput): SearchResult {
 class Search {
   readonly #input: SearchInput
   readonly #chains: number
-  /** Per chain: how many nodes are placed. */
+  /** For each session, how many of its nodes are in the order built so far. */
   readonly #frontier: Int32Array
-  /** Per key: the writer of the newest version, and the number of its unplaced readers. */
+  /** For each key, the writer of its newest version. `#pending` counts that version's readers not yet in the order. */
   readonly #newest: Int32Array
   readonly #pending: Int32Array
   /** Per key: the newest version, as `ReadSlots` numbers them. */
   readonly #version: Int32Array
   /** Per key: the running, uncommitted transaction that writes it; -1 if there is none. */
   readonly #lockedBy: Int32Array
-  /** Per key: the number of writers that are not placed yet. */
+  /** For each key, the number of its writers that are not yet in the order. */
   readonly #writersLeft: Int32Array
   readonly #rank: Int32Array
   readonly #trail: Int32Array
   #placed = 0
-  /** For each write on the trail, the previous newest version and its writer. */
+  /** An undo log: for each write in the order so far, the version that it overwrote and that version's writer. */
   readonly #overwritten = new IntList()
   readonly #failed: FrontierSet
-  /** Per node: the last walk that visited it. */
+  /** For each graph node, the number of the last lookahead traversal that visited it. */
   readonly #visited: Int32Array
   #walk = 0
   readonly #found = new IntList()
@@ -104,8 +107,8 @@ class Search {
   }
 
   run(): SearchResult {
-    // Each stack frame holds its candidate nodes (in `choices` from `start`, best last) and the length of the trail before
-    // the choice.
+    // Each stack frame is one choice point. Its untried candidates are in `choices` from `start`, best last, and
+    // `trail` is the length of the order before the choice.
     const choices = new IntList()
     const frames: { start: number; trail: number }[] = []
     for (;;) {
@@ -132,7 +135,7 @@ class Search {
     return this.#isSpent
   }
 
-  /** Backtracks to the last frame with an untried choice, and places that node. Returns false if there is none. */
+  /** Backtracks to the last frame with an untried node, and appends it to the order. Returns false if none has one. */
   #chooseNext(frames: { start: number; trail: number }[], choices: IntList): boolean {
     for (let frame = frames.at(-1); frame !== undefined; frame = frames.at(-1)) {
       if (this.#placed > frame.trail) this.#keepBest()
@@ -152,8 +155,8 @@ class Search {
   }
 
   /**
-   * Backtracks further than necessary, twice as far each time, and changes the order of choices. Dead ends
-   * are remembered, so no work is lost and the search still terminates.
+   * Escapes a run of dead ends by undoing many choices at once, twice as many each time, and varying their order. Dead
+   * ends are remembered, so no work is lost and the search still terminates.
    */
   #leave(frames: { start: number; trail: number }[], choices: IntList): void {
     const kept = Math.max(0, frames.length - this.#deadEndsMax)
@@ -183,7 +186,7 @@ class Search {
     this.#bestFrontier = this.#frontier.slice()
   }
 
-  /** Greedily places every node for which no other choice can be better. */
+  /** Appends to the order, without creating choice points, every node that can come next and rules out no solution. */
   #placeWhatIsSafe(): void {
     let idle = 0
     while (idle < this.#chains) {
@@ -211,8 +214,8 @@ class Search {
       const node = this.#head(chain)
       if (node >= 0 && this.#isEnabled(node)) choices.push(node)
     }
-    // Prefer commits to snapshots, and then snapshots whose commit can follow immediately, because others
-    // need the keys that they lock.
+    // Try commits first, because they release write locks that other transactions need. Then try snapshots whose commit
+    // can follow immediately, which hold their locks only briefly.
     const count = this.#rank.length
     const rank = (node: number): number => {
       const place = this.#rank[node]! + (this.#turn === 0 ? 0 : hashPair(node, this.#turn) & 0xff)
@@ -248,7 +251,7 @@ class Search {
     return !this.#isWrite(node) || this.#leavesNoReader(transaction, !nodes.split)
   }
 
-  /** Whether a commit could follow its own snapshot at once. */
+  /** Whether the commit `node` could be appended to the order directly after its transaction's snapshot. */
   #mayEnd(node: number): boolean {
     return this.#hasPredecessors(node) && this.#leavesNoReader(this.#input.nodes.transaction(node), true)
   }
@@ -264,7 +267,10 @@ class Search {
     return true
   }
 
-  /** Whether no transaction, except perhaps this one, still has to read a version that it overwrites. */
+  /**
+   * Whether `transaction` can commit now without overwriting a version that some transaction has yet to read. With
+   * `butItself`, its own reads do not count.
+   */
   #leavesNoReader(transaction: number, butItself: boolean): boolean {
     const { writeStart, writeKey } = this.#input.history.arrays
     for (let at = writeStart[transaction]!; at < writeStart[transaction + 1]!; at++) {
@@ -284,7 +290,7 @@ class Search {
     return false
   }
 
-  /** Whether moving this enabled node to the front keeps any valid order of the rest valid. */
+  /** Whether appending `node` now is safe: if any valid order of the remaining nodes exists, one starts with it. */
   #isSafe(node: number): boolean {
     const { nodes, history, slots, forbidsWriteConflicts } = this.#input
     const { writeStart, writeKey } = history.arrays
@@ -294,9 +300,9 @@ class Search {
     const locks = forbidsWriteConflicts && this.#isRead(node)
     if (!locks && !this.#isWrite(node)) return true
     for (let at = start; at < end; at++) {
-      // No other transaction writes the key later, so none is blocked.
+      // No other remaining transaction writes this key, so this write cannot block one.
       if (this.#writersLeft[writeKey[at]!] === 1) continue
-      // No transaction reads the version, so it can be overwritten immediately, unless a lock must end first.
+      // No transaction reads this version, so it blocks no later writer, unless this node takes a write lock.
       if (!locks && slots.readers[at] === 0) continue
       return false
     }
@@ -304,9 +310,9 @@ class Search {
   }
 
   /**
-   * Whether placing this enabled node now makes the rest unplaceable. That happens if a reader of its write
-   * waits for another writer of the key, which in turn waits for that reader, or if the end of a lock waits
-   * for a transaction that needs the lock.
+   * A lookahead: whether appending `node` to the order now leads to a dead end. That happens if a reader of its write
+   * must follow another writer of the key, which in turn must follow that reader, or if it takes a write lock and its
+   * commit must follow a transaction that needs the same lock.
    */
   #isDoomed(node: number): boolean {
     const { nodes, history, slots, forbidsWriteConflicts } = this.#input
@@ -351,7 +357,10 @@ class Search {
     }
   }
 
-  /** Visits the unplaced nodes that must precede a node, given the supposed versions. */
+  /**
+   * Queues for the lookahead the nodes that must precede `node` and are not yet in the order. It assumes that the
+   * candidate's writes (`#supposed`) are the newest versions.
+   */
   #visitBefore(node: number): void {
     const { graph, nodes, history, forbidsWriteConflicts } = this.#input
     const { writeStart, writeKey } = history.arrays
@@ -376,14 +385,14 @@ class Search {
   }
 
   /**
-   * Continues the walk from the visited nodes. Returns true on reaching another writer of the key, or of a
-   * key that `node` locks.
+   * Runs the lookahead backwards from the queued nodes. Returns true if it reaches another transaction that writes
+   * `key` or, if `key` is -1, any key that `node` would lock.
    */
   #walkFinds(node: number, key: number): boolean {
     const { nodes, history } = this.#input
     const { writeStart, writeKey } = history.arrays
     const transaction = nodes.transaction(node)
-    // The starting nodes may write the key themselves, after their reads.
+    // The lookahead starts at readers of the key. They may write it after their reads, which is not a conflict.
     const starts = key === -1 ? 0 : this.#found.length
     for (let at = 0; at < this.#found.length && at < this.#walkMax; at++) {
       this.#steps++
@@ -440,7 +449,7 @@ class Search {
         const key = writeKey[at]!
         this.#version[key] = this.#overwritten.items[--this.#overwritten.length]!
         this.#newest[key] = this.#overwritten.items[--this.#overwritten.length]!
-        // The version could be overwritten, so it had no remaining readers.
+        // The restored version has no remaining readers, or it could not have been overwritten.
         this.#pending[key] = 0
         this.#writersLeft[key]!++
       }

@@ -6,9 +6,9 @@ import { CommitConstraints } from './commit-constraints.ts'
 export interface CausalOptions {
   /** The transactions in a topological order of session order and reads-from. */
   readonly order: Int32Array
-  /** The check returns undefined if the clocks would need more memory. */
+  /** The memory limit for the vector clocks. The check returns undefined if they would need more. */
   readonly memoryBytesMax: number
-  /** Called every few thousand steps. If it returns true, the check stops and returns undefined. */
+  /** Called periodically with the number of steps so far. If it returns true, the check stops and returns undefined. */
   readonly isOver: (steps: number) => boolean
 }
 

@@ -1,7 +1,9 @@
 import type { IsolationHistory } from '../history/isolation-history.ts'
 import { PairTable } from '../history/pair-table.ts'
 
-/** Smaller write sets are scanned, which costs no more than a table lookup. */
+/**
+ * The largest write set that is searched linearly. Larger ones go into a hash table, which is no faster for small sets.
+ */
 const WALKED_MAX = 12
 
 /** Answers in constant time whether a transaction writes a key. */

@@ -46,7 +46,8 @@ function listModel(
   return {
     name: 'append-only-list',
     options,
-    // Each check gets its own root list, so that its lists are freed with it.
+    // Create a new root list for each check. A list caches all lists derived from it, which are then freed when the
+    // check ends.
     get initial() {
       return GrownList.of(initial)
     },

@@ -1,7 +1,10 @@
 import type { HistoryValue } from '../../history/event.ts'
 import { valueKey } from '../../history/value/value-key.ts'
 
-/** Like `valueKey`, but small integers, the common case, need no string. */
+/**
+ * A `Map` key that identifies a history value. Safe integers, the common case, are their own key, which avoids building
+ * a string; other values use `valueKey`.
+ */
 export type ElementKey = string | number
 
 export function elementKey(value: HistoryValue): ElementKey {

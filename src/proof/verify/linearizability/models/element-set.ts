@@ -88,5 +88,8 @@ export class ElementSet {
   }
 }
 
-/** A number of arguments per function call that every JavaScript engine accepts. */
+/**
+ * The number of 16-bit words passed to `String.fromCharCode` at once, which is below every JavaScript engine's limit on
+ * arguments.
+ */
 const KEY_PART = 4_096

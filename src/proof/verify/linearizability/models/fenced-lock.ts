@@ -19,7 +19,10 @@ export type FencedLockOutput = number | boolean | undefined
 
 interface Grant {
   readonly isHeld: boolean
-  /** The newest granted token. After a grant with an unknown outcome, it represents any newer token. */
+  /**
+   * The newest fencing token known to be granted. If `isTokenKnown` is false, an acquire with an unknown outcome holds
+   * the lock, with some token greater than this.
+   */
   readonly token: number
   readonly isTokenKnown: boolean
 }
@@ -86,13 +89,15 @@ function acquire(state: Grant, output: FencedLockOutput): Grant | typeof refused
 }
 
 function release(state: Grant, token: number | undefined, output: FencedLockOutput): Grant | typeof refused {
-  // The holder's unobserved token may be this one, if it is newer than the earlier ones.
+  // If the holder's token is unknown, because its acquire got no response, any token greater than the last known one
+  // may be the holder's.
   const isHolder =
     state.isHeld &&
     (token === undefined || (state.isTokenKnown ? token === state.token : token > state.token))
   if (!isHolder) return output === true ? refused : state
   if (output === false) {
-    // A release whose token may or may not be the unobserved one proves nothing.
+    // A refused release contradicts the model only if the caller certainly held the lock. If the holder's token is
+    // unknown, the caller's token may be a different one.
     return state.isTokenKnown || token === undefined ? refused : state
   }
   return { isHeld: false, token: token ?? state.token, isTokenKnown: true }

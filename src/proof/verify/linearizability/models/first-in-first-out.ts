@@ -6,14 +6,14 @@ import type { InternedModel } from '../search/interned-model.ts'
 import type { QueueInput, QueueOutput } from './queue-operation.ts'
 
 /**
- * Search hints for FIFO queues:
+ * Pruning rules for the linearizability search on FIFO queues. An "unknown" operation is one with an unknown outcome.
  *
- * - an element that was dequeued before another's dequeue was called was enqueued first;
- * - a dequeue with an unknown outcome does not take an element that a known dequeue must take;
- * - an element that was never returned either stays or was taken by an unknown dequeue, so no more of them
- *   precede the elements still to be taken than there are unknown dequeues left;
- * - an unknown enqueue of an element that was never returned can be treated as not having happened;
- * - if every dequeue is known, the nth element enqueued is the nth dequeued.
+ * - If one element's dequeue returned before another's was called, the first element was enqueued first.
+ * - An unknown dequeue cannot remove an element that an acknowledged dequeue has yet to return.
+ * - An element that no dequeue returned either stays in the queue or is removed by an unknown dequeue. So an element
+ *   that is still to be returned has at most as many of those ahead of it as there are unknown dequeues left.
+ * - An unknown enqueue of an element that no dequeue returned can be treated as not having happened.
+ * - If no dequeue is unknown, the nth element enqueued is the nth dequeued.
  */
 export function firstInFirstOut(
   compiled: Pick<InternedModel<readonly HistoryValue[], never, never>, 'states'>,
@@ -23,14 +23,17 @@ export function firstInFirstOut(
   return (chosen) => new FirstInFirstOut(numbered, chosen)
 }
 
-/** The kinds of queue operation. */
+/**
+ * The kinds of queue operation. `TAKE` is a dequeue that returned an element, and `UNKNOWN_DEQUEUE` one whose result is
+ * unknown.
+ */
 const ENQUEUE = 1
 const TAKE = 2
 const UNKNOWN_DEQUEUE = 3
 
 class NumberedQueue {
   readonly kinds: Uint8Array
-  /** The element of each enqueue and take. */
+  /** For each operation, the number of the element that it enqueued or dequeued; -1 if there is none. */
   readonly elementOf: Int32Array
   readonly isRequired: Uint8Array
   readonly calls: Float64Array
@@ -82,7 +85,10 @@ class NumberedQueue {
   }
 }
 
-/** The earliest and latest rank that a take can have among all takes. */
+/**
+ * The earliest and latest position that a dequeue can have among all dequeues that returned an element, given their
+ * call and return times.
+ */
 interface Ranks {
   readonly from: number
   readonly to: number
@@ -90,7 +96,10 @@ interface Ranks {
 
 class FirstInFirstOut implements Pruning {
   readonly #queue: NumberedQueue
-  /** Indexed by element: the numbers of unplaced takes, of unplaced enqueues, and of all takes. */
+  /**
+   * For each element, how many dequeues that returned it are not yet linearized. `#enqueuesLeft` counts the same for
+   * its enqueues, and `#takes` counts all dequeues that returned it.
+   */
   readonly #takesLeft: Int32Array
   readonly #enqueuesLeft: Int32Array
   readonly #takes: Int32Array
@@ -98,7 +107,10 @@ class FirstInFirstOut implements Pruning {
   #enqueued = 0
   readonly #placed: Uint8Array
   readonly #isContradiction: boolean
-  /** The possible ranks of each element's takes. Undefined if any dequeue has an unknown outcome. */
+  /**
+   * For each element, the positions that its dequeues can have in the order of all dequeues. Undefined if any dequeue
+   * has an unknown outcome.
+   */
   readonly #ranks: readonly (readonly Ranks[])[] | undefined
   readonly #takesInAll: number
 
@@ -108,7 +120,7 @@ class FirstInFirstOut implements Pruning {
   readonly #takeReturns: Float64Array
   /** For each enqueue, its index in `#enqueues`; -1 for other operations. */
   readonly #placeOf: Int32Array
-  /** The index in `#enqueues` of the first enqueue that is not placed yet. */
+  /** The index in `#enqueues` of the first enqueue that is not yet linearized. */
   #firstLeft = 0
 
   constructor(queue: NumberedQueue, chosen: Int32Array) {
@@ -181,7 +193,10 @@ class FirstInFirstOut implements Pruning {
     return this.#takesLeft[element]! > 0 && this.#enqueuesLeft[element] === 1 && this.#isBlocked(after)
   }
 
-  /** Whether more never-returned elements precede the last one than the unknown dequeues can remove. */
+  /**
+   * Whether the queue's last element can never be dequeued: more elements that no dequeue returned are ahead of it than
+   * the remaining dequeues with an unknown outcome can remove.
+   */
   #isBlocked(state: number): boolean {
     const contents = this.#queue.contentsOf(state)
     let untaken = 0

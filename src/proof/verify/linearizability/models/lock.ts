@@ -1,7 +1,10 @@
 import { refused } from '../model.ts'
 import { callText, decodeWith, keyOf, keysOf, type LibraryModel, type ModelOptions } from './library-model.ts'
 
-/** `holder` is set if only the holder may release the lock. `key` is set if there are several locks. */
+/**
+ * A call on a lock. `holder` names the caller if only the holder may release the lock. `key` is set if the history has
+ * several locks.
+ */
 export interface LockInput {
   readonly kind: 'acquire' | 'release'
   readonly holder?: string
@@ -35,7 +38,8 @@ export function lock(options: ModelOptions = {}): LibraryModel<Holder, LockInput
     forOrigin: () => lock(options),
     step(state, { kind, holder = '' }, output) {
       const does = kind === 'acquire' ? state === undefined : state === holder
-      // An operation that would do nothing leaves the state unchanged, unless it reported success.
+      // Acquiring a held lock, or releasing one that the caller does not hold, changes nothing. It contradicts the
+      // model only if it reported success.
       if (!does) return output === true ? refused : state
       if (output === false) return refused
       return kind === 'acquire' ? holder : undefined

@@ -11,9 +11,11 @@ export interface Growth<State, Read> {
 }
 
 /**
- * Search hints for append-only states. The state passes through the values that are read, shortest first, and
- * each is a prefix of the longest. So a state that is longer than a pending read makes that read impossible,
- * and a state that is not a prefix of the longest read makes all reads of at least its length impossible.
+ * Pruning rules for the linearizability search on append-only lists and strings. The state must pass through every
+ * value that was read, shortest first, and each of those is a prefix of the longest. So a state that is longer than a
+ * read that is not yet linearized makes that read impossible. A state that is not a prefix of the longest read makes
+ * all reads of at least its length impossible.
+ *
  * `reads` holds each operation's result, or undefined for writes.
  */
 export function longestRead<State, Read>(
@@ -22,7 +24,10 @@ export function longestRead<State, Read>(
   growth: Growth<State, Read>,
 ): PruningFor {
   const lengths = Int32Array.from(reads, (read) => (read === undefined ? -1 : growth.readLengthOf(read)))
-  /** By longest read: for each operation, whether it read a prefix of it; 0 if not computed yet. */
+  /**
+   * A cache of prefix comparisons, keyed by the operation with the longest read. For each operation it holds 1 if its
+   * result is a prefix of that read, 2 if it is not, and 0 if they were not compared yet.
+   */
   const compared = new Map<number, Uint8Array>()
   const isBeginning = (operation: number, longest: number): boolean => {
     let answers = compared.get(longest)
@@ -50,7 +55,7 @@ class LongestRead<State, Read> implements Pruning {
   readonly #lengths: Int32Array
   readonly #longest: Read | undefined
   readonly #isContradiction: boolean
-  /** The number of unplaced reads of each length, and their total. */
+  /** For each result length, the number of reads that are not yet linearized. `#leftInAll` is their total. */
   readonly #left: Int32Array
   #leftInAll = 0
   /** For each state, whether it is a prefix of the longest read. */

@@ -128,7 +128,10 @@ function registerModel(name: 'register' | 'cas-register', options: ModelOptions)
   }
 }
 
-/** Registers in Jepsen's own tests start at 0. In its etcd log lines, nil means an absent value. */
+/**
+ * The default model options for histories that this tool recorded. For example, registers start at 0 in Jepsen's own
+ * tests, while in its etcd logs they start absent, and a read of nil means absent.
+ */
 export function originOptions(origin: HistoryOrigin): ModelOptions {
   switch (origin) {
     case 'jepsen':

@@ -111,13 +111,14 @@ class NumberedSet {
 }
 
 /**
- * Without removals, an element stays once it is added. So it cannot be added before a read that lacks it, and
- * it can safely be added once every remaining read has it.
+ * Pruning rules for the linearizability search on a set without removals, where an element stays once it is added. An
+ * add cannot be linearized before a read that lacks its element, and can safely be linearized as soon as every
+ * remaining read has it.
  */
 class GrowingSet implements Pruning {
   readonly #set: NumberedSet
   readonly #grows: boolean
-  /** The number of unplaced reads, and how many of them contain each element. */
+  /** The number of reads that are not yet linearized. `#readsWith` counts, for each element, those that contain it. */
   #readsLeft = 0
   readonly #readsWith: Int32Array
 

@@ -5,7 +5,10 @@ import type { Pruning, PruningFor } from '../search/compiled-model.ts'
 import type { InternedModel } from '../search/interned-model.ts'
 import { type Span, zonesContradict } from '../zones.ts'
 
-/** The effects of operations on cells that each hold one value, like registers. */
+/**
+ * Describes a model as a set of registers (cells) that each hold one value, so that `singleWriters` can prune its
+ * search.
+ */
 export interface CellEffects<State, Input, Output> {
   initial(cell: string): HistoryValue
   /** The values of the cells. Omitted cells hold their initial value. */
@@ -27,9 +30,10 @@ interface NumberedEffects {
 }
 
 /**
- * Search hints for models of cells. A value that only one operation writes exists for one interval. It never
- * returns once overwritten, so it must not be overwritten while an operation still has to see it. Two such
- * intervals cannot overlap, which detects most stale reads without a search (zones.ts).
+ * Pruning rules for the linearizability search on registers. A value that only one operation writes is current for a
+ * single interval. It never returns once overwritten, so it must not be overwritten while some operation has yet to
+ * read it. Two such intervals of one register cannot overlap, which detects most stale reads without a search
+ * (zones.ts).
  */
 export function singleWriters<State, Input, Output>(
   compiled: InternedModel<State, Input, Output>,
@@ -40,7 +44,10 @@ export function singleWriters<State, Input, Output>(
   return (chosen) => new SingleWriters(numbered, chosen)
 }
 
-/** The operations of one part, with the values of their cells encoded as numbers. */
+/**
+ * The operations of one independent part of a history, with each pair of a register (cell) and a value encoded as a
+ * number.
+ */
 interface Cells {
   readonly effects: readonly NumberedEffects[]
   readonly isRequired: Uint8Array
@@ -117,7 +124,7 @@ class SingleWriters implements Pruning {
   readonly #chosen: Int32Array
   /** By value: how many operations may write it, counting the initial state as one. */
   readonly #writers: Int32Array
-  /** By value: how many required operations that must see it are not placed yet. */
+  /** For each value, how many acknowledged operations that must read it are not yet linearized. */
   readonly #needed: Int32Array
 
   constructor(cells: Cells, chosen: Int32Array) {

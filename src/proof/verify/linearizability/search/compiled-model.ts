@@ -29,17 +29,26 @@ export const REFUSED = -1
 export type PruningFor = (chosen: Int32Array) => Pruning
 
 /**
- * Hints that prune the search. Each must be sound: `loses` may report only what no order can recover from,
- * and `forces` only what is safe to place now.
+ * Model-specific rules that prune the linearizability search. They must be sound: `loses` may reject a step only if no
+ * valid order continues with it, and `forces` may accept one only if taking it now rules out no solution.
  */
 export interface Pruning {
   /** Whether it is evident without a search that no order exists. */
   isContradiction?(): boolean
-  /** Called when an operation is placed or removed, to maintain counts of the remaining operations. */
+  /**
+   * Called when the search appends an operation to its order; `removed` is called when it backtracks over one. They
+   * keep counts of the remaining operations up to date.
+   */
   placed?(operation: number): void
   removed?(operation: number): void
-  /** Whether placing this operation here makes some unplaced required operation impossible. */
+  /**
+   * Whether linearizing `operation` next, which changes the state from `before` to `after`, makes some remaining
+   * acknowledged operation impossible.
+   */
   loses?(before: number, operation: number, after: number): boolean
-  /** Whether no alternative to this operation needs to be tried. The operation was accepted and loses nothing. */
+  /**
+   * Whether the search may linearize `operation` next without trying alternatives. Called only if the model accepts the
+   * operation and `loses` returned false.
+   */
   forces?(before: number, operation: number, after: number): boolean
 }

@@ -1,11 +1,13 @@
 import { mix } from './mix.ts'
 
 /**
- * Memoizes configurations from which no order was found (Lowe 2017): the next return, the required operations
- * placed before their return, the state, and the unknown operations that are used up. They are stored in
- * integer arrays, so millions of them add no garbage collection cost.
+ * Memoizes the configurations of the linearizability search from which no valid order was found (Lowe 2017). A
+ * configuration consists of the earliest return whose operation is not yet linearized, the operations in flight at that
+ * return that are already linearized, the model's state, and the linearized operations with an unknown outcome.
+ * Configurations are stored in integer arrays, so millions of them add no garbage collection cost.
  *
- * A configuration that failed also fails with more unknown operations used up, so one entry covers many.
+ * A configuration that failed also fails if more operations with an unknown outcome are already linearized, because
+ * that leaves fewer choices. So one entry covers many configurations.
  */
 export class FailedConfigurations {
   readonly #requiredWords: number
@@ -14,14 +16,19 @@ export class FailedConfigurations {
   /** The hash buckets. Each holds the number of its newest entry plus one, or 0 if it is empty. */
   #heads = new Int32Array(1 << 6)
   /**
-   * Each entry holds its hash, the previous entry of its bucket, the return, the state and the bits. Full
-   * blocks are never copied, so `memoryBytes` is always accurate.
+   * The memoized configurations, in blocks of integers. Each entry holds its hash, the previous entry of its bucket,
+   * the next return, the model's state, and the bit set of linearized operations. Full blocks are never copied, so
+   * `memoryBytes` is also the peak.
    */
   readonly #blocks: Int32Array[] = []
   #count = 0
   #entryBytes = 0
 
-  /** The first `requiredWords` of a configuration's bits must match exactly. The rest mark used-up operations. */
+  /**
+   * The arguments are the sizes, in 32-bit words, of the two halves of a configuration's bit set. The first half marks
+   * linearized operations that have a return, and must match exactly in a lookup. The second marks linearized
+   * operations with an unknown outcome, and also matches any superset.
+   */
   constructor(requiredWords: number, optionalWords: number) {
     this.#requiredWords = requiredWords
     this.#words = requiredWords + optionalWords

@@ -45,7 +45,8 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
       const isAnswered = outcome === 'ok'
       const call = numberOf(structuralKey(input))
       this.calls[i] = call
-      // No input's key begins with a space, so these keys cannot collide with one.
+      // Prefix the key of an input with its output by a space. No key of an input alone begins with one, so the two
+      // kinds of key cannot collide in `kinds`.
       this.answered[i] = isAnswered ? numberOf(` ${call} ${structuralKey(output)}`) : call
       if (model.observes?.(input, isAnswered ? output : undefined) === true) this.observes[i] = 1
     }
@@ -81,7 +82,10 @@ export class InternedModel<State, Input, Output> implements CompiledModel {
     return number
   }
 
-  /** Estimates a state at four times the size of its key. */
+  /**
+   * The estimated memory of the step cache and the states. Each state is assumed to take four bytes per character of
+   * its key, plus a fixed overhead.
+   */
   get memoryBytes(): number {
     return this.#steps.memoryBytes + 4 * this.#keyLengths + 100 * this.states.length
   }

@@ -22,24 +22,37 @@ export class Times {
 }
 
 /**
- * The times of a part's operations, laid out for the search. Required operations are also indexed by return
- * order. Each operation that is in flight at a return has its own bit, which is reused afterwards.
+ * The call and return order of the operations, laid out for the linearizability search. "Required" operations have a
+ * return, by which they must be linearized. "Optional" ones have an unknown outcome, and may take effect at any time
+ * after their call, or never.
+ *
+ * Required operations are also indexed by return order. Each has a bit in the search's bit set while it is in flight,
+ * and the bit is reused after its return.
  */
 export class Schedule {
   readonly operations: number
-  /** Required operations in the order of their returns. */
+  /** The operations that have a return, in the order of their returns. */
   readonly byReturn: Int32Array
-  /** For each operation, its index in `byReturn`; -1 for optional ones. */
+  /** For each operation, its index in `byReturn`; -1 if it has no return because its outcome is unknown. */
   readonly returnOf: Int32Array
-  /** For each return, the number of required operations and the number of optional operations that were called before it. */
+  /**
+   * For each return, how many operations that have a return were called before it. `optionalCalledBefore` counts the
+   * same for operations with an unknown outcome.
+   */
   readonly calledBefore: Int32Array
   readonly optionalCalledBefore: Int32Array
-  /** The required operations in call order. */
+  /** The operations that have a return, in call order. `optional` lists the others, whose outcome is unknown. */
   readonly required: Int32Array
   readonly optional: Int32Array
-  /** Each operation's bit position. Required and optional operations are numbered separately. */
+  /**
+   * Each operation's position in the search's bit set of linearized operations. Operations with a return and those
+   * without one are numbered separately.
+   */
   readonly bitOf: Int32Array
-  /** 1 for operations that need not be placed: optional ones, and those that may be skipped at their return. */
+  /**
+   * 1 for operations that a valid order may omit: those with an unknown outcome, and those that either took effect by
+   * their return or never did.
+   */
   readonly isFree: Uint8Array
   readonly requiredWords: number
   readonly optionalWords: number

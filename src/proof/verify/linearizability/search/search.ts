@@ -18,37 +18,40 @@ export class Search {
   readonly #required: number
   steps = 0
 
-  // A linked list of the unplaced required operations in call order. Its items are indexes in
-  // `schedule.required`, and `#required` is its head.
+  // A linked list, in call order, of the operations that have a return and are not yet linearized. Its items are
+  // indexes in `schedule.required`, and `#required` is its head.
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #placeInCalls: Int32Array
   readonly #placed: Uint8Array
-  /** 1 for placed operations that are assumed not to have happened. */
+  /** 1 for operations that the search has passed over, on the assumption that they never took effect. */
   readonly #skipped: Uint8Array
-  /** The operations placed so far, in order. */
+  /** The operations linearized so far, in order, including those marked in `#skipped`. */
   readonly #trail: Int32Array
   #trailLength = 0
   #placedRequired = 0
 
   // The model's current state. With the fields below, it forms the search's configuration.
   #state: number
-  /** The first return whose operation is not placed. */
+  /** The index in `schedule.byReturn` of the earliest-returning operation that is not yet linearized. */
   #nextReturn = 0
-  /**
-   * The bits of the placed operations that are in flight at that return, followed by those of the optional
-   * ones.
-   */
+  /** A bit set of linearized operations: first those in flight at `#nextReturn`, then those with an unknown outcome. */
   readonly #bits: Int32Array
   #bitsHash = 0
   readonly #bitHashes: Int32Array
-  /** The last placed operation, if it is optional and nothing follows it yet; otherwise -1. */
+  /**
+   * The last linearized operation, if it is one that a valid order may omit, such as one with an unknown outcome;
+   * otherwise -1. It is kept only if the next operation depends on it (see `#pendingCouldWait`).
+   */
   #pending = -1
   #stateBeforePending = 0
-  /** The next candidate: an index in the list of required operations or, from -1 downwards, an optional one. */
+  /**
+   * The next operation to try. Values from 0 up index `schedule.required`, and values from -1 down index
+   * `schedule.optional`, the operations with an unknown outcome.
+   */
   #cursor: number
 
-  // The stack of choices that have untried alternatives.
+  // The number of frames in `#frames`, the backtracking stack. Each frame saves the search's state before one choice.
   #depth = 0
   readonly #frames: Int32Array
   readonly #frameLength: number
@@ -103,7 +106,7 @@ export class Search {
     return 'valid'
   }
 
-  /** The placed operations in order. After `run` returns `valid`, this is the order that was found. */
+  /** The operations linearized so far, in order. After `run` returns `valid`, this is the order that was found. */
   order(): Int32Array {
     return this.#trail.subarray(0, this.#trailLength).filter((operation) => this.#skipped[operation] === 0)
   }
@@ -129,7 +132,7 @@ export class Search {
         break
       }
       this.#cursor = this.#next[place]!
-      // Read-only operations have already been placed if they could be.
+      // Skip read-only operations: those that match the current state have already been linearized greedily.
       if (observes[required[place]!] === 0) return required[place]!
     }
     const optionalEnd = this.#schedule.optionalCalledBefore[this.#nextReturn]!
@@ -143,7 +146,10 @@ export class Search {
     return NONE
   }
 
-  /** Places the operation. Returns false if it cannot be placed here, or does not need to be tried here. */
+  /**
+   * Appends the operation to the order. Returns false if the model rejects it, or if a pruning rule shows that it need
+   * not be tried at this position.
+   */
   #tryToPlace(operation: number): boolean {
     if (operation === SKIP) return this.#skip()
     const model = this.#model
@@ -163,7 +169,9 @@ export class Search {
     return true
   }
 
-  /** Assumes that the operation that returns next did not happen. */
+  /**
+   * Makes the choice that the operation with the next return never took effect. Only skippable operations allow this.
+   */
   #skip(): boolean {
     this.#pushFrame()
     const operation = this.#schedule.byReturn[this.#nextReturn]!
@@ -173,8 +181,8 @@ export class Search {
   }
 
   /**
-   * Enters a new configuration, in which only state-changing operations remain to be tried. Returns false
-   * when nothing is left to try.
+   * Continues after an operation was appended to the order: appends those that need no choice, and backtracks if the
+   * result is a known dead end. Returns false if the whole search is exhausted.
    */
   #enter(): boolean {
     this.#placeWhatDoesNoHarm()
@@ -191,8 +199,8 @@ export class Search {
   }
 
   /**
-   * Greedily places the reads that match this state and the operations that the model forces. They need no
-   * alternatives.
+   * Greedily linearizes the reads that match the current state, and the operations that the model's `forces` rule
+   * accepts. This rules out no valid order, so it creates no choice points.
    */
   #placeWhatDoesNoHarm(): void {
     const model = this.#model
@@ -226,8 +234,9 @@ export class Search {
   }
 
   /**
-   * Whether an equivalent operation should go first: an identical call and result that returns earlier or,
-   * for an optional operation, a required call with the same effect here.
+   * Whether to skip `operation` because an interchangeable one should be linearized first. That is an operation with
+   * the same input and result that returns earlier or, if the outcome of `operation` is unknown, an acknowledged one
+   * with the same input and the same effect on the current state.
    */
   #twinGoesFirst(operation: number, isOptional: boolean, after: number): boolean {
     const { required, returnOf } = this.#schedule
@@ -246,14 +255,16 @@ export class Search {
   }
 
   /**
-   * Whether the pending operation could equally follow `operation`, or be omitted. That order is tried
-   * elsewhere.
+   * Whether the last linearized operation (`#pending`), whose outcome is unknown, could instead follow `operation` or
+   * be omitted, with the same resulting state. If so, this order is redundant: another branch of the search tries that
+   * one.
    */
   #pendingCouldWait(operation: number, isFree: boolean, after: number): boolean {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === REFUSED) return false
     if (without === after) return true
-    // If two operations commute and either could wait, only the order with the lower number first is tried.
+    // Both operations may be omitted, so each could be postponed after the other. Allow the order with the lower index
+    // first, or both orders would be pruned.
     if (isFree && this.#pending < operation) return false
     return this.#model.step(without, this.#pending) === after
   }
@@ -302,7 +313,10 @@ export class Search {
     for (let i = this.#schedule.requiredWords - 1; i >= 0; i--) frames[at + FRAME_BITS + i] = this.#bits[i]!
   }
 
-  /** Leaves a configuration whose choices are exhausted. Returns false if it was the initial one. */
+  /**
+   * Records the current configuration as a dead end, and undoes the last choice. Returns false if there is no choice
+   * left to undo.
+   */
   #backtrack(): boolean {
     if (this.#depth > 0 && this.#pending < 0)
       this.#failed.add(this.#nextReturn, this.#state, this.#bits, this.#bitsHash)
@@ -324,7 +338,10 @@ export class Search {
     return true
   }
 
-  /** Removes an operation, except for the bits of required operations, which the frame restores. */
+  /**
+   * Takes an operation out of the order when backtracking. For an operation that has a return it leaves `#bits` alone,
+   * because `#popFrame` restores those bits.
+   */
   #remove(operation: number): void {
     this.#placed[operation] = this.#skipped[operation] = 0
     this.#pruning?.removed?.(operation)
@@ -353,9 +370,11 @@ const FRAME_BITS = 7
 
 /** Finds operations that are interchangeable, so that the search tries only one of them. */
 class Twins {
-  /** For each optional operation, the previous optional operation with the same input; -1 if there is none. */
+  /**
+   * For each operation with an unknown outcome, the previous such operation with the same input; -1 if there is none.
+   */
   readonly before: Int32Array
-  /** 1 for operations that a required one can replace. */
+  /** 1 for each operation that may be interchangeable with another operation that has a return. */
   readonly has: Uint8Array
 
   constructor({ required, optional, operations }: Schedule, { calls, answered, kinds }: CompiledModel) {

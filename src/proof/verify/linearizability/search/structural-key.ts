@@ -37,8 +37,8 @@ function objectKey(value: object): string {
 }
 
 /**
- * Fields are sorted by name. Objects of one kind usually come from one place in the code, and are often
- * sorted already.
+ * Builds the key of an object's fields, sorted by name. It sorts only on meeting a field out of order, because objects
+ * of one kind usually come from one place in the code, and are often sorted already.
  */
 function fieldsKey(value: Record<string, unknown>): string {
   let text = ''

@@ -1,4 +1,7 @@
-/** The sequential model of one partition. `step` is pure, and never modifies a state in place. */
+/**
+ * The sequential model of one independent group of keys in a history. `step` is pure, and never modifies a state in
+ * place.
+ */
 export interface CompiledModel<State> {
   readonly initial: State
   /** Returns true if no valid order can exist, as determined without a search. False is inconclusive. */
@@ -8,7 +11,10 @@ export interface CompiledModel<State> {
    * an unknown outcome, undefined means that it would have no effect.
    */
   step(state: State, operation: number): State | undefined
-  /** Whether the operation changes the state only by revealing a version: reads and failed comparisons. */
+  /**
+   * Whether the operation is read-only, like a read or a failed comparison. It can change the model's state only by
+   * revealing a version that was unknown.
+   */
   observes(operation: number): boolean
   equal(left: State, right: State): boolean
   /** A 32-bit integer; equal states have equal hashes. */
@@ -23,9 +29,12 @@ export interface CompiledModel<State> {
    * written once, never holds again once it has ended.
    */
   needs(operation: number): readonly number[]
-  /** Returns the facts that hold in `state` and that the operation ends. Facts that no operation needs are omitted. */
+  /**
+   * Returns the ids of the conditions, such as "this key has version 7", that hold in `state` and that the operation
+   * makes false permanently. Conditions that no operation needs are omitted.
+   */
   ends(state: State, operation: number): readonly number[]
-  /** How many facts there are. */
+  /** The number of distinct conditions (facts) whose ids `needs` and `ends` return. */
   readonly facts: number
   /** Whether two operations with unknown outcomes are interchangeable. */
   sameEffect(left: number, right: number): boolean

@@ -3,13 +3,14 @@ import type { CompiledModel } from './compiled-model.ts'
 import type { KeySet } from './key-set.ts'
 
 /**
- * Memoizes configurations from which no order was found (Lowe 2017): the placed operations and the resulting
- * state. One is stored only when the search abandons it, so a history without backtracking costs nothing.
+ * Memoizes the search configurations from which no valid order was found (Lowe 2017). A configuration is the set of
+ * operations linearized so far, and the resulting state. One is stored only when the search abandons it, so a history
+ * without backtracking costs nothing.
  */
 export class FailedConfigurations<State> {
   readonly #model: Pick<CompiledModel<State>, 'equal' | 'hash'>
   readonly #byHash = new Map<number, Failed<State>[]>()
-  /** The currently placed operations as a bit set, and its hash: the XOR of one number per operation. */
+  /** The operations linearized so far, as a bit set. `#bitsHash` is its hash: the XOR of one number per operation. */
   readonly #bits: Int32Array
   #bitsHash = 0
   #count = 0
@@ -24,13 +25,16 @@ export class FailedConfigurations<State> {
     return this.#count * (400 + this.#bits.byteLength)
   }
 
-  /** Updates the bit set and the hash when an operation is placed or removed. */
+  /** Updates the bit set and its hash when the search appends an operation to its order, or takes it out again. */
   toggle(operation: number): void {
     this.#bits[operation >> 5]! ^= 1 << (operation & 31)
     this.#bitsHash ^= mix(operation + 1)
   }
 
-  /** Records that the current configuration failed because of these keys. */
+  /**
+   * Records the current set of linearized operations, with `state`, as a dead end. `reason` holds the keys that caused
+   * the failure.
+   */
   add(state: State, reason: KeySet): void {
     const hash = this.#bitsHash ^ this.#model.hash(state)
     this.#count++
@@ -41,8 +45,8 @@ export class FailedConfigurations<State> {
   }
 
   /**
-   * Returns the keys responsible if the configuration that results from placing `operation` is known to fail; otherwise
-   * undefined.
+   * Looks up whether linearizing `operation` next, with the resulting `state`, is a known dead end. If so, returns the
+   * keys that caused the failure; otherwise undefined.
    */
   reasonWith(operation: number, state: State): KeySet | undefined {
     if (this.#byHash.size === 0) return undefined

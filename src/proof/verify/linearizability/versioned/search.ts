@@ -4,13 +4,16 @@ import type { CompiledModel } from './compiled-model.ts'
 import { FailedConfigurations } from './failed-configurations.ts'
 import { addKeys, emptyKeySet, hasAnyKey, hasEveryKey, type KeySet, union } from './key-set.ts'
 
-/** When an operation was called and returned, in the order of all events; `returned` is undefined for unknown ones. */
+/**
+ * The positions of an operation's call and return in the order of all events. `returned` is undefined if its outcome is
+ * unknown.
+ */
 export interface Interval {
   readonly call: number
   readonly returned: number | undefined
 }
 
-/** One placed operation, with what is needed to undo it and continue. */
+/** A frame of the backtracking stack: one linearized operation, and the search state to restore when it is undone. */
 interface Frame<State> {
   readonly operation: number
   readonly state: State
@@ -31,14 +34,20 @@ interface Frame<State> {
 export class VersionedSearch<State> implements PartSearch {
   readonly #intervals: readonly Interval[]
   readonly #model: CompiledModel<State>
-  /** Entry 2i is the call of operation i, 2i + 1 its return; the last one is the head. Required operations only. */
+  /**
+   * A linked list, in event order, of the calls and returns of the acknowledged operations that are not yet linearized.
+   * Entry 2i is the call of operation i, entry 2i + 1 is its return, and the last entry is the list's head.
+   */
   readonly #next: Int32Array
   readonly #previous: Int32Array
   readonly #head: number
   /** The operations with an unknown outcome, in call order. */
   readonly #optional: readonly number[]
   readonly #placed: Uint8Array
-  /** For each fact, how many required operations that need it are not placed yet. */
+  /**
+   * For each condition that operations depend on, such as a key having a certain version: how many acknowledged
+   * operations that need it are not yet linearized.
+   */
   readonly #needed: Int32Array
   readonly #failed: FailedConfigurations<State>
   readonly #stack: Frame<State>[] = []
@@ -49,9 +58,15 @@ export class VersionedSearch<State> implements PartSearch {
   steps = 0
 
   #state: State
-  /** The next candidate: an entry of the linked list (0 and up), or an index into `#optional` (-1 and down). */
+  /**
+   * The next operation to try. Values from 0 up are entries of the linked list `#next`, and values from -1 down index
+   * `#optional`, the operations with an unknown outcome.
+   */
   #cursor: number
-  /** The optional operation that was placed last, if nothing followed it yet; else -1. */
+  /**
+   * The last linearized operation if its outcome is unknown, and otherwise -1. It is kept only if the next operation
+   * depends on it (see `#pendingCouldWait`).
+   */
   #pending = -1
   #stateBeforePending: State
   /** The keys that can affect the next operation to return. Computed lazily. */
@@ -60,7 +75,7 @@ export class VersionedSearch<State> implements PartSearch {
   #reason: KeySet
   readonly #noKeys: KeySet
 
-  /** `places`: the ids that `order` returns for the operations. */
+  /** `places` maps each operation's index in `intervals` to the id under which `order` reports it. */
   constructor(intervals: readonly Interval[], model: CompiledModel<State>, places: Int32Array) {
     this.#places = places
     this.#intervals = intervals
@@ -126,7 +141,9 @@ export class VersionedSearch<State> implements PartSearch {
     return this.#failed.memoryBytes + 200 * this.#intervals.length
   }
 
-  /** Required operations first, in order of their calls; then those of unknown outcome. */
+  /**
+   * Returns the next operation to try: first the acknowledged ones in call order, then those with an unknown outcome.
+   */
   #nextCandidate(): number {
     if (this.#cursor >= 0) {
       const entry = this.#cursor
@@ -153,7 +170,8 @@ export class VersionedSearch<State> implements PartSearch {
     if (isOptional && changesNothing) return
     if (!changesNothing && this.#endsWhatIsNeeded(operation)) return
     if (this.#pending >= 0 && this.#pendingCouldWait(operation, isOptional, after)) return
-    // Only configurations without a pending operation are remembered: the others depend on the state before it too.
+    // Skip the lookup of known dead ends for an operation with an unknown outcome. What may follow it also depends on
+    // the state before it, so those configurations are never memoized.
     const failed = isOptional ? undefined : this.#failed.reasonWith(operation, after)
     if (failed !== undefined) {
       this.#reason = union(this.#reason, failed)
@@ -173,7 +191,8 @@ export class VersionedSearch<State> implements PartSearch {
     this.#stateBeforePending = this.#state
     this.#pending = isOptional ? operation : -1
     this.#state = after
-    // The operations that may follow a pending one are those that could have replaced it.
+    // After an operation with an unknown outcome, keep the set of relevant keys (`#reach`): the candidates to follow it
+    // are the same ones that could have been chosen instead of it.
     if (!isOptional) this.#reach = undefined
     this.#reason = this.#noKeys
     this.#place(operation, isOptional)
@@ -181,20 +200,24 @@ export class VersionedSearch<State> implements PartSearch {
   }
 
   /**
-   * Whether the pending operation could equally follow `operation`, or be omitted. That order is tried
-   * elsewhere.
+   * Whether the last linearized operation (`#pending`), whose outcome is unknown, could instead follow `operation` or
+   * be omitted, with the same resulting state. If so, this order is redundant: another branch of the search tries that
+   * one.
    */
   #pendingCouldWait(operation: number, isOptional: boolean, after: State): boolean {
     const without = this.#model.step(this.#stateBeforePending, operation)
     if (without === undefined) return false
     if (this.#model.equal(without, after)) return true
-    // If two operations commute and either could wait, only the order in which they are listed is tried.
+    // Both operations have an unknown outcome, so each could be postponed after the other. Allow the order with the
+    // lower index first, or both orders would be pruned.
     if (isOptional && this.#pending < operation) return false
     const swapped = this.#model.step(without, this.#pending)
     return swapped !== undefined && this.#model.equal(swapped, after)
   }
 
-  /** Whether a required operation could never be placed after this one. */
+  /**
+   * Whether `operation` would overwrite a version or value that a remaining acknowledged operation has yet to observe.
+   */
   #endsWhatIsNeeded(operation: number): boolean {
     const needs = this.#isOptional(operation) ? [] : this.#model.needs(operation)
     for (const fact of this.#model.ends(this.#state, operation)) {
@@ -207,7 +230,10 @@ export class VersionedSearch<State> implements PartSearch {
     for (const fact of this.#model.needs(operation)) this.#needed[fact]! += change
   }
 
-  /** Undoes the last choice that has a relevant alternative. Returns false if there is none. */
+  /**
+   * Undoes choices back to the last one that touched a key involved in the failure, and that has alternatives. Returns
+   * false if there is none.
+   */
   #backtrack(): boolean {
     let reason = union(this.#reason, this.#currentReach())
     let remember = true
@@ -216,7 +242,8 @@ export class VersionedSearch<State> implements PartSearch {
       if (frame === undefined) return false
       const { operation } = frame
       if (remember && this.#pending < 0) this.#failed.add(this.#state, reason)
-      // The configurations that backtracking skips lead only to the memoized one, so they need not be memoized too.
+      // Memoize only the configuration that failed. The earlier ones that this loop skips lead only to it, so they need
+      // no entries of their own.
       remember = false
       this.#unplace(operation)
       this.#state = frame.state

@@ -7,15 +7,21 @@ import { irreducible } from './irreducible.ts'
 import { timelineOf } from './timeline.ts'
 import type { Witness, WitnessOperation, WitnessStep } from './witness.ts'
 
-/** Limits that keep the witness readable. */
+/**
+ * The maximum numbers of linearized operations and of conflicting calls that a counterexample lists, to keep it
+ * readable.
+ */
 const STEPS_SHOWN_MAX = 8
 const CALLS_SHOWN_MAX = 8
 /**
- * The budget for each prefix that is tried. An undecided prefix counts as valid, which only lengthens the
- * witness.
+ * The step budget for checking one prefix of the history, when looking for the shortest invalid one. An undecided
+ * prefix counts as valid, which can only make the counterexample longer.
  */
 const PREFIX_STEPS = 1_000_000
-/** The budgets for finding the conflict: per set of operations, and in total. */
+/**
+ * The step budget for checking one candidate set of conflicting operations while the counterexample is minimized.
+ * `CONFLICT_STEPS_IN_ALL` limits the total.
+ */
 const CONFLICT_STEPS = 100_000
 const CONFLICT_STEPS_IN_ALL = 2_000_000
 
@@ -93,8 +99,8 @@ export function describeWitness<Input, Output>(
 }
 
 /**
- * A part that is compiled once with two views of each operation: index `place` as recorded, and `place +
- * operations.length` with an unknown outcome.
+ * Runs searches on variants of a history, to minimize a counterexample. Each operation is compiled twice: at index
+ * `place` as recorded, and at `place + operations.length` with its outcome treated as unknown.
  */
 class Views<Input, Output> {
   readonly operations: readonly Operation<Input, Output>[]
@@ -102,7 +108,10 @@ class Views<Input, Output> {
   readonly #prepared: PreparedPart
   /** For each operation, whether it may change the state while its outcome is unknown. */
   readonly #matters: readonly boolean[]
-  /** For each operation, whether it is relevant once its response is known. */
+  /**
+   * For each operation, whether it may change the state, given its recorded response. A failed compare-and-set, for
+   * example, does not.
+   */
   readonly #mattersLater: readonly boolean[]
 
   constructor({ operations, keys }: Part<Input, Output>, model: Specification<Input, Output>) {
@@ -118,19 +127,23 @@ class Views<Input, Output> {
         ...operations.map((each) => ({ ...each, outcome: 'unknown' as const, output: undefined })),
       ],
       keys,
-      // An operation with a known return can only have happened by then.
+      // Mark the unknown-outcome copies of acknowledged operations as skippable: each either took effect by its
+      // recorded return, or never.
       Uint8Array.from({ length: 2 * operations.length }, (_, place) =>
         operations[place - operations.length]?.outcome === 'ok' ? 1 : 0,
       ),
     )
   }
 
-  /** The history just after event `end`. Operations that had not returned by then are unknown. */
+  /**
+   * Starts a search on the history up to and including event `end`. Operations that had not returned by then are
+   * treated as having an unknown outcome.
+   */
   until(end: number): PartSearch {
     return this.#beginning(end, (returned) => returned <= end)
   }
 
-  /** The history just before event `end`. */
+  /** Starts a search on the history up to, but excluding, the return event `end`. */
   before(end: number): PartSearch {
     return this.#beginning(end, (returned) => returned < end)
   }
@@ -146,7 +159,10 @@ class Views<Input, Output> {
     return this.#prepared.search(Int32Array.from(chosen))
   }
 
-  /** Among the operations called by `end`: those in `kept` as recorded, and the others only as possible writes. */
+  /**
+   * Starts a search on the operations called by event `end`. Those marked in `kept` must return their recorded results.
+   * The others may or may not have taken effect, and are dropped if they cannot change the state.
+   */
   conflict(kept: Uint8Array, end: number): PartSearch {
     const { operations } = this
     const chosen: number[] = []
@@ -177,9 +193,9 @@ class Views<Input, Output> {
 }
 
 /**
- * Finds the results that contradict each other whatever else happened. Every other operation is treated as
- * optional between its call and return, and is omitted if it reported no change. Omitting a write too would
- * make any read of its value look wrong.
+ * Finds a small set of operations whose results contradict each other, whatever the other operations did. Each other
+ * operation may or may not take effect between its call and return, and is dropped if it reported no change. Writes are
+ * not dropped, because any read of their values would then look wrong.
  */
 function conflictOf<Input, Output>(
   views: Views<Input, Output>,
@@ -207,7 +223,10 @@ function conflictOf<Input, Output>(
   return { places: claims.toSorted((left, right) => left - right), isIrreducible }
 }
 
-/** A long state gets its own line, and is truncated if it does not fit. */
+/**
+ * Formats the model's state before the operation that cannot be linearized. A long state gets its own line, and is
+ * truncated if it does not fit.
+ */
 function stateBefore(state: string): string[] {
   const line = `the state before it, in one order of all the others: ${state}`
   if (line.length <= COLUMNS_MAX) return [line]
